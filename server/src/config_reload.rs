@@ -23,7 +23,7 @@ use crate::clock::UnixMs;
 use crate::config::{AccessLimits, RelaySettings, ServeConfig, Setting};
 use crate::data_dir::DataDir;
 use crate::identity::{Identity, ReloadError, Reloaded, repin};
-use crate::notify::Notifier;
+use crate::addons::notify::notifier::Notifier;
 use crate::service::{Action, Actor, Service, ServiceError};
 
 /// The flags whose settings can be reloaded.

@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::api_tokens::ApiTokens;
-use crate::blocks::Blocks;
+use crate::addons::blocks::service::Blocks;
 use crate::broker_channel::{self, BrokerEnd, BrokerHandle};
 use crate::broker_task::{BrokerTask, StunEnds};
 use crate::clock::UnixMs;
@@ -40,7 +40,7 @@ use crate::drain::{Drain, Draining};
 use crate::http::App;
 use crate::http::control::link;
 use crate::http::missing_relay;
-use crate::http::node::Member;
+use crate::addons::blocks::http::node::Member;
 use crate::http::raft_group::RaftGroup;
 use crate::http::serve::{Listener, PROTOCOLS};
 use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::arrival::Arrival;
 use super::control::link::ControlLink;
 use super::handoff::Handoff;
-use crate::blocks::LedBlocks;
+use crate::addons::blocks::service::LedBlocks;
 
 /// The other servers that share the registry, as this one knows them. Empty if it is the only server.
 #[derive(Clone, Default)]

@@ -18,7 +18,7 @@ use super::App;
 use super::extract::{Denied, UNKNOWN, bearer};
 use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
-use crate::store::publishing::Machine;
+use crate::addons::publish::store::Machine;
 
 /// The longest time between two checks of a token. Tokens are in memory, and also end by the wall clock, which no timer follows.
 const TOKEN_CHECK_INTERVAL: Duration = Duration::from_millis(200);

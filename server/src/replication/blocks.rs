@@ -13,7 +13,7 @@ use meetpoint_raft::{Address, Channel, Consensus};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use crate::blocks::{LedBlocks, folder};
+use crate::addons::blocks::service::{LedBlocks, folder};
 
 /// The interval of checks whether a directory exists yet, and of attempts to follow.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -45,7 +45,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
 
 use crate::addresses::AddressWatch;
-use crate::blocks::LedBlocks;
+use crate::addons::blocks::service::LedBlocks;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};

@@ -15,7 +15,7 @@ use tracing::debug;
 
 use super::leader_proxy::{LeaderLink, LeaderProxy};
 use crate::config::ServeConfig;
-use crate::publishing::PublicSockets;
+use crate::addons::publish::publishing::PublicSockets;
 use crate::trusted_proxies::TrustedProxies;
 
 /// The visitors that one server passes on at a time.

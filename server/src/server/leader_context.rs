@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use crate::http::raft_group::RaftGroup;
-use crate::publishing::PublicSockets;
+use crate::addons::publish::publishing::PublicSockets;
 use crate::relay::RunningTurn;
 use crate::store::Replicas;
 

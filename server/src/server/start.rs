@@ -20,7 +20,7 @@ use crate::config::{ConfigError, RegisterWith, ServeConfig};
 use crate::data_dir::{DataDir, check_files, files};
 use crate::http::raft_group::RaftGroup;
 use crate::identity::Identity;
-use crate::notify::Notifier;
+use crate::addons::notify::notifier::Notifier;
 use crate::restore;
 use crate::secrets;
 use crate::seeds::registrar::Registrar;

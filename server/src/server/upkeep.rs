@@ -9,7 +9,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::blocks::Blocks;
+use crate::addons::blocks::service::Blocks;
 use crate::clock::UnixMs;
 use crate::service::Service;
 

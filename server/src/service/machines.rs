@@ -14,7 +14,7 @@ use super::{Cluster, Service, ServiceError, revocations};
 use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, NodeRow};
-use crate::store::publishing::{self, Subject};
+use crate::addons::publish::store::{self, Subject};
 use crate::store::tokens::{self, TokenRow};
 use crate::store::{StoreError, Tx};
 

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{Service, ServiceError};
-use crate::store::publishing::Machine;
+use crate::addons::publish::store::Machine;
 
 /// The delay before a registry that could not be read is asked again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);

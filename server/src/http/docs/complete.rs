@@ -11,7 +11,7 @@ use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder};
 use utoipa::openapi::{ContentBuilder, OpenApi, Ref, RefOr, Response, ResponseBuilder};
 
 use super::path_parameters;
-use crate::http::path_alias::SUFFIX;
+use crate::addons::blocks::http::path_alias::SUFFIX;
 use crate::http::path_item::operations;
 use crate::http::problem::{MEDIA_TYPE, Problem, ProblemCode};
 use crate::http::servers::is_registry;

@@ -1,0 +1,133 @@
+//! REST: describes this server as a node of a storage network. A server that is embedded in a member describes that member instead.
+
+use std::sync::{Arc, OnceLock};
+
+use axum::Json;
+use axum::extract::State;
+use meetpoint_proto::{NodeId, NodeName};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::http::App;
+use crate::http::problem::Problem;
+use super::signed::Caller;
+use crate::http::status::StunPorts;
+use crate::clock::{UnixMs, millis};
+use crate::service::DEFAULT_CLUSTER;
+
+/// The identity of the node that embeds this server. `GET /node/info` shows it instead of the server's.
+#[derive(Debug, Clone, Default)]
+pub struct Member(Arc<OnceLock<(NodeId, NodeName)>>);
+
+impl Member {
+    /// Sets the node's id and name. Only the first call has an effect.
+    pub fn set(&self, id: NodeId, name: NodeName) {
+        // A program is one node, so a second call has nothing new.
+        let _ = self.0.set((id, name));
+    }
+
+    pub(crate) fn get(&self) -> Option<&(NodeId, NodeName)> {
+        self.0.get()
+    }
+}
+
+/// The capabilities of every server. Others depend on its configuration.
+const CAPABILITIES: [&str; 3] = ["blocks", "registry", "stun"];
+
+/// A node, as it describes itself.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct NodeInfo {
+    /// The id of the member in which the server runs, else the server's `seed_key`.
+    node_id: String,
+    /// The member's name. `null` for a standalone server.
+    #[schema(example = "alice")]
+    name: Option<String>,
+    /// The software version.
+    #[schema(example = "0.1.0")]
+    version: &'static str,
+    /// The services that the server offers: `blocks`, `registry`, `relay`, `stun`.
+    capabilities: Vec<&'static str>,
+    /// The time since the server's start.
+    uptime_ms: u64,
+    /// The ports on which the server listens.
+    ports: Ports,
+}
+
+/// The ports of a server.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Ports {
+    /// The port of this interface, with and without TLS.
+    #[schema(example = 8080)]
+    http: u16,
+    /// The ports of STUN, and of TURN if the server relays.
+    stun: StunPorts,
+}
+
+/// A node's status.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct NodeStatus {
+    /// The node's id, as in `/node/info`.
+    node_id: String,
+    /// `running`, or `draining` if the server is about to shut down.
+    #[schema(example = "running")]
+    status: &'static str,
+    /// The time since the server's start.
+    uptime_ms: u64,
+    /// The server's clock, in milliseconds since 1970.
+    now: i64,
+    /// Nodes of the cluster `default` that are present here.
+    active_nodes: usize,
+}
+
+fn id(app: &App) -> String {
+    app.member.get().map_or_else(|| app.keys.seed_identity.public_key().to_string(), |(id, _)| id.to_string())
+}
+
+fn uptime_ms(app: &App) -> u64 {
+    millis(app.lifecycle.started.elapsed())
+}
+
+/// Describes this server.
+///
+/// A server that runs inside a member describes that member. A node of the cluster `default` authenticates as for a block.
+#[utoipa::path(
+    get, path = "/node/info", tag = "blocks", operation_id = "get_node_info", security(("viewer" = []), ("admin" = [])),
+    responses((status = OK, body = NodeInfo, description = "The description"))
+)]
+pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Result<Json<NodeInfo>, Problem> {
+    app.blocks.check_asker(DEFAULT_CLUSTER, caller).await?;
+    let relay = app.stun.is_relaying.then_some("relay");
+    let mut capabilities: Vec<_> = CAPABILITIES.into_iter().chain(relay).collect();
+    capabilities.sort_unstable();
+    Ok(Json(NodeInfo {
+        node_id: id(&app),
+        name: app.member.get().map(|(_, name)| name.to_string()),
+        version: env!("CARGO_PKG_VERSION"),
+        capabilities,
+        uptime_ms: uptime_ms(&app),
+        ports: Ports { http: app.keys.seed_identity.http.port(), stun: app.stun.ports },
+    }))
+}
+
+/// Shows this server's status and the number of present nodes.
+///
+/// A node of the cluster `default` authenticates as for a block.
+#[utoipa::path(
+    get, path = "/node/status", tag = "blocks", operation_id = "get_node_status", security(("viewer" = []), ("admin" = [])),
+    responses((status = OK, body = NodeStatus, description = "The status"))
+)]
+pub(super) async fn status(
+    Caller(caller): Caller,
+    State(app): State<App>,
+) -> Result<Json<NodeStatus>, Problem> {
+    app.blocks.check_asker(DEFAULT_CLUSTER, caller).await?;
+    Ok(Json(NodeStatus {
+        node_id: id(&app),
+        status: if app.lifecycle.drain.is_on() { "draining" } else { "running" },
+        uptime_ms: uptime_ms(&app),
+        now: UnixMs::now().0,
+        active_nodes: app.blocks.active_nodes(DEFAULT_CLUSTER).await?,
+    }))
+}

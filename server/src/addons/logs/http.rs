@@ -1,0 +1,139 @@
+//! REST: a cluster's logs. Their state needs the viewer token; their entries are the users' data, and need the admin token.
+//!
+//! * `entries`, `groups`, `mailboxes`: further routes. `query`, `views`: the parameters and the JSON of all of them.
+//! * `session`: the connection of the SDK. `socket`: the WebSocket of other programs.
+
+mod audit;
+pub(super) mod entries;
+pub(super) mod groups;
+pub(super) mod mailboxes;
+mod query;
+pub(super) mod session;
+pub(super) mod socket;
+mod views;
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use meetpoint_logs::ChangeError;
+use meetpoint_proto::logs::{Change, Limit, Refusal};
+
+use self::audit::Audited;
+use self::views::{LogPage, LogSettings, LogView};
+use crate::http::App;
+use crate::http::extract::{Admin, Body, PageQuery, Path, Query, Reader};
+use crate::http::problem::{Problem, ProblemCode};
+use crate::clock::UnixMs;
+use crate::service::Actor;
+
+/// Lists the logs of a cluster, with their groups.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/logs", tag = "logs", operation_id = "list_logs", security(("viewer" = []), ("admin" = [])),
+    params(PageQuery),
+    responses((status = OK, body = LogPage, description = "A page of logs"))
+)]
+pub(super) async fn list(
+    _: Reader,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+    Query(page): Query<PageQuery>,
+) -> Result<Json<LogPage>, Problem> {
+    let (after, limit) = page.parse::<String>()?;
+    let cluster = app.service.log_operator(&cluster)?.cluster;
+    let logs = app.logs.list(cluster, &after.unwrap_or_default(), limit as usize).await?;
+    let mut next = logs.last().map(|last| last.name.clone());
+    if let Some(last) = &next
+        && app.logs.list(cluster, last, 1).await?.is_empty()
+    {
+        next = None;
+    }
+    Ok(Json(LogPage { items: logs.into_iter().map(LogView::from).collect(), next }))
+}
+
+/// Shows a log's length, settings, and the lag of each group.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "get_log", security(("viewer" = []), ("admin" = [])),
+    responses((status = OK, body = LogView, description = "The log"))
+)]
+pub(super) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path((cluster, log)): Path<(String, String)>,
+) -> Result<Json<LogView>, Problem> {
+    Ok(Json(app.logs.describe(app.service.log_operator(&cluster)?.cluster, &log).await?.into()))
+}
+
+/// Creates a log, or replaces its settings.
+///
+/// Omitted settings get their defaults. Whether a log is compacted can't change.
+#[utoipa::path(
+    put, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "put_log", security(("admin" = [])),
+    request_body = LogSettings,
+    responses((status = OK, body = LogView, description = "The log as it is now"))
+)]
+pub(super) async fn put(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, log)): Path<(String, String)>,
+    Body(settings): Body<LogSettings>,
+) -> Result<Json<LogView>, Problem> {
+    operate(&app, actor, &cluster, Change::Configure { log: log.clone(), settings: settings.into() }).await?;
+    get(Reader, State(app), Path((cluster, log))).await
+}
+
+/// Deletes a log with its entries and groups.
+#[utoipa::path(
+    delete, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "delete_log", security(("admin" = [])),
+    responses((status = NO_CONTENT, description = "Deleted"))
+)]
+pub(super) async fn delete(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, log)): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    operate(&app, actor, &cluster, Change::Delete { log }).await
+}
+
+/// Makes an operator's change, and then writes its audit entry. Logs and registry have no common transaction.
+async fn operate(app: &App, actor: Actor, cluster: &str, change: Change) -> Result<StatusCode, Problem> {
+    let caller = app.service.log_operator(cluster)?;
+    let audited = Audited::of(app.service.cluster(cluster)?.name.as_str(), &change);
+    let (logs, service) = (app.logs.clone(), Arc::clone(&app.service));
+    let done = app.finish(async move {
+        logs.change(&caller, change).await?;
+        let Some(Audited { action, target, detail }) = audited else { return Ok(()) };
+        service.note(UnixMs::now(), actor, action, target, detail).await.map_err(Problem::from)
+    });
+    done.await.map(|()| StatusCode::NO_CONTENT)
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        let code = match refusal {
+            Refusal::TooLong { .. } => ProblemCode::TooLarge,
+            Refusal::NoLog(_) => ProblemCode::UnknownLog,
+            Refusal::NoGroup(_) => ProblemCode::UnknownGroup,
+            Refusal::NotAside(_) => ProblemCode::NotAside,
+            Refusal::Replaced | Refusal::BeyondEnd { .. } | Refusal::Conflict { .. } => {
+                ProblemCode::OtherNumber
+            }
+            Refusal::Full(Limit::Disk) => ProblemCode::DiskFull,
+            Refusal::Full(_) => ProblemCode::LogFull,
+            Refusal::Unavailable(_) => ProblemCode::NotLeading,
+            Refusal::Unreadable(_) => ProblemCode::Storage,
+            _ => ProblemCode::Invalid,
+        };
+        Self::new(code, refusal.to_string())
+    }
+}
+
+impl From<ChangeError> for Problem {
+    fn from(error: ChangeError) -> Self {
+        match error {
+            ChangeError::Refused(refusal) => refusal.into(),
+            ChangeError::Unknown => Self::new(ProblemCode::NotLeading, error.to_string()),
+        }
+    }
+}

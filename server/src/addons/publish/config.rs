@@ -1,0 +1,128 @@
+//! The flags for public addresses, and their valid form.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use meetpoint_ingress::{AcmeDirectory, HostName, LETS_ENCRYPT};
+
+use crate::config::args::{ports, socket};
+use crate::config::{PortRange, StreamAddr, TlsFiles, count};
+
+const DEFAULT_HTTPS: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 443);
+const DEFAULT_HTTP_PORT: u16 = 80;
+/// Each public port is a listening socket from the start.
+const MAX_PUBLIC_PORTS: u16 = 256;
+
+/// Public addresses for the offers of nodes.
+#[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "Public addresses")]
+pub struct PublicArgs {
+    /// Domain below which machines publish offers, if `meetpoint publish allow` lets them. *.DOMAIN has to lead to this server.
+    #[arg(long, env = "MEETPOINT_PUBLIC_DOMAIN", value_name = "DOMAIN", value_parser = domain)]
+    pub public_domain: Option<HostName>,
+    /// Address at which visitors reach published names. Default with --public-domain: port 443 on all addresses. Without
+    /// --public-domain, machines can publish only names of their own.
+    #[arg(long, env = "MEETPOINT_PUBLIC_HTTPS", value_name = "IP:PORT", value_parser = socket)]
+    pub public_https: Option<SocketAddr>,
+    /// Address that redirects visitors from plain HTTP to HTTPS, or `off`. Default: port 80 on the address of --public-https.
+    #[arg(long, env = "MEETPOINT_PUBLIC_HTTP", value_name = "IP:PORT|off")]
+    pub public_http: Option<StreamAddr>,
+    /// How a proxy that has port 443 passes visitors on. With this flag, URLs name no port.
+    #[arg(long, env = "MEETPOINT_PUBLIC_PROXY", value_name = "KIND")]
+    pub public_proxy: Option<PublicProxy>,
+    /// TCP ports that machines can publish offers at, at most 256, on the address of --public-https or else on all.
+    #[arg(long, env = "MEETPOINT_PUBLIC_PORTS", value_name = "MIN-MAX", value_parser = public_ports)]
+    pub public_ports: Option<PortRange>,
+    /// Certificate chain in PEM for published names, such as one for *.DOMAIN. Names that it covers get none by ACME. A renewed one is
+    /// used within 30 seconds.
+    #[arg(long, env = "MEETPOINT_PUBLIC_CERT", value_name = "FILE", requires = "public_key")]
+    pub public_cert: Option<PathBuf>,
+    /// Private key of --public-cert in PEM.
+    #[arg(long, env = "MEETPOINT_PUBLIC_KEY", value_name = "FILE", requires = "public_cert")]
+    pub public_key: Option<PathBuf>,
+    /// Requests and connections that one address of visitors may have open at a time.
+    #[arg(long, env = "MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE", value_name = "N", default_value = "256", value_parser = count)]
+    pub public_requests_per_source: NonZeroU32,
+    /// ACME directory of the authority that issues certificates for published names, or `off`. Using it accepts its terms of service.
+    #[arg(long, env = "MEETPOINT_ACME_DIRECTORY", value_name = "URL|off", default_value = LETS_ENCRYPT)]
+    pub acme_directory: AcmeDirectory,
+}
+
+/// How a proxy passes visitors on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum PublicProxy {
+    /// Unchanged to --public-https, as a forwarded port does.
+    Tcp,
+    /// To --public-https, with a header of the PROXY protocol. The proxy has to be a --trusted-proxy.
+    ProxyProtocol,
+    /// To --public-http, after ending TLS with its own certificates. The proxy has to be a --trusted-proxy.
+    Http,
+}
+
+/// The settings of public addresses.
+#[derive(Debug, Clone)]
+pub struct PublicSettings {
+    /// The domain of names that are a single label.
+    pub domain: Option<HostName>,
+    /// The listener for TLS.
+    pub https: Option<SocketAddr>,
+    /// The listener for plain HTTP.
+    pub http: Option<SocketAddr>,
+    /// The proxy before the listeners.
+    pub proxy: Option<PublicProxy>,
+    /// The ports that are addresses themselves.
+    pub ports: Option<PortRange>,
+    /// The operator's certificate.
+    pub certificate: Option<TlsFiles>,
+    /// The requests and connections of one source at a time.
+    pub requests_per_source: usize,
+    /// The certificate authority.
+    pub acme_directory: AcmeDirectory,
+}
+
+impl PublicArgs {
+    /// The settings; `None` if nothing can be published.
+    pub(super) fn settings(self) -> Option<PublicSettings> {
+        let ends_tls = self.public_proxy == Some(PublicProxy::Http);
+        let https =
+            self.public_https.or((self.public_domain.is_some() && !ends_tls).then_some(DEFAULT_HTTPS));
+        let http = https.or(ends_tls.then_some(DEFAULT_HTTPS)).and_then(|https| match self.public_http {
+            Some(StreamAddr::Off) => None,
+            Some(StreamAddr::At(addr)) => Some(addr),
+            None => Some(SocketAddr::new(https.ip(), DEFAULT_HTTP_PORT)),
+        });
+        (https.or(http).is_some() || self.public_ports.is_some()).then(|| PublicSettings {
+            domain: self.public_domain,
+            https,
+            http,
+            proxy: self.public_proxy,
+            ports: self.public_ports,
+            certificate: self.public_cert.zip(self.public_key).map(|(cert, key)| TlsFiles { cert, key }),
+            requests_per_source: self.public_requests_per_source.get() as usize,
+            acme_directory: self.acme_directory,
+        })
+    }
+}
+
+impl PublicSettings {
+    /// The IP address of the public ports.
+    pub(crate) fn ip(&self) -> IpAddr {
+        self.https.unwrap_or(DEFAULT_HTTPS).ip()
+    }
+}
+
+/// Parses a domain, also as its record in DNS is written: `*.example.org`.
+fn domain(text: &str) -> Result<HostName, String> {
+    text.trim().trim_start_matches(['*', '.']).parse().map_err(|error| format!("{error}"))
+}
+
+/// Parses a range of ports, or a single one.
+fn public_ports(text: &str) -> Result<PortRange, String> {
+    let range = ports(text).or_else(|error| ports(&format!("{text}-{text}")).map_err(|_| error))?;
+    if range.last - range.first >= MAX_PUBLIC_PORTS {
+        return Err(format!("expected at most {MAX_PUBLIC_PORTS} ports"));
+    }
+    Ok(range)
+}

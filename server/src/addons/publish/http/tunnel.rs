@@ -1,0 +1,39 @@
+//! A node's signed request for a tunnel, through which its published offers get their visitors.
+
+use std::io;
+
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::http::header::{CONNECTION, UPGRADE};
+use axum::response::{IntoResponse as _, Response};
+use hyper_util::rt::TokioIo;
+use meetpoint_ingress::{ByteStream, TUNNEL_PROTOCOL};
+
+use crate::http::extract::Path;
+use crate::http::problem::{Problem, ProblemCode};
+use crate::http::{App, signed};
+
+pub(super) async fn upgrade(
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+    mut request: Request,
+) -> Result<Response, Problem> {
+    let unsigned =
+        || Problem::new(ProblemCode::Unauthorized, "only a node can ask for a tunnel, with its signature");
+    let signature = signed::signature(request.headers()).ok_or_else(unsigned)?;
+    let node = signed::signer(signature, &format!("GET {}", request.uri().path()))?;
+    let cluster = app.service.cluster(&cluster)?.id;
+    let off = || Problem::new(ProblemCode::PublishingOff, "the server gives no public addresses");
+    let publishing = app.publishing.as_ref().ok_or_else(off)?;
+    publishing.admit(cluster, node).await?;
+    let headers = [(CONNECTION, "upgrade"), (UPGRADE, TUNNEL_PROTOCOL)];
+    if request.headers().get(UPGRADE).is_none_or(|protocol| protocol != TUNNEL_PROTOCOL) {
+        let detail = format!("the request has lost its `Upgrade: {TUNNEL_PROTOCOL}` on the way");
+        return Ok((headers, Problem::new(ProblemCode::UpgradeRequired, detail)).into_response());
+    }
+    let upgrade = hyper::upgrade::on(&mut request);
+    publishing.serve_tunnel(cluster, node, async {
+        Ok(Box::new(TokioIo::new(upgrade.await.map_err(io::Error::other)?)) as Box<dyn ByteStream>)
+    });
+    Ok((StatusCode::SWITCHING_PROTOCOLS, headers).into_response())
+}

@@ -1,0 +1,167 @@
+//! Use cases for public addresses: the operator's grants, and the registry's memory of addresses and certificates.
+
+use meetpoint_ingress::Address;
+use meetpoint_proto::NodeId;
+use serde_json::json;
+
+use crate::service::audit::{Action, Actor, record};
+use crate::service::{Service, ServiceError, machines};
+use crate::clock::UnixMs;
+use crate::store::clusters::ClusterId;
+use crate::store::nodes;
+use super::store::{self, Grant, Machine, PublicationRow, PublisherRow, Subject};
+
+/// The grants of all clusters.
+const MAX_PUBLISHERS: usize = 1_000;
+
+impl Service {
+    /// The grants of all clusters.
+    pub(crate) async fn publishers(&self) -> Result<Vec<PublisherRow>, ServiceError> {
+        Ok(self.store.timed(publishing::publishers(self.store.reads())).await?)
+    }
+
+    /// Lets a node publish, or all nodes of a join token. `word` is the node's name or id, or `token:ID`.
+    pub(crate) async fn allow_publisher(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        word: &str,
+        grant: Grant,
+    ) -> Result<PublisherRow, ServiceError> {
+        let subject = self.subject(cluster, word).await?;
+        let name = match subject {
+            Subject::Node(id) => self.node(cluster, &id).await?.name.to_string(),
+            Subject::Token(id) => self.token(cluster, &id).await?.label,
+        };
+        let (target, cluster) = (format!("{cluster}/{subject}"), self.cluster(cluster)?.id);
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                let known = publishing::publishers(&mut **tx).await?;
+                if known.iter().filter(|row| (row.cluster, row.subject) != (cluster, subject)).count()
+                    >= MAX_PUBLISHERS
+                {
+                    return Err(ServiceError::TooManyPublishers);
+                }
+                publishing::put_publisher(tx, cluster, subject, &grant).await?;
+                let detail = json!({
+                    "name": name,
+                    "addresses": grant.addresses,
+                    "max_addresses": grant.max_addresses,
+                    "max_connections": grant.max_connections,
+                });
+                record(tx, now, &actor, Action::PublisherPut, &target, detail).await?;
+                Ok(PublisherRow { cluster, subject, name: Some(name), grant })
+            })
+        });
+        work.await
+    }
+
+    /// Takes a grant back. For a node this includes the grant of its machine's own token.
+    pub(crate) async fn deny_publisher(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        word: &str,
+    ) -> Result<(), ServiceError> {
+        let subject = self.subject(cluster, word).await?;
+        let (target, cluster) = (format!("{cluster}/{subject}"), self.cluster(cluster)?.id);
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                let mut was_granted = publishing::delete_publisher(tx, cluster, subject).await?;
+                if let Subject::Node(node) = subject
+                    && let Some(token) = machines::own_token(tx, cluster, &node).await?
+                {
+                    was_granted |= publishing::delete_publisher(tx, cluster, Subject::Token(token)).await?;
+                }
+                if !was_granted {
+                    return Err(ServiceError::UnknownPublisher);
+                }
+                record(tx, now, &actor, Action::PublisherRemove, &target, json!({})).await
+            })
+        });
+        work.await
+    }
+
+    async fn subject(&self, cluster: &str, word: &str) -> Result<Subject, ServiceError> {
+        match word.strip_prefix(Subject::TOKEN_PREFIX) {
+            Some(id) => id.parse().map(Subject::Token).map_err(|_| ServiceError::UnknownToken),
+            None => Ok(Subject::Node(self.node_named(cluster, word).await?.id)),
+        }
+    }
+
+    /// A node that is registered, and whose session the operator has not ended.
+    pub(crate) async fn machine(
+        &self,
+        cluster: ClusterId,
+        id: NodeId,
+    ) -> Result<Option<Machine>, ServiceError> {
+        let row = self.store.timed(nodes::find(self.store.reads(), cluster, &id)).await?;
+        let row = row.filter(|row| row.session_expires_ms.is_some());
+        Ok(row.map(|row| Machine { cluster, id, name: row.name, token: row.token }))
+    }
+
+    /// The published addresses of all clusters.
+    pub(crate) async fn publications(&self) -> Result<Vec<PublicationRow>, ServiceError> {
+        Ok(self.store.timed(publishing::publications(self.store.reads())).await?)
+    }
+
+    /// Stores the addresses that are new or changed, and frees others.
+    pub(crate) async fn note_publications(
+        &self,
+        changed: Vec<PublicationRow>,
+        freed: Vec<PublicationRow>,
+    ) -> Result<(), ServiceError> {
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                for row in &freed {
+                    publishing::delete_publication(tx, row.machine.cluster, &row.address).await?;
+                }
+                for row in &changed {
+                    publishing::put_publication(tx, row).await?;
+                }
+                Ok(())
+            })
+        });
+        work.await
+    }
+
+    /// Frees an address at the operator's request.
+    pub(crate) async fn release_publication(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        address: Address,
+    ) -> Result<(), ServiceError> {
+        let (name, cluster) = (cluster.to_owned(), self.cluster(cluster)?.id);
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                if !publishing::delete_publication(tx, cluster, &address).await? {
+                    return Err(ServiceError::UnknownPublication);
+                }
+                record(tx, now, &actor, Action::PublicationRelease, &name, json!({ "address": address }))
+                    .await
+            })
+        });
+        work.await
+    }
+
+    /// The name and content of all stored certificates.
+    pub(crate) async fn certificates(&self) -> Result<Vec<(String, String)>, ServiceError> {
+        Ok(self.store.timed(publishing::certificates(self.store.reads())).await?)
+    }
+
+    /// Stores a certificate, or removes it.
+    pub(crate) async fn set_certificate(
+        &self,
+        name: String,
+        content: Option<String>,
+    ) -> Result<(), ServiceError> {
+        let work = self.store.write(move |tx| {
+            Box::pin(async move { Ok(publishing::set_certificate(tx, &name, content.as_deref()).await?) })
+        });
+        work.await
+    }
+}
