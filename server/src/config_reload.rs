@@ -16,6 +16,7 @@ use serde_json::json;
 use thiserror::Error;
 use tracing::error;
 
+use crate::addons::{self, Addons};
 use crate::addresses::AddressWatch;
 use crate::api_tokens::{ApiTokens, RereadError};
 use crate::broker_channel::BrokerHandle;
@@ -23,7 +24,6 @@ use crate::clock::UnixMs;
 use crate::config::{AccessLimits, RelaySettings, ServeConfig, Setting};
 use crate::data_dir::DataDir;
 use crate::identity::{Identity, ReloadError, Reloaded, repin};
-use crate::addons::notify::notifier::Notifier;
 use crate::service::{Action, Actor, Service, ServiceError};
 
 /// The flags whose settings can be reloaded.
@@ -51,8 +51,6 @@ const RELOADABLE_FLAGS: [&str; 21] = [
     LOG_LEVEL,
 ];
 const LOG_LEVEL: &str = "log-level";
-/// The prefix of the flags for notifications, all of which can be reloaded.
-const NOTIFY_PREFIX: &str = "notify-";
 
 /// The configuration as flags, environment and file give it now.
 #[derive(Debug, Clone)]
@@ -139,7 +137,7 @@ struct State {
 pub(crate) struct Targets<'a> {
     pub(crate) machines: &'a RelayHandle,
     pub(crate) broker: &'a BrokerHandle,
-    pub(crate) notifier: &'a Notifier,
+    pub(crate) addons: &'a Addons,
     pub(crate) addresses: &'a AddressWatch,
     pub(crate) joining_connections: &'a ConnectionLimiter,
     pub(crate) connections: &'a ConnectionLimiter,
@@ -261,9 +259,9 @@ impl ConfigReloader {
         }
         // Another `--public` moves the seed too, which needs a restart.
         if config.public_host == self.public_host {
-            targets.addresses.set_external(config.external_ip);
+            targets.addresses.set_external(config.external_ip.clone());
         }
-        targets.notifier.configure(now, config.notify);
+        targets.addons.reload(now, &config);
         let limits = config.access_limits;
         targets.joining_connections.set_max_per_source(limits.joins_per_source);
         targets.connections.set_max_per_source(limits.connections_per_source);
@@ -283,7 +281,7 @@ fn settings_in_use(before: &[Setting], fresh: Vec<Setting>) -> Vec<Setting> {
 }
 
 fn is_reloadable(flag: &str) -> bool {
-    RELOADABLE_FLAGS.contains(&flag) || flag.starts_with(NOTIFY_PREFIX)
+    RELOADABLE_FLAGS.contains(&flag) || addons::is_reloadable(flag)
 }
 
 fn log_level(settings: &[Setting]) -> Option<&str> {

@@ -111,6 +111,10 @@ impl DataDir {
         remove_if_exists(&path).map_err(|source| DataError::Io { path, source })
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Creates a subdirectory with mode 0700.
     pub(crate) fn make_dir(&self, name: &str) -> Result<(), DataError> {
         let path = self.file(name);

@@ -9,7 +9,7 @@ use meetpoint_proto::ClusterSecret;
 
 use crate::clock::UnixMs;
 use crate::config::ServeArgs;
-use crate::addons::blocks::http::node::Member;
+use crate::http::member::Member;
 use crate::server::{Server, StartError};
 use crate::service::{Actor, DEFAULT_CLUSTER, Service};
 use crate::store::nodes::NodeRow;

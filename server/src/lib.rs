@@ -3,6 +3,16 @@
 //! [`ServeArgs`] are the flags, [`ServeArgs::validate`] makes a [`ServeConfig`] of them,
 //! [`Server::bind`] takes the sockets and the data directory, [`Server::run`] serves.
 //!
+//! # Features
+//!
+//! All are default. Without them the server has rendezvous, STUN, TURN, the registry and REST.
+//!
+//! * `blocks`: the directory of which node has which block;
+//! * `logs`: logs and kept messages;
+//! * `notify`: notifications to the operator;
+//! * `publish`: public addresses for the offers of nodes;
+//! * `replication`: several servers with one registry. It enables the other four.
+//!
 //! # Who does what
 //!
 //! * `http` listens, answers the REST interface and carries the control channel's frames;
@@ -16,10 +26,9 @@
 //! * `seed_link` is the link between a home server and a seed on another machine, and `seed` is the process there ([`Seed`]);
 //! * [`programs`] are the files that new machines install;
 //! * [`invitation`] has the lines that invite a machine, for REST and for the command;
-//! * `publishing` gives the offers of nodes public addresses, by the ingress of `meetpoint-ingress`;
 //! * `events` has the last events, and their readers;
-//! * `notify` tells the operator of nodes that are offline, new or refused, and of certificates and disks that run out;
 //! * `limits` has the limits of rates and connections;
+//! * `addons` has a folder for each add-on, and the points at which the core calls them;
 //! * `replication` runs this server as one of several, on the consensus of `meetpoint-raft`;
 //! * `service` has the use cases, `store` the SQL and the one task that writes. What a commit changes is published by one task
 //!   (`service/publisher.rs`).
@@ -30,11 +39,18 @@
 //!
 //! Deliberately absent: decisions about nodes (they are the broker's and the rules'), printing, and
 //! the handling of signals (both are the binary's).
+#![cfg_attr(
+    not(feature = "replication"),
+    allow(
+        dead_code,
+        reason = "parts of the core serve only add-ons; the build with all of them finds dead code"
+    )
+)]
 
+mod addons;
 mod addresses;
 mod api_tokens;
 mod audit_chain;
-mod blocks;
 mod broker_channel;
 mod broker_task;
 mod clock;
@@ -51,12 +67,11 @@ mod limits;
 mod listen;
 mod metrics;
 mod mux;
-mod notify;
 mod problem_code;
 pub mod programs;
-mod publishing;
 mod relay;
 mod reload_handle;
+#[cfg(feature = "replication")]
 mod replication;
 mod restore;
 mod secrets;
@@ -74,33 +89,37 @@ mod uplink;
 mod util;
 mod warning;
 
+#[cfg(feature = "notify")]
+pub use addons::{NotifyArgs, NotifySettings};
+#[cfg(feature = "publish")]
+pub use addons::{PublicArgs, PublicProxy, PublicSettings};
 pub use audit_chain::{
     AuditBroken, AuditChain, AuditEntry, AuditExtent, AuditHash, AuditHead, ParseHashError, canonical_json,
 };
 pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
-    Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, NotifyArgs, NotifySettings,
-    Origin, PortRange, ProgramSources, PublicAddr, PublicArgs, PublicProxy, PublicSettings, QuotaArgs,
-    RaftArgs, RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming,
-    ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
+    Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin, PortRange,
+    ProgramSources, PublicAddr, QuotaArgs, RaftArgs, RaftSettings, RegisterWith, RelayAddr, RelayArgs,
+    RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs,
+    TlsArgs, TlsFiles, parse_size,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
 pub use data_dir::{DataError, give_to_owner_of, is_of_server};
 pub use drain::Drain;
 pub use embedded::ClusterSecrets;
-pub use http::node::Member;
+pub use http::member::Member;
 pub use identity::IdentityError;
 pub use limits::{Block, ParsePolicyError, Policy, Quota};
 pub use meetpoint_proto::shell;
 pub use meetpoint_relay::{StunError, machine_ips};
-pub use notify::COMMAND_METADATA;
 pub use reload_handle::ReloadHandle;
+#[cfg(feature = "replication")]
 pub use replication::{RaftServer, RecoverError, Survivor};
 pub use restore::{BackupError, BackupInfo, Restored, restore, verify_backup};
 pub use secrets::SecretsError;
 pub use seed::Seed;
 pub use server::{Info, RunError, Server, StartError};
-pub use service::{AuditError, is_temporary_name, verify_audit};
+pub use service::{AuditError, COMMAND_METADATA, is_temporary_name, verify_audit};
 pub use store::{OpenError, newest_schema};
 pub use unverified_tls::unverified_connector;
 pub use util::date;

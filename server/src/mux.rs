@@ -41,13 +41,6 @@ impl StreamOpener {
     }
 }
 
-/// The settings between servers. Both sides have proven the secret of all servers, so the buffers need no limit.
-pub(crate) fn between_servers() -> Config {
-    let mut config = Config::default();
-    config.set_max_connection_receive_window(None).set_max_num_streams(meetpoint_raft::MAX_CONNECTIONS);
-    config
-}
-
 /// Drives the connection until it ends, or until all openers are dropped.
 async fn run(
     mut multiplexer: Connection<Compat<impl AsyncRead + AsyncWrite + Unpin>>,

@@ -12,9 +12,11 @@ use serde_json::json;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::addons;
+use crate::addons::absent::{self, MissingFeature};
 use crate::audit_chain::AuditHead;
 use crate::clock::UnixMs;
-use crate::data_dir::files::{ENCLOSED_FILES, LOGS_FOLDER, REGISTRY, restored_files};
+use crate::data_dir::files::{ENCLOSED_FILES, REGISTRY, restored_files};
 use crate::data_dir::{self, DataDir, DataError, Replacement};
 use crate::service::audit::verify_chain;
 use crate::service::{self, Action, Actor, AuditError, DEFAULT_CLUSTER};
@@ -159,6 +161,7 @@ pub async fn verify_backup(path: &Path) -> Result<BackupInfo, BackupError> {
     if let Some(stranger) = files.iter().find(|name| !ENCLOSED_FILES.contains(&name.as_str())) {
         return Err(newer(format!("file {stranger:?}")));
     }
+    absent::check_backup(&opened.tables().await.map_err(damaged)?).map_err(unsupported(path))?;
     Ok(BackupInfo {
         made_unix_ms: label.made_ms,
         fingerprint: label.fingerprint.clone(),
@@ -166,7 +169,7 @@ pub async fn verify_backup(path: &Path) -> Result<BackupInfo, BackupError> {
         audit_head,
         files,
         counts: opened.counts().await.map_err(damaged)?,
-        entries: meetpoint_logs::count_in_backup(path)
+        entries: addons::count_in_backup(path)
             .map_err(|source| BackupError::Io { path: path.into(), source })?,
         server_version: label.server_version,
     })
@@ -191,6 +194,7 @@ pub async fn restore(
     if !force && dir.file(REGISTRY).exists() {
         return Err(BackupError::Occupied { path: data.into() });
     }
+    absent::check_data(data).map_err(unsupported(data))?;
     let new = Replacement::begin(&dir)?;
     let registry = new.file(REGISTRY);
     copy(file, &registry, |done, total| progress("copying", done, total)).await?;
@@ -199,12 +203,9 @@ pub async fn restore(
     for enclosed in Opened::read(&registry).await.map_err(broken)?.files().await.map_err(broken)? {
         new.write(&enclosed.name, &enclosed.content)?;
     }
-    let (copy, logs) = (registry.clone(), new.file(LOGS_FOLDER));
+    let copy = registry.clone();
     let draft = new.draft();
-    let moving = tokio::task::spawn_blocking(move || {
-        let _draft = draft;
-        meetpoint_logs::move_from_backup(&copy, &logs)
-    });
+    let moving = tokio::task::spawn_blocking(move || addons::move_from_backup(&copy, draft.path()));
     moving
         .await
         .map_err(io::Error::other)
@@ -219,6 +220,13 @@ pub async fn restore(
     drop(made);
     let kept = new.commit(&restored_files())?;
     Ok(Restored { info, kept })
+}
+
+fn unsupported(path: &Path) -> impl FnOnce(MissingFeature) -> BackupError {
+    |missing| BackupError::Io {
+        path: path.into(),
+        source: io::Error::new(io::ErrorKind::Unsupported, missing),
+    }
 }
 
 /// Migrates the copy, notes the restoration in its audit log, and removes the enclosed files from it.

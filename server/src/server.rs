@@ -4,32 +4,29 @@ mod address_notifier;
 mod background;
 mod error;
 mod info;
-mod ingress;
 mod leader_context;
 mod links;
 mod reloads;
 mod sockets;
 mod start;
-mod tasks;
-mod upkeep;
+pub(crate) mod tasks;
+pub(crate) mod upkeep;
 
 use std::net::TcpListener;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use meetpoint_broker::RelayAccess;
-use meetpoint_logs::{Logs, Replica, Servers, Single};
 use meetpoint_proto::seed::Host;
 use serde_json::json;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::addons::{self, Addons};
 use crate::api_tokens::ApiTokens;
-use crate::addons::blocks::service::Blocks;
-use crate::broker_channel::{self, BrokerEnd, BrokerHandle};
+use crate::broker_channel::{self, BrokerEnd};
 use crate::broker_task::{BrokerTask, StunEnds};
 use crate::clock::UnixMs;
 use crate::config::{AccessLimits, ServeConfig};
@@ -38,10 +35,8 @@ use crate::data_dir::DataDir;
 use crate::data_dir::files;
 use crate::drain::{Drain, Draining};
 use crate::http::App;
-use crate::http::control::link;
+use crate::http::member::Member;
 use crate::http::missing_relay;
-use crate::addons::blocks::http::node::Member;
-use crate::http::raft_group::RaftGroup;
 use crate::http::serve::{Listener, PROTOCOLS};
 use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};
 use crate::identity::Identity;
@@ -50,7 +45,7 @@ use crate::programs::Programs;
 use crate::relay::{self, TurnEnds, TurnServer};
 use crate::reload_handle::ReloadHandle;
 use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
-use crate::store::{self, Store, StoreError};
+use crate::store::{self, Store};
 use crate::util::random;
 
 use background::Background;
@@ -58,12 +53,11 @@ pub use error::{RunError, StartError};
 pub use info::Info;
 pub(crate) use info::probe_address;
 use info::stun_ports;
-pub(crate) use ingress::IngressSockets;
 pub(crate) use leader_context::LeaderContext;
 use sockets::{Sockets, start_turn};
 use start::{
-    check_data, decide, establish, note_start, open_notifier, open_service, own_seed, seed_identity,
-    service_context, usable_join_token,
+    check_data, decide, establish, note_start, open_service, own_seed, seed_identity, service_context,
+    usable_join_token,
 };
 use tasks::{Supervisor, Tasks};
 
@@ -85,8 +79,6 @@ pub struct Server {
     broker: BrokerTask,
     listeners: Vec<Listener>,
     background: Background,
-    /// The servers that have the logs.
-    log_servers: Arc<dyn Servers>,
     reload: ReloadHandle,
     tasks: Tasks,
     _data: Arc<DataDir>,
@@ -135,11 +127,18 @@ impl Server {
         let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
         let keys = Keys { identity, seed_identity, api_tokens: Arc::new(api_tokens) };
 
-        let Sockets {
-            http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, ingress, ..
-        } = sockets;
-        let publishing =
-            ingress.publish((&config, host), &service, &keys.identity, &raft_group, &tasks).await?;
+        let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, .. } = sockets;
+        let context = addons::Context {
+            config: &config,
+            host,
+            http_addr,
+            service: &service,
+            broker: &handle,
+            identity: &keys.identity,
+            raft_group: &raft_group,
+            tasks: &tasks,
+        };
+        let listening = sockets.addons.listen(&context).await?;
         let (turn, TurnEnds { handle: machines, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let access = Access::new(&config.access_limits);
@@ -147,22 +146,18 @@ impl Server {
         let (links, stun) = links::connect(linker, &keys, &listen_addrs, channels);
         let broker = broker(&config, &service, requests, stun, relay, &tasks)?;
 
-        let metrics =
-            Metrics::new(store.times(), service.events().lag(), broker.meetings(), config.data.clone());
-        let (probe_addr, ports) = (probe_address(&listen_addrs), stun_ports(&info));
+        let probe_addr = probe_address(&listen_addrs);
+        let ports = stun_ports(&info);
         let app = App::new(AppState {
-            blocks: blocks(&config.data, &raft_group, &service, &handle),
-            logs: logs(&config, &raft_group),
-            notifier: open_notifier(&config, &service, &decision.verdict, http_addr).await?,
+            addons: Addons::open(&context, listening).await?,
             config_reloader: config_reloader(&config, &keys, &data, &service),
             stun: Stun { machines, is_relaying: config.relay.is_some(), probe_addr, ports, addresses },
             access,
             links,
-            diagnostics: Diagnostics::new(metrics, info.warnings.clone()),
+            diagnostics: diagnostics(&config, &store, &service, &broker, &info),
             lifecycle: tasks.lifecycle(Drain::new(config.drain_timeout)),
             member: Member::default(),
             programs: Programs::new(config.programs.clone()),
-            publishing,
             broker: handle,
             service,
             raft_group,
@@ -182,7 +177,6 @@ impl Server {
             broker,
             listeners,
             background,
-            log_servers: Arc::new(Single),
             reload: ReloadHandle::default(),
             tasks,
             _data: data,
@@ -204,11 +198,6 @@ impl Server {
     /// Sets where a reload reads the configuration from. Without it a reload reads only the certificate and the tokens.
     pub fn set_source(&self, source: ConfigSource) {
         self.app.config_reloader.set_source(source);
-    }
-
-    /// Has this server replicate the logs to others.
-    pub(crate) fn set_log_servers(&mut self, servers: Arc<dyn Servers>) {
-        self.log_servers = servers;
     }
 
     pub(crate) fn app(&self) -> &App {
@@ -235,18 +224,7 @@ impl Server {
     /// [`RunError`] if a part of the server ended by itself or did not end when told.
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
         let Self {
-            app,
-            store,
-            writer_ended,
-            turn,
-            broker,
-            listeners,
-            background,
-            log_servers,
-            reload,
-            tasks,
-            _data,
-            ..
+            app, store, writer_ended, turn, broker, listeners, background, reload, tasks, _data, ..
         } = self;
         let Tasks { core, work, soft, hard } = tasks;
         let mut supervisor = Supervisor::new(&core);
@@ -258,20 +236,12 @@ impl Server {
         for listener in listeners {
             supervisor.spawn("listener", listener.run());
         }
-        supervisor.spawn("control links", link::accept(app.clone()));
+        #[cfg(feature = "replication")]
+        supervisor.spawn("control links", crate::http::control::link::accept(app.clone()));
         supervisor.spawn("watch over the configuration", reloads::follow(app.clone(), reload, soft.clone()));
-        supervisor.spawn("feed of block changes", Arc::clone(&app.blocks).publish_changes(soft.clone()));
-        if let Some(publishing) = app.publishing.clone() {
-            supervisor.spawn("ingress", publishing.run(Arc::clone(&app.access.proxies)));
-        }
-        if app.raft_group.leaderless_since.is_none() {
-            let logs = app.logs.clone();
-            let lead = async move { logs.lead(log_servers).await };
-            supervisor.spawn("leader of the logs", hard.clone().run_until_cancelled_owned(lead).map(drop));
-        } else {
-            app.logs.only_read(&StoreError::NoLeader.to_string());
-        }
+        addons::spawn(&app, &mut supervisor);
         background.spawn(&mut supervisor, &soft);
+        addons::spawn_background(&app, &mut supervisor);
         let drained = core.spawn(draining(&app).run(soft.clone()));
         let outcome = tokio::select! {
             () = shutdown.cancelled() => Ok(()),
@@ -286,9 +256,7 @@ impl Server {
         }
         hard.cancel();
         note_stop(&app.service, &outcome).await;
-        if app.raft_group.logs.is_none() {
-            app.logs.replica().close().await;
-        }
+        addons::close(&app).await;
         // The writer ends when the last reference to the registry is dropped.
         drop(app);
         store.close().await;
@@ -337,20 +305,15 @@ fn broker(
     Ok(broker)
 }
 
-/// Creates the block directory. If this server leads, the others replicate it.
-fn blocks(data: &Path, raft_group: &RaftGroup, service: &Arc<Service>, broker: &BrokerHandle) -> Arc<Blocks> {
-    // Without a leader the server works on a copy of its registry elsewhere, but the block directory stays in its place.
-    let data = raft_group.blocks.data.as_deref().unwrap_or(data);
-    let blocks = Arc::new(Blocks::new(data, Arc::clone(service), broker.clone()));
-    if raft_group.leaderless_since.is_none() {
-        raft_group.blocks.set(&blocks);
-    }
-    blocks
-}
-
-fn logs(config: &ServeConfig, raft_group: &RaftGroup) -> Logs {
-    let single = || Replica::single(&config.data.join(files::LOGS_FOLDER));
-    Logs::new(raft_group.logs.clone().unwrap_or_else(single), config.logs_quota)
+fn diagnostics(
+    config: &ServeConfig,
+    store: &Store,
+    service: &Service,
+    broker: &BrokerTask,
+    info: &Info,
+) -> Diagnostics {
+    let metrics = Metrics::new(store.times(), service.events().lag(), broker.meetings(), config.data.clone());
+    Diagnostics::new(metrics, info.warnings.clone())
 }
 
 fn config_reloader(

@@ -1,7 +1,7 @@
 //! Rules for the structure of the code that Cargo does not hold.
 //!
 //! The modules of the larger crates are in layers, and each imports only from the layers below its own. So no imports form a circle, and
-//! a crate can be read from the bottom.
+//! a crate can be read from the bottom. The one exception is the server's core, which calls its add-ons at a few points.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::fs;
@@ -15,7 +15,7 @@ const CRATES: [(&str, &[&str]); 9] = [
     (
         "server/src",
         &[
-            "audit_chain clock limits mux problem_code reload_handle seed_facts token_fault unverified_tls uplink util warning",
+            "audit_chain clock limits mux problem_code reload_handle seed_facts shell token_fault unverified_tls uplink util warning",
             "data_dir invitation metrics trusted_proxies",
             "config events store",
             "broker_channel listen programs secrets",
@@ -23,11 +23,12 @@ const CRATES: [(&str, &[&str]); 9] = [
             "relay",
             "seed_link",
             "service",
-            "api_tokens blocks notify publishing restore seeds",
+            "api_tokens restore seeds",
             "broker_task config_reload",
             "drain",
             "http",
             "server",
+            "addons",
             "embedded replication seed",
         ],
     ),
@@ -143,11 +144,30 @@ const CRATES: [(&str, &[&str]); 9] = [
     ),
 ];
 
+/// The server's add-ons: the folder in `server/src/addons`, and the crate that only this add-on uses.
+const ADDONS: [(&str, &str); 4] = [
+    ("blocks", "meetpoint_directory"),
+    ("logs", "meetpoint_logs"),
+    ("notify", "lettre"),
+    ("publish", "meetpoint_ingress"),
+];
+
+/// The files of the server's core that call the points in `addons/mod.rs` and `addons/absent.rs`.
+const ADDON_CALLERS: &str = "config/args.rs config/settings.rs config_reload.rs http/clusters.rs http/metrics.rs http/mod.rs \
+     http/raft_group.rs http/state.rs restore.rs server.rs server/leader_context.rs server/sockets.rs server/upkeep.rs \
+     service/backup.rs service/error.rs service/machines.rs";
+
 /// The sources of a folder, without the files that have only tests. Tests may import everything.
 fn sources(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let product = entries.filter(|path| path.file_stem().unwrap() != "tests");
     product.flat_map(|path| if path.is_dir() { sources(&path) } else { vec![path] }).collect()
+}
+
+/// The lines of a source with their numbers, without comments and tests.
+fn code_lines(source: &str) -> impl Iterator<Item = (&str, usize)> {
+    let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    code.lines().zip(1..).filter(|(line, _)| !line.trim_start().starts_with("//"))
 }
 
 /// The modules of its own crate that a line names. `is_top` says whether `super` is the crate.
@@ -166,24 +186,49 @@ fn imports(line: &str, is_top: bool) -> Vec<String> {
 fn faults(layers: &[&str], path: &Path, source: &str) -> Vec<String> {
     let layer = |module: &str| layers.iter().position(|layer| layer.split(' ').any(|name| name == module));
     let first = Path::new(path.iter().next().unwrap());
-    let (module, place) = (first.file_stem().unwrap().to_str().unwrap(), path.display());
+    let module = first.file_stem().unwrap().to_str().unwrap();
+    let place = path.display();
     let Some(own) = layer(module) else {
         let advice = "add it to the list in this test, above all that it imports";
         return vec![format!("{place}: the module `{module}` is in no layer: {advice}")];
     };
     let is_top = path == first || path == first.join("mod.rs");
-    let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let calls_addons = ADDON_CALLERS.split(' ').any(|caller| path == Path::new(caller));
     let mut faults = Vec::new();
-    for (line, number) in code.lines().zip(1..).filter(|(line, _)| !line.trim_start().starts_with("//")) {
+    for (line, number) in code_lines(source) {
         // An indented `super` is that of an inner module.
         for used in imports(line, is_top && !line.starts_with(' ')) {
-            if used != module && layer(&used).is_none_or(|below| below >= own) {
+            let is_exempt = used == module || (used == "addons" && calls_addons);
+            if !is_exempt && layer(&used).is_none_or(|below| below >= own) {
                 let advice = "move what both need to a module below them, or pass it as an argument";
                 faults.push(format!("{place}:{number}: {module} -> {used} leads upwards: {advice}"));
             }
         }
     }
     faults
+}
+
+/// The names that follow `prefix` in code without white space: the next word, or all words of a list in braces.
+fn names_after<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    code.split(prefix).skip(1).flat_map(|rest| {
+        let count = if rest.starts_with('{') { usize::MAX } else { 1 };
+        rest.split(';').next().unwrap().split(|c: char| !c.is_alphanumeric() && c != '_').take(count)
+    })
+}
+
+/// The add-ons that a source of the server must not name, and names by module, field or crate. `path` begins below `server/src`.
+fn forbidden_addons(path: &Path, source: &str) -> Vec<&'static str> {
+    if path == Path::new("addons/mod.rs") || path.starts_with("replication") {
+        return Vec::new();
+    }
+    let words = code_lines(source).flat_map(|(line, _)| line.split_whitespace());
+    let code: String = words.map(|word| if word == "as" { "," } else { word }).collect();
+    let prefixes = ["addons::", "addons.", "super::"];
+    let names: Vec<_> = prefixes.into_iter().flat_map(|prefix| names_after(&code, prefix)).collect();
+    let others = ADDONS.into_iter().filter(|(addon, _)| !path.starts_with(Path::new("addons").join(addon)));
+    let named =
+        others.filter(|(addon, library)| names.contains(addon) || code.contains(&format!("{library}::")));
+    named.map(|(addon, _)| addon).collect()
 }
 
 fn repository() -> &'static Path {
@@ -215,9 +260,43 @@ fn an_upward_import_is_found_however_it_is_written() {
         ("store/nodes.rs", "use super::http::App;", 0),
         ("store.rs", "#[cfg(test)]\nmod tests;\nfn app(_: crate::http::App) {}", 1),
         ("store.rs", "#[cfg(test)]\nmod tests {\n    use crate::http::App;\n}", 0),
+        ("store.rs", "use crate::addons;", 1),
+        ("http/mod.rs", "use crate::addons;", 0),
         ("new.rs", "", 1),
     ] {
         let found = faults(&["clock", "events store", "http"], Path::new(path), source);
+        assert_eq!(found.len(), expected, "{path}: {source}: {found:?}");
+    }
+}
+
+#[test]
+fn neither_the_core_nor_another_addon_names_an_addon() {
+    let folder = repository().join("server/src");
+    for entry in fs::read_dir(folder.join("addons")).unwrap() {
+        let path = entry.unwrap().path();
+        let is_listed = ADDONS.iter().any(|(addon, _)| path.ends_with(addon));
+        assert!(is_listed || path.is_file(), "{}: add it to the list in this test", path.display());
+    }
+    for path in sources(&folder) {
+        let named =
+            forbidden_addons(path.strip_prefix(&folder).unwrap(), &fs::read_to_string(&path).unwrap());
+        assert!(named.is_empty(), "{} names {named:?}: use a point in addons/mod.rs", path.display());
+    }
+}
+
+#[test]
+fn a_named_addon_is_found_however_it_is_written() {
+    for (path, source, expected) in [
+        ("server.rs", "use crate::addons::{self, Addons};", 0),
+        ("server.rs", "use crate::addons::logs as entries;", 1),
+        ("server.rs", "use crate::addons::{\n    blocks,\n    logs,\n};", 2),
+        ("server.rs", "group\n    .addons\n    .logs", 1),
+        ("server.rs", "use meetpoint_logs::Logs;", 1),
+        ("addons/logs/http.rs", "use crate::addons::logs::store;", 0),
+        ("addons/notify/mod.rs", "use super::publish;", 1),
+        ("addons/mod.rs", "use meetpoint_logs::Logs;", 0),
+    ] {
+        let found = forbidden_addons(Path::new(path), source);
         assert_eq!(found.len(), expected, "{path}: {source}: {found:?}");
     }
 }

@@ -13,10 +13,12 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr};
 use meetpoint_turn::Cidr;
 
-use super::{LimitArgs, MAX_STUN_THREADS, NotifyArgs, PublicAddr, PublicArgs, QuotaArgs, StreamAddr};
+use super::{LimitArgs, MAX_STUN_THREADS, PublicAddr, QuotaArgs, StreamAddr};
+use crate::addons;
 
 /// Configuration of the rendezvous server. Each flag can also be set by an environment variable.
 #[derive(Debug, Clone, Args)]
+#[command(args = addons::absent::flags())]
 pub struct ServeArgs {
     /// Public address of this server: a name, an IP address, or `auto` for the machine's own, with an optional :PORT.
     ///
@@ -39,6 +41,7 @@ pub struct ServeArgs {
     #[arg(long, env = "MEETPOINT_AUDIT_RETENTION", value_name = "TIME", value_parser = days)]
     pub audit_retention: Option<Duration>,
     /// Bytes of the logs and kept messages of one cluster, with the suffix k, M or G. Beyond them new entries are refused.
+    #[cfg(feature = "logs")]
     #[arg(long, env = "MEETPOINT_LOGS_QUOTA", value_name = "BYTES", default_value = "10G", value_parser = super::quotas::parse_size)]
     pub logs_quota: u64,
     /// Folder with the programs that /install and `meetpoint upgrade` hand out, as a release has it, or `off`. Without one for its own
@@ -52,8 +55,9 @@ pub struct ServeArgs {
     #[command(flatten)]
     pub relay: RelayArgs,
     /// Public addresses for the offers of nodes.
+    #[cfg(feature = "publish")]
     #[command(flatten)]
-    pub public: PublicArgs,
+    pub public: addons::PublicArgs,
     /// Quotas of STUN and the relay.
     #[command(flatten)]
     pub quotas: QuotaArgs,
@@ -70,10 +74,12 @@ pub struct ServeArgs {
     #[command(flatten)]
     pub tls: TlsArgs,
     /// Notifications to the operator.
+    #[cfg(feature = "notify")]
     #[command(flatten)]
-    pub notify: NotifyArgs,
+    pub notify: addons::NotifyArgs,
     /// Replication between several servers.
-    #[command(flatten)]
+    #[cfg_attr(feature = "replication", command(flatten))]
+    #[cfg_attr(not(feature = "replication"), arg(skip))]
     pub raft: RaftArgs,
 }
 
@@ -388,7 +394,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-pub(super) fn socket(text: &str) -> Result<SocketAddr, String> {
+pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| {
         let cause = match text.rsplit_once(':') {
             _ if ip(text).is_ok() => "the port is missing; ",
@@ -447,7 +453,7 @@ fn threads(text: &str) -> Result<NonZeroU8, String> {
     count.ok_or_else(|| format!("expected a number from 1 to {MAX_STUN_THREADS}"))
 }
 
-pub(super) fn ports(text: &str) -> Result<PortRange, String> {
+pub(crate) fn ports(text: &str) -> Result<PortRange, String> {
     let ends = text.split_once('-').and_then(|(first, last)| Some((first.parse().ok()?, last.parse().ok()?)));
     match ends {
         Some((first, last)) if (1..=last).contains(&first) => Ok(PortRange { first, last }),

@@ -4,16 +4,14 @@
 //! sockets and addresses are checked in [`crate::listen`], [`crate::relay`] and [`crate::seeds`], also before anything is stored.
 
 mod api_tokens;
-mod args;
+pub(crate) mod args;
 mod error;
 mod file;
 mod hide;
 mod layers;
 mod limits;
-mod notify;
-mod public;
 mod public_addr;
-mod quotas;
+pub(crate) mod quotas;
 mod seed;
 mod settings;
 mod streams;
@@ -39,9 +37,6 @@ pub use error::ConfigError;
 pub(crate) use error::STUN_ALT_PORT;
 pub use layers::{Invocation, LayerError, Layered, Origin, Setting};
 pub use limits::{AccessLimits, LimitArgs};
-pub(crate) use notify::{Channel, ChannelKind, Email, HttpFormat, NotifyKind, NotifyRules, SmtpSecurity};
-pub use notify::{NotifyArgs, NotifySettings};
-pub use public::{PublicArgs, PublicProxy, PublicSettings};
 pub use public_addr::PublicAddr;
 pub use quotas::QuotaArgs;
 pub use quotas::parse_size;
@@ -100,6 +95,7 @@ impl ServeArgs {
             external_ip,
             public_host,
             relay,
+            #[cfg(feature = "publish")]
             public: self.public.settings(),
             stun_limits: self.quotas.limits(),
             access_limits: self.limits.validate()?,
@@ -120,11 +116,13 @@ impl ServeArgs {
             programs: ProgramSources::of_flag(self.programs)?,
             drain_timeout: self.drain_timeout,
             audit_retention: self.audit_retention,
+            #[cfg(feature = "logs")]
             logs_quota: self.logs_quota,
             limits: meetpoint_broker::Limits {
                 members_per_source: self.access.nodes_per_source.get() as usize,
                 ..Default::default()
             },
+            #[cfg(feature = "notify")]
             notify: self.notify.validate()?,
             seed_timing: SeedTiming::default(),
             raft_advertise: self.raft.raft_advertise.clone(),
@@ -151,7 +149,7 @@ fn raft_settings(args: RaftArgs) -> Result<Option<RaftSettings>, ConfigError> {
 }
 
 /// Parses a count.
-fn count(text: &str) -> Result<NonZeroU32, String> {
+pub(crate) fn count(text: &str) -> Result<NonZeroU32, String> {
     text.parse().map_err(|_| format!("expected a whole number from 1 to {}", u32::MAX))
 }
 

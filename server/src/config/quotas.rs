@@ -110,7 +110,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 /// A number of bytes with an optional decimal suffix: `500k`, `12.5M`.
-pub(super) fn bytes(text: &str) -> Result<NonZeroU64, String> {
+pub(crate) fn bytes(text: &str) -> Result<NonZeroU64, String> {
     let units = [(['k', 'K'], 1_000), (['m', 'M'], 1_000_000), (['g', 'G'], 1_000_000_000)];
     let with_unit = units.iter().find_map(|(letters, unit)| Some((text.strip_suffix(letters)?, *unit)));
     let (number, unit) = with_unit.unwrap_or((text, 1));

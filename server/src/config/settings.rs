@@ -10,9 +10,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterNetwork, ClusterSecret, JoinToken, NetworkType, SeedAddr};
 use meetpoint_turn::{Cidr, Limits as StunLimits};
 
-use super::{
-    AccessLimits, ConfigError, ForeignCluster, NotifySettings, PortRange, PublicSettings, Secret, StreamAddrs,
-};
+use super::{AccessLimits, ConfigError, ForeignCluster, PortRange, Secret, StreamAddrs};
 
 /// A valid configuration.
 #[derive(Debug, Clone)]
@@ -40,7 +38,8 @@ pub struct ServeConfig {
     /// The relay's settings; `None` if this server relays nothing.
     pub relay: Option<RelaySettings>,
     /// The settings of public addresses; `None` if nothing can be published.
-    pub public: Option<PublicSettings>,
+    #[cfg(feature = "publish")]
+    pub public: Option<crate::addons::PublicSettings>,
     /// Quotas of STUN and the relay.
     pub stun_limits: StunLimits,
     /// Rate limits of HTTP.
@@ -80,11 +79,13 @@ pub struct ServeConfig {
     /// How long entries of the audit log are kept; `None`: forever.
     pub audit_retention: Option<Duration>,
     /// The most bytes of the logs and kept messages of one cluster.
+    #[cfg(feature = "logs")]
     pub logs_quota: u64,
     /// The broker's limits.
     pub limits: meetpoint_broker::Limits,
     /// Notifications to the operator.
-    pub notify: NotifySettings,
+    #[cfg(feature = "notify")]
+    pub notify: crate::addons::NotifySettings,
     /// How often seeds are verified.
     pub seed_timing: SeedTiming,
     /// The settings of replication; `None` if this server is alone.

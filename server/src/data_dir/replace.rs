@@ -37,6 +37,10 @@ pub(crate) struct Replacement<'d> {
 pub(crate) struct Draft(PathBuf);
 
 impl Draft {
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
     fn remove(&self) {
         // SQLite's threads may still create journals in it. The next replacement removes what is left.
         let _ = (0..MAX_REMOVAL_ATTEMPTS).any(|_| remove_all(&self.0).is_ok());

@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 use super::App;
 use super::extract::{Admin, Body, Path, Reader, whole};
 use super::problem::{Problem, ProblemCode};
+use crate::addons;
 use crate::clock::UnixMs;
 use crate::service::{Cluster, Foreign};
 
@@ -179,9 +180,7 @@ pub(super) async fn remove(
     Path(cluster): Path<String>,
 ) -> Result<StatusCode, Problem> {
     app.service.remove_cluster(UnixMs::now(), &actor, &cluster).await?;
-    if let Err(error) = app.logs.retain_clusters(|key| app.service.has_logs_of(key)).await {
-        tracing::warn!(%error, "the logs of a removed cluster still take space; they are deleted within a day");
-    }
+    addons::cluster_removed(&app).await;
     Ok(StatusCode::NO_CONTENT)
 }
 

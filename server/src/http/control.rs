@@ -8,6 +8,7 @@
 //! WebSocket passes, [`polling`] carries the same messages. A server that does not lead holds the WebSockets of its nodes itself, and
 //! passes their messages over a [`link`].
 
+#[cfg(feature = "replication")]
 pub(crate) mod link;
 pub(super) mod polling;
 mod secret_proof;
@@ -135,7 +136,7 @@ impl Inbox for BrokerHandle {
 }
 
 /// The request does not ask for a WebSocket.
-pub(super) struct NoUpgrade(pub(super) String);
+pub(crate) struct NoUpgrade(pub(crate) String);
 
 impl IntoResponse for NoUpgrade {
     fn into_response(self) -> Response {

@@ -19,6 +19,7 @@ use utoipa_swagger_ui::{Config, SwaggerUi};
 
 use super::App;
 use super::gzip::decompress_unless_accepted;
+use super::path_item::operations;
 use super::problem::Problem;
 
 const CONTRACT_PATH: &str = "/openapi.yaml";
@@ -86,6 +87,16 @@ pub(super) fn contract_head() -> utoipa::openapi::OpenApi {
 pub(super) fn complete(contract: &mut utoipa::openapi::OpenApi) {
     complete::complete(contract);
     share::share(contract);
+    drop_unused_tags(contract);
+}
+
+/// Removes the tags of the add-ons that this build lacks.
+fn drop_unused_tags(contract: &mut utoipa::openapi::OpenApi) {
+    let all = contract.paths.paths.values_mut().flat_map(operations);
+    let used: Vec<String> = all.filter_map(|(_, operation)| operation.tags.clone()).flatten().collect();
+    if let Some(tags) = &mut contract.tags {
+        tags.retain(|tag| used.contains(&tag.name));
+    }
 }
 
 /// The contract's text, the same byte for byte each time.

@@ -42,7 +42,7 @@ use crate::service::ServiceError;
 const MAX_STREAMS: usize = 256;
 /// How often a stream sends a ping, with the number of the last event: often enough for proxies that close connections after
 /// half a minute of silence.
-pub(super) const PING_INTERVAL: Duration = Duration::from_secs(15);
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(15);
 /// The media type of an event stream (WHATWG HTML, section 9.2).
 const EVENT_STREAM: &str = "text/event-stream";
 /// Keeps proxies from buffering an event stream.
@@ -50,7 +50,7 @@ const NO_BUFFERING: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
 
 /// The limit on concurrent streams, and the tickets that open them.
-pub(super) struct Streams {
+pub(crate) struct Streams {
     permits: Arc<Semaphore>,
     tickets: Tickets<VerifiedToken>,
 }
@@ -61,7 +61,7 @@ impl Streams {
     }
 
     /// Takes a permit for one more stream.
-    pub(super) fn permit(&self) -> Result<OwnedSemaphorePermit, Problem> {
+    pub(crate) fn permit(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let full =
             |_| Problem::new(ProblemCode::Overloaded, "there are as many event streams as there may be");
         Arc::clone(&self.permits).try_acquire_owned().map_err(full)
@@ -78,7 +78,7 @@ pub(super) struct Ticket {
 }
 
 /// Extractor: the request has an API token, or opens a WebSocket with a ticket, which stands for the token that has made it.
-pub(super) struct Watcher(pub(super) VerifiedToken);
+pub(crate) struct Watcher(pub(crate) VerifiedToken);
 
 impl FromRequestParts<App> for Watcher {
     type Rejection = Response;

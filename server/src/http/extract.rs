@@ -15,7 +15,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::directory::BlockId;
 use meetpoint_proto::id::TokenId;
-pub(super) use meetpoint_proto::number::whole;
+pub(crate) use meetpoint_proto::number::whole;
 use meetpoint_proto::{NodeId, addr, text};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeOwned, Error, MapAccess, Visitor};
@@ -37,7 +37,7 @@ use crate::util::page::MAX_LIMIT;
 const DEFAULT_LIMIT: u32 = 100;
 
 /// [`axum::Json`] for request bodies, which are objects.
-pub(super) struct Body<T>(pub(super) T);
+pub(crate) struct Body<T>(pub(crate) T);
 
 impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Body<T> {
     type Rejection = Problem;
@@ -102,15 +102,15 @@ pub(super) fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Optio
 /// [`axum::extract::Path`].
 #[derive(FromRequestParts)]
 #[from_request(via(axum::extract::Path), rejection(Problem))]
-pub(super) struct Path<T>(pub(super) T);
+pub(crate) struct Path<T>(pub(crate) T);
 
 /// [`axum::extract::Query`].
 #[derive(FromRequestParts)]
 #[from_request(via(axum::extract::Query), rejection(Problem))]
-pub(super) struct Query<T>(pub(super) T);
+pub(crate) struct Query<T>(pub(crate) T);
 
 /// The format of a list's cursors.
-pub(super) trait Cursor {
+pub(crate) trait Cursor {
     /// A regular expression that matches exactly the valid cursors.
     const PATTERN: Option<&str>;
 }
@@ -143,7 +143,7 @@ impl Cursor for u64 {
 /// The query parameters that select a page of a list with cursors of type `C`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, bound = "")]
-pub(super) struct PageQuery<C = String> {
+pub(crate) struct PageQuery<C = String> {
     limit: Option<u32>,
     after: Option<String>,
     #[serde(skip)]
@@ -178,7 +178,7 @@ impl<C> PageQuery<C> {
     }
 
     /// Reads limit and cursor.
-    pub(super) fn parse<T: std::str::FromStr>(&self) -> Result<(Option<T>, u32), Problem> {
+    pub(crate) fn parse<T: std::str::FromStr>(&self) -> Result<(Option<T>, u32), Problem> {
         let limit = self.limit.unwrap_or(DEFAULT_LIMIT);
         if !(1..=MAX_LIMIT).contains(&limit) {
             return Err(Problem::new(ProblemCode::BadLimit, format!("limit is {limit}")));
@@ -191,16 +191,16 @@ impl<C> PageQuery<C> {
 }
 
 /// Extractor: the request has the admin token. Holds the actor for the audit log.
-pub(super) struct Admin(pub(super) Actor);
+pub(crate) struct Admin(pub(crate) Actor);
 
 /// Extractor: the request has the viewer token or the admin token.
-pub(super) struct Reader;
+pub(crate) struct Reader;
 
 /// Extractor: like [`Reader`], and holds the token's role.
 pub(super) struct Caller(pub(super) Role);
 
 /// Why a request is refused.
-pub(super) enum Denied {
+pub(crate) enum Denied {
     /// The request has no valid token.
     Unauthorized(&'static str),
     /// The request's token does not allow the operation.

@@ -65,15 +65,13 @@ fn client(
     }
 }
 
-/// Visitors of published names may send any `Forwarded`, so only X-Forwarded-For counts for them.
-impl meetpoint_ingress::Proxies for TrustedProxies {
-    fn is_trusted(&self, ip: IpAddr) -> bool {
-        self.has(ip)
-    }
-
-    fn visitor(&self, proxy: SocketAddr, headers: &HeaderMap) -> Option<SocketAddr> {
-        Some(last_untrusted_hop(self, &in_lists(headers).ok()?).ok()?.unwrap_or(proxy))
-    }
+/// The client of a trusted proxy by X-Forwarded-For alone. `None` if that header is malformed.
+pub(crate) fn by_forwarded_for(
+    proxies: &TrustedProxies,
+    proxy: SocketAddr,
+    headers: &HeaderMap,
+) -> Option<SocketAddr> {
+    Some(last_untrusted_hop(proxies, &in_lists(headers).ok()?).ok()?.unwrap_or(proxy))
 }
 
 /// Searching from the end, the first hop that is not a trusted proxy. If all are trusted, the first hop.

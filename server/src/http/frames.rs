@@ -20,7 +20,7 @@ const CLOSE_DELAY: Duration = Duration::from_secs(1);
 
 /// Why a connection ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(crate) enum End {
     /// The client is gone.
     Gone,
     /// The server closes with a status code (RFC 6455, section 7.4.1) and a reason.
@@ -28,13 +28,13 @@ pub(super) enum End {
 }
 
 /// The end of a connection at the server's shutdown.
-pub(super) const STOPPING: End = End::Close(close_code::AWAY, "the server is going away");
+pub(crate) const STOPPING: End = End::Close(close_code::AWAY, "the server is going away");
 /// The end of a connection whose [right](super::right) has ended.
-pub(super) const REVOKED: End =
+pub(crate) const REVOKED: End =
     End::Close(close_code::POLICY, "the token was replaced, or the node was removed or renamed");
 
 /// Serves a WebSocket until it ends or the server halts.
-pub(super) fn upgrade<F: Future<Output = ()> + Send + 'static>(
+pub(crate) fn upgrade<F: Future<Output = ()> + Send + 'static>(
     upgrade: WebSocketUpgrade,
     app: &App,
     max_message_bytes: usize,
@@ -54,7 +54,7 @@ pub(super) fn upgrade<F: Future<Output = ()> + Send + 'static>(
 }
 
 /// Sends JSON.
-pub(super) async fn send(socket: &mut WebSocket, text: Bytes) -> Result<(), End> {
+pub(crate) async fn send(socket: &mut WebSocket, text: Bytes) -> Result<(), End> {
     // JSON is UTF-8.
     let text = Utf8Bytes::try_from(text).map_err(|_| End::Gone)?;
     match timeout(WRITE_TIMEOUT, socket.send(Message::Text(text))).await {
@@ -64,7 +64,7 @@ pub(super) async fn send(socket: &mut WebSocket, text: Bytes) -> Result<(), End>
 }
 
 /// Tells the client why the connection ends, and gives it time to read that.
-pub(super) async fn close(mut socket: WebSocket, end: End) {
+pub(crate) async fn close(mut socket: WebSocket, end: End) {
     let End::Close(code, reason) = end else { return };
     debug!(code, reason, "a connection of a program ends");
     let frame = CloseFrame { code, reason: reason.into() };
@@ -87,7 +87,7 @@ pub(super) fn error_text(error: &axum::Error) -> String {
 }
 
 /// Whether a message is longer than the connection takes.
-pub(super) fn is_too_long(error: &axum::Error) -> bool {
+pub(crate) fn is_too_long(error: &axum::Error) -> bool {
     let text = error_text(error);
     text.contains("too long") || text.contains("Space limit")
 }

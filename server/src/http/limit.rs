@@ -91,7 +91,7 @@ const UNAUTHENTICATED: Policy = Policy {
 };
 
 /// Limits the signatures that are made and verified for callers that have not authenticated.
-pub(super) struct UnauthenticatedLimiter(Mutex<Limiter>);
+pub(crate) struct UnauthenticatedLimiter(Mutex<Limiter>);
 
 impl Default for UnauthenticatedLimiter {
     fn default() -> Self {
@@ -102,7 +102,7 @@ impl Default for UnauthenticatedLimiter {
 impl UnauthenticatedLimiter {
     /// Counts a signature operation for a source, or refuses it with 429.
     #[expect(clippy::result_large_err, reason = "a handler's answer")]
-    pub(super) fn pass(&self, now: Instant, source: IpAddr) -> Result<(), Response> {
+    pub(crate) fn pass(&self, now: Instant, source: IpAddr) -> Result<(), Response> {
         let mut limiter = self.0.lock();
         match limiter.count(now, Key::source(source)) {
             Verdict::Pass { .. } => Ok(()),

@@ -16,8 +16,9 @@ use data_encoding::BASE64;
 use super::App;
 use super::extract::{Denied, Reader, UNKNOWN};
 use super::problem::{Problem, ProblemCode};
+use crate::addons;
 use crate::clock::UnixMs;
-use crate::metrics::{Format, Members, Snapshot};
+use crate::metrics::{Format, Members, Snapshot, registry};
 
 /// The route label of requests that match no route.
 const NO_ROUTE: &str = "none";
@@ -105,13 +106,15 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
     let machines = app.stun.machines.states().await.ok_or_else(gone)?;
     let is_leading = app.raft_group.leaderless_since.is_none();
     let certificate_ends_s = app.keys.identity.not_after_s();
+    let mut of_addons = registry();
+    addons::register_metrics(&app, &mut of_addons).await;
     let snapshot = Snapshot {
         machines,
         members,
         is_draining: app.lifecycle.drain.is_on(),
         is_leading,
         certificate_ends_s,
-        logs: app.logs.metrics().await.ok(),
+        of_addons,
     };
     let format = wanted(&headers);
     text_response(format, app.diagnostics.metrics.text(format, &snapshot))

@@ -7,17 +7,16 @@ mod api_tokens;
 pub(crate) mod arrival;
 mod audit;
 mod backup;
-mod blocks;
 mod clusters;
 pub(crate) mod control;
 mod cork;
 mod dashboard;
 mod docs;
-mod events;
-mod extract;
+pub(crate) mod events;
+pub(crate) mod extract;
 mod file_body;
-mod forwarded;
-mod frames;
+pub(crate) mod forwarded;
+pub(crate) mod frames;
 mod gzip;
 pub(crate) mod handoff;
 mod health;
@@ -26,34 +25,28 @@ mod invitations;
 mod leases;
 mod limit;
 mod logins;
-mod logs;
+pub(crate) mod member;
 mod members;
-mod messages;
 mod metrics;
 pub(crate) mod missing_relay;
-pub(crate) mod node;
-mod node_message;
-mod nodes;
-mod notifications;
+pub(crate) mod nodes;
 mod operations;
-mod path_alias;
-mod path_item;
+pub(crate) mod path_item;
 mod paths;
-mod peers;
 mod pending;
 mod plain;
-mod polling_sessions;
+pub(crate) mod polling_sessions;
 mod probes;
-mod problem;
+pub(crate) mod problem;
 pub(crate) mod process;
-mod publishing;
 pub(crate) mod raft_group;
 mod readiness_check;
 mod refusals;
 mod relay;
 mod retry_after;
 mod revocations;
-mod right;
+pub(crate) mod right;
+pub(crate) mod route_groups;
 mod secrets;
 mod seed_invitations;
 pub(crate) mod seed_links;
@@ -61,12 +54,11 @@ mod seed_proof;
 mod seeds;
 pub(crate) mod serve;
 mod servers;
-mod signed;
+pub(crate) mod signed;
 pub(crate) mod state;
 pub(crate) mod status;
 pub(crate) mod tls;
 mod tokens;
-mod tunnel;
 mod turn_socket;
 pub(crate) mod write_timeout;
 
@@ -80,9 +72,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::routing::{any, get, post};
-use meetpoint_ingress::tunnel_path;
-use meetpoint_proto::logs::session_path;
+use axum::routing::{any, post};
 use meetpoint_proto::wire::{CONTROL_PATH, polling};
 use tower::ServiceBuilder;
 use tower::limit::GlobalConcurrencyLimitLayer;
@@ -95,15 +85,12 @@ use tower_http::trace::TraceLayer;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use self::route_groups::{BulkRoutes, Routes};
 pub(crate) use self::state::App;
+use crate::addons;
 
 /// The largest request body. The largest valid one, a new join token, has under 1 KiB.
-const MAX_BODY_BYTES: usize = 64 * 1024;
-/// The largest body of a request that syncs blocks.
-const MAX_SYNC_BYTES: usize = meetpoint_proto::directory::sync::MAX_QUESTION_LEN;
-/// The largest body or WebSocket message with an entry of a log. JSON may spell each character in six bytes, which makes eight
-/// for each byte of a payload in base64.
-const MAX_ENTRY_BYTES: usize = 9 * meetpoint_proto::logs::MAX_PAYLOAD_LEN;
+pub(crate) const MAX_BODY_BYTES: usize = 64 * 1024;
 /// Time from the request's headers to the response's headers. The body does not count, so event streams stay open.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Concurrent requests, each counted until its response begins. They are short, so further ones are refused instead of queued.
@@ -140,25 +127,6 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(paths::explain))
         .routes(routes!(leases::list))
         .routes(routes!(leases::remove))
-        .routes(routes!(logs::list))
-        .routes(routes!(logs::get, logs::put, logs::delete))
-        .routes(routes!(logs::socket::open))
-        .routes(routes!(logs::groups::delete))
-        .routes(routes!(logs::groups::aside, logs::groups::dismiss))
-        .routes(routes!(logs::groups::retry))
-        .routes(routes!(logs::mailboxes::list))
-        .routes(routes!(logs::mailboxes::delete))
-        .routes(routes!(blocks::health::list, blocks::report))
-        .merge(path_alias::with_alias(routes!(blocks::get)))
-        .merge(path_alias::with_alias(routes!(blocks::metadata)))
-        .merge(path_alias::with_alias(routes!(blocks::update::heat)))
-        .merge(path_alias::with_alias(routes!(blocks::update::locate)))
-        .merge(path_alias::with_alias(routes!(peers::announce)))
-        .merge(path_alias::with_alias(routes!(peers::disconnect)))
-        .merge(path_alias::with_alias_at(routes!(peers::list), |_| "/node/peers".to_owned()))
-        .routes(routes!(node::info))
-        .routes(routes!(node::status))
-        .merge(path_alias::with_alias(routes!(messages::open)))
         .routes(routes!(revocations::list, revocations::tell))
         .routes(routes!(revocations::lift))
         .routes(routes!(refusals::list))
@@ -173,16 +141,11 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(pending::deny))
         .routes(routes!(secrets::list, secrets::add))
         .routes(routes!(secrets::remove))
-        .routes(routes!(publishing::publishers))
-        .routes(routes!(publishing::allow, publishing::deny))
-        .routes(routes!(publishing::publications))
-        .routes(routes!(publishing::release))
         .routes(routes!(api_tokens::list))
         .routes(routes!(api_tokens::replace))
         .routes(routes!(api_tokens::drop_before))
         .routes(routes!(events::watch))
         .routes(routes!(events::create_ticket))
-        .routes(routes!(notifications::list))
         .routes(routes!(operations::reload))
         .routes(routes!(operations::drain))
         .routes(routes!(servers::list))
@@ -204,19 +167,6 @@ fn relay_api() -> OpenApiRouter<App> {
         .routes(routes!(relay::end))
 }
 
-/// The contract's routes with a long timeout.
-fn slow_api() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(backup::make)).routes(routes!(notifications::test))
-}
-
-/// The contract's routes with a larger body limit.
-fn sync_api() -> OpenApiRouter<App> {
-    let routes = path_alias::with_alias(routes!(blocks::sync));
-    routes
-        .merge(path_alias::with_alias(routes!(blocks::copies::metadata)))
-        .merge(path_alias::with_alias(routes!(blocks::copies::temperature)))
-}
-
 /// The contract's routes for control channels by long polling. Each such node has a request that waits.
 fn polling_api() -> OpenApiRouter<App> {
     OpenApiRouter::new()
@@ -225,35 +175,39 @@ fn polling_api() -> OpenApiRouter<App> {
         .routes(routes!(control::polling::receive))
 }
 
-/// The contract's routes for the entries of logs. They have a body limit of their own, and wait for no request about the registry.
-fn entries_api() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(logs::entries::append, logs::entries::read, logs::entries::trim))
+/// The routes of the core and of the add-ons.
+fn all_routes() -> Routes {
+    let relay_sessions = polling_sessions::routes(polling::RELAY_PATH, post(turn_socket::open_polled));
+    let core = Routes {
+        api: api(),
+        slow: OpenApiRouter::new().routes(routes!(backup::make)),
+        polling: polling_api().merge(relay_sessions.into()),
+        upgrades: Router::new().route(CONTROL_PATH, any(control::upgrade)),
+        bulk: Vec::new(),
+    };
+    addons::routes().into_iter().fold(core, Routes::merge)
 }
 
 /// The REST contract, as YAML.
 pub(crate) fn contract() -> String {
-    let (_, mut contract) =
-        api().merge(slow_api()).merge(sync_api()).merge(polling_api()).merge(entries_api()).split_for_parts();
+    let mut contract = all_routes().into_openapi();
     docs::complete(&mut contract);
     docs::yaml(&contract)
 }
 
 /// The router of the listener for clients.
 fn router(app: App) -> Router {
+    let Routes { api, slow, polling: polls, upgrades, bulk } = all_routes();
     let no_store = header(CACHE_CONTROL, "no-store");
-    let api = Router::from(api()).layer(from_fn_with_state(app.clone(), servers::confirm));
+    let confirm = from_fn_with_state(app.clone(), servers::confirm);
+    let api = Router::from(api).layer(confirm.clone());
     let api = api.layer(from_fn_with_state(app.clone(), servers::ask_forwarding_server));
-    let sync = Router::from(sync_api()).layer(from_fn_with_state(app.clone(), servers::confirm));
-    let [api, sync, slow, polls, entries] = [
-        api,
-        sync,
-        Router::from(slow_api()),
-        Router::from(polling_api())
-            .merge(polling_sessions::routes(&session_path("{cluster}"), post(logs::session::open_polled)))
-            .merge(polling_sessions::routes(polling::RELAY_PATH, post(turn_socket::open_polled))),
-        Router::from(entries_api()),
-    ]
-    .map(|routes| routes.layer(no_store.clone()));
+    let [api, slow, polls] = [api, slow.into(), polls.into()].map(|routes| routes.layer(no_store.clone()));
+    let bulk = bulk.into_iter().map(|BulkRoutes { routes, max_body_bytes, confirms_leader }| {
+        let routes = Router::from(routes);
+        let routes = if confirms_leader { routes.layer(confirm.clone()) } else { routes };
+        bounded(routes.layer(no_store.clone()), MAX_REQUESTS, REQUEST_TIMEOUT, max_body_bytes)
+    });
     let outer = ServiceBuilder::new()
         .layer(from_fn_with_state(app.clone(), metrics::count))
         .layer(SetRequestIdLayer::x_request_id(MakeRequestUuid))
@@ -270,17 +224,13 @@ fn router(app: App) -> Router {
         .merge(dashboard::routes())
         .merge(seed_links::routes())
         .merge(problem::pages::routes())
-        .route(&tunnel_path("{cluster}"), get(tunnel::upgrade))
-        .route(&session_path("{cluster}"), get(logs::session::upgrade))
-        .route(CONTROL_PATH, any(control::upgrade));
+        .merge(upgrades);
     let caller = ServiceBuilder::new()
         .layer(from_fn(limit::head))
         .layer(from_fn_with_state(app.access.proxies.clone(), forwarded::resolve))
         .layer(from_fn_with_state(app.clone(), limit::rest));
     let routes = bounded(routes, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_BODY_BYTES);
-    routes
-        .merge(bounded(sync, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_SYNC_BYTES))
-        .merge(bounded(entries, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_ENTRY_BYTES))
+    bulk.fold(routes, Router::merge)
         .merge(bounded(slow, MAX_SLOW_REQUESTS, SLOW_REQUEST_TIMEOUT, MAX_BODY_BYTES))
         .merge(bounded(install::routes(), MAX_REQUESTS, SLOW_REQUEST_TIMEOUT, MAX_BODY_BYTES))
         .merge(bounded(polls, serve::MAX_CONNECTIONS, POLL_TIMEOUT, polling::MAX_BODY_BYTES))
@@ -335,6 +285,7 @@ fn span(request: &Request) -> tracing::Span {
 mod tests {
     use axum::body::{Body, Bytes};
     use axum::http::StatusCode;
+    use axum::routing::get;
     use http_body_util::BodyExt;
     use tower::ServiceExt;
 

@@ -390,6 +390,6 @@ pub(super) async fn end_session(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) fn parse_id(text: &str) -> Result<NodeId, Problem> {
+pub(crate) fn parse_id(text: &str) -> Result<NodeId, Problem> {
     text.parse().map_err(|error| Problem::new(ProblemCode::BadNodeId, format!("node id: {error}")))
 }

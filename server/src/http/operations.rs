@@ -61,7 +61,7 @@ impl App {
             addresses: &self.stun.addresses,
             machines: &self.stun.machines,
             broker: &self.broker,
-            notifier: &self.notifier,
+            addons: &self.addons,
             joining_connections: &self.access.joining_connections,
             connections: &self.access.connections,
             set_rest: &set_rest,

@@ -35,7 +35,7 @@ const MAX_WAIT: Duration = Duration::from_secs(8);
 
 /// The open sessions of one kind, by token.
 #[derive(Default, Clone)]
-pub(super) struct PollingSessions(Arc<Mutex<HashMap<String, Arc<Queues>>>>);
+pub(crate) struct PollingSessions(Arc<Mutex<HashMap<String, Arc<Queues>>>>);
 
 struct Queues {
     requests: Arc<Semaphore>,
@@ -65,7 +65,7 @@ fn ended() -> Problem {
 }
 
 /// The routes of sessions at `path`. The handler `open` gets [`PollingSessions`] as an extension.
-pub(super) fn routes(path: &str, open: MethodRouter<App>) -> Router<App> {
+pub(crate) fn routes(path: &str, open: MethodRouter<App>) -> Router<App> {
     let sessions = PollingSessions::default();
     Router::new()
         .route(&format!("{path}{SEND}"), post(send))
@@ -76,7 +76,7 @@ pub(super) fn routes(path: &str, open: MethodRouter<App>) -> Router<App> {
 
 impl PollingSessions {
     /// Starts a session that lasts as long as `serve` runs. Returns its token.
-    pub(super) fn open<Served: Future + Send + 'static>(
+    pub(crate) fn open<Served: Future + Send + 'static>(
         self,
         app: &App,
         serve: impl FnOnce(BoxStream<'static, Bytes>, PollSender<Bytes>) -> Served,

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 
 use super::readiness_check::Check;
 use crate::broker_channel::Gone;
-pub(super) use crate::problem_code::ProblemCode;
+pub(crate) use crate::problem_code::ProblemCode;
 use crate::service::ServiceError;
 
 /// The path of the problems' pages.

@@ -1,35 +1,28 @@
 //! The HTTP interface's view of the other servers, if this is one of several.
 
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
-use meetpoint_ingress::Ingress;
 use meetpoint_raft_types::ProcessResponse;
 pub(crate) use meetpoint_raft_types::{RemoveError, ServerState};
-use tokio::sync::watch;
 
 use super::arrival::Arrival;
-use super::control::link::ControlLink;
 use super::handoff::Handoff;
-use crate::addons::blocks::service::LedBlocks;
+use crate::addons;
 
 /// The other servers that share the registry, as this one knows them. Empty if it is the only server.
 #[derive(Clone, Default)]
 pub(crate) struct RaftGroup {
     pub(crate) handoff: Handoff<Arrival>,
     /// The links of the servers that hold control connections, this one included.
-    pub(crate) control_links: Handoff<ControlLink>,
-    /// The ingress to which other servers pass their visitors.
-    pub(crate) ingress: watch::Sender<Weak<Ingress>>,
+    #[cfg(feature = "replication")]
+    pub(crate) control_links: Handoff<super::control::link::ControlLink>,
     pub(crate) servers: Option<Arc<dyn Servers>>,
     /// The time since which no server leads.
     pub(crate) leaderless_since: Option<Instant>,
-    /// The directory of blocks, for the other servers to follow.
-    pub(crate) blocks: LedBlocks,
-    /// This server's copy of the logs, which it has whether it leads or not.
-    pub(crate) logs: Option<meetpoint_logs::Replica>,
+    pub(crate) addons: addons::Replicated,
 }
 
 /// The operator's view of the servers, and the changes that an operator can make. Only the leader has the full view.

@@ -18,13 +18,13 @@ use super::App;
 use super::extract::{Denied, UNKNOWN, bearer};
 use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
-use crate::addons::publish::store::Machine;
+use crate::store::nodes::Machine;
 
 /// The longest time between two checks of a token. Tokens are in memory, and also end by the wall clock, which no timer follows.
 const TOKEN_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The right that has opened a connection.
-pub(super) enum Right {
+pub(crate) enum Right {
     /// The admin token or the viewer token.
     Token(VerifiedToken),
     /// A node's registration under its name.
@@ -33,7 +33,7 @@ pub(super) enum Right {
 
 impl Right {
     /// Runs a connection. `None` if the right ends first; the connection is dropped then, whatever it waits for.
-    pub(super) async fn limit<T>(self, app: App, connection: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn limit<T>(self, app: App, connection: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             () = self.ended(app) => None,

@@ -9,24 +9,22 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::control::polling::PollingChannels;
-use super::node::Member;
+use super::member::Member;
 use super::problem::{Problem, ProblemCode};
 use super::raft_group::RaftGroup;
 use super::seed_links::Links;
 use super::status::StunPorts;
-use super::{events, health, limit, logs, messages, plain, retry_after, serve, signed};
+use super::{events, health, limit, plain, retry_after, serve};
+use crate::addons::Addons;
 use crate::addresses::AddressWatch;
 use crate::api_tokens::ApiTokens;
-use crate::addons::blocks::service::Blocks;
 use crate::broker_channel::BrokerHandle;
 use crate::config::AccessLimits;
 use crate::config_reload::ConfigReloader;
 use crate::drain::Drain;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
-use crate::addons::notify::notifier::Notifier;
 use crate::programs::Programs;
-use crate::addons::publish::publishing::Publishing;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::Service;
 use crate::trusted_proxies::TrustedProxies;
@@ -47,15 +45,11 @@ pub(crate) struct App(Arc<AppState>);
 pub(crate) struct AppState {
     pub(crate) service: Arc<Service>,
     pub(crate) broker: BrokerHandle,
-    pub(crate) blocks: Arc<Blocks>,
-    pub(crate) logs: meetpoint_logs::Logs,
+    pub(crate) addons: Addons,
     pub(crate) raft_group: RaftGroup,
     pub(crate) config_reloader: Arc<ConfigReloader>,
-    pub(crate) notifier: Arc<Notifier>,
     pub(crate) member: Member,
     pub(crate) programs: Programs,
-    /// `None` if this server has no public addresses.
-    pub(crate) publishing: Option<Arc<Publishing>>,
     pub(crate) links: Links,
     pub(crate) keys: Keys,
     pub(crate) stun: Stun,
@@ -83,7 +77,7 @@ pub(crate) struct Stun {
     pub(crate) addresses: AddressWatch,
 }
 
-/// Access control: limits on connections and requests, trusted proxies, and the cache of verified signatures.
+/// Access control: limits on connections and requests, and trusted proxies.
 pub(crate) struct Access {
     /// Limits the HTTP connections of all listeners.
     pub(super) connections: Arc<ConnectionLimiter>,
@@ -96,11 +90,8 @@ pub(crate) struct Access {
     pub(super) retry_after: retry_after::RetryScheduler,
     pub(super) rest: limit::RestLimiter,
     /// Limits the signatures that are made and verified for callers that have not authenticated.
-    pub(super) unauthenticated: limit::UnauthenticatedLimiter,
-    pub(super) streams: events::Streams,
-    pub(super) unsubscribed: messages::UnsubscribedPermits,
-    pub(super) node_sessions: logs::session::NodeSessions,
-    pub(super) signatures: signed::SignatureCache,
+    pub(crate) unauthenticated: limit::UnauthenticatedLimiter,
+    pub(crate) streams: events::Streams,
     pub(crate) proxies: Arc<TrustedProxies>,
 }
 
@@ -131,7 +122,7 @@ impl App {
 
     /// Runs a change to completion even if the client disconnects. Changes outside the registry (files, allocations, draining) need
     /// this; the registry's writer completes its transactions in any case.
-    pub(super) async fn finish<T, E>(
+    pub(crate) async fn finish<T, E>(
         &self,
         change: impl Future<Output = Result<T, E>> + Send + 'static,
     ) -> Result<T, Problem>
@@ -170,9 +161,6 @@ impl Access {
             rest: limit::RestLimiter::new(limits),
             unauthenticated: limit::UnauthenticatedLimiter::default(),
             streams: events::Streams::new(),
-            unsubscribed: messages::UnsubscribedPermits::default(),
-            node_sessions: logs::session::NodeSessions::default(),
-            signatures: signed::SignatureCache::default(),
             proxies: Arc::new(TrustedProxies::new(limits.trusted_proxies.clone())),
         }
     }

@@ -9,6 +9,7 @@
 //! [`reload`] decides when the files are read again.
 
 mod certificate;
+pub(crate) mod overdue;
 mod pem;
 mod reload;
 

@@ -7,7 +7,6 @@
 
 mod format;
 pub(crate) mod instruments;
-mod logs;
 mod machines;
 mod nat;
 pub(crate) mod process;
@@ -45,8 +44,7 @@ pub(crate) struct Snapshot {
     /// Whether this server can change the registry. Of several servers only the leader can.
     pub(crate) is_leading: bool,
     pub(crate) certificate_ends_s: Option<u64>,
-    /// `None` if the logs can't be read.
-    pub(crate) logs: Option<meetpoint_logs::Metrics>,
+    pub(crate) of_addons: Registry,
 }
 
 /// The numbers of connected members, by class.
@@ -85,7 +83,7 @@ impl Members {
 impl Metrics {
     /// Registers the instruments of the server's parts.
     pub(crate) fn new(sqlite: &SqliteTimes, lag: &StreamLag, meetings: &Meetings, data: PathBuf) -> Self {
-        let mut registry = Registry::with_prefix(PREFIX);
+        let mut registry = registry();
         sqlite.register(&mut registry);
         lag.register(&mut registry);
         meetings.register(&mut registry);
@@ -110,16 +108,20 @@ impl Metrics {
     /// # Errors
     /// None in practice: writing to a string does not fail.
     pub(crate) fn text(&self, format: Format, snapshot: &Snapshot) -> Result<String, std::fmt::Error> {
-        let mut state = Registry::with_prefix(PREFIX);
+        let mut state = registry();
         snapshot.members.register(&mut state);
         let draining = Gauge::<i64>::default();
         draining.set(i64::from(snapshot.is_draining));
         state.register("draining", "1 while the server drains before it stops", draining);
         process::register_certificate(&mut state, snapshot.certificate_ends_s);
-        snapshot.logs.inspect(|metrics| logs::register(&mut state, metrics));
         let [own, process] = process_registries(&snapshot.machines, &self.data, snapshot.is_leading);
-        encode(format, [&self.instruments, &state, &own, &process])
+        encode(format, [&self.instruments, &state, &snapshot.of_addons, &own, &process])
     }
+}
+
+/// An empty registry for the server's metrics.
+pub(crate) fn registry() -> Registry {
+    Registry::with_prefix(PREFIX)
 }
 
 /// The metrics of a server that does not lead: its relay, its disk and its process.
@@ -136,7 +138,7 @@ pub(crate) fn of_process(
 
 /// The metrics that every server has, leader or not.
 fn process_registries(machines: &[ShardState], data: &Path, is_leading: bool) -> [Registry; 2] {
-    let mut state = Registry::with_prefix(PREFIX);
+    let mut state = registry();
     let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
     state.register("build", "Version of the server", build);
     let leading = Gauge::<i64>::default();
@@ -164,5 +166,7 @@ fn encode<'a>(
     Ok(format.write(text))
 }
 
+// The dashboard and the alert rules query the metrics of the logs too.
 #[cfg(test)]
+#[cfg(feature = "logs")]
 mod tests;

@@ -37,8 +37,10 @@ fn text(format: Format, metrics: &Metrics) -> String {
         };
         2
     ];
+    let mut of_addons = registry();
+    crate::addons::logs::metrics::register(&mut of_addons, &meetpoint_logs::Metrics::default());
     let snapshot = Snapshot {
-        logs: Some(meetpoint_logs::Metrics::default()),
+        of_addons,
         machines,
         members: Members::default(),
         is_draining: false,

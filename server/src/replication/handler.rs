@@ -9,7 +9,7 @@ use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses
 use tokio::time::timeout;
 
 use super::blocks::{self, BlocksCopy};
-use super::leader_proxy::{HEAD_TIMEOUT, receive_client, site_of};
+use super::leader_proxy::{HEAD_TIMEOUT, mux_config, receive_client, site_of};
 use super::stun_router::StunRouter;
 use crate::broker_channel::Via;
 use crate::http::control::link::ControlLink;
@@ -43,11 +43,11 @@ impl Handler for PeerHandler {
                     stream,
                     via.clone(),
                     self.raft_group.handoff.clone(),
-                    self.raft_group.ingress.subscribe(),
+                    self.raft_group.addons.publish.subscribe(),
                 ),
             );
         };
-        mux::accept(channel.into_inner(), mux::between_servers(), serve).boxed()
+        mux::accept(channel.into_inner(), mux_config(), serve).boxed()
     }
 
     fn serve_control(
@@ -70,7 +70,7 @@ impl Handler for PeerHandler {
     }
 
     fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {
-        blocks::serve(&self.raft_group.blocks, channel).boxed()
+        blocks::serve(&self.raft_group.addons.blocks, channel).boxed()
     }
 
     fn serve_logs(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 
 use super::logs::LogServers;
 use super::{RaftServer, upgrade};
+use crate::addons::logs;
 use crate::server::{Server, StartError};
 
 /// The time limit for a majority to store the first entry of a new leader. Clients wait meanwhile.
@@ -22,7 +23,7 @@ impl RaftServer {
         }
         let _registry = self.consensus.lock_registry().await?;
         self.replicas.begin();
-        let mut server = match Server::bind_leading(self.config.clone(), self.leader_context.clone()).await {
+        let server = match Server::bind_leading(self.config.clone(), self.leader_context.clone()).await {
             Ok(server) => server,
             Err(error) if error.exit_code() == 2 => return Err(error),
             Err(error) => {
@@ -30,10 +31,8 @@ impl RaftServer {
                 return Ok(());
             }
         };
-        server.set_log_servers(Arc::new(LogServers {
-            consensus: self.consensus.clone(),
-            store: server.store().clone(),
-        }));
+        let servers = LogServers { consensus: self.consensus.clone(), store: server.store().clone() };
+        logs::set_servers(server.app(), Arc::new(servers));
         info!(http = %self.config.http, "this server leads");
         let keys = server.service().cache().relay_keys();
         // The upgrade uses the registry until this server leads no longer.

@@ -266,7 +266,7 @@ pub(super) async fn receive_client(
 }
 
 fn multiplex(channel: Channel, tasks: &Tasks) -> StreamOpener {
-    let (opener, running) = StreamOpener::new(channel.into_inner(), mux::between_servers());
+    let (opener, running) = StreamOpener::new(channel.into_inner(), mux_config());
     tasks.spawn("connection to the leader", running);
     opener
 }
@@ -281,4 +281,11 @@ pub(super) fn addresses_of(Site { stun, relay }: &Site) -> SiteAddresses {
 pub(super) fn site_of(SiteAddresses { stun, ips, tcp, tls }: SiteAddresses) -> Site {
     let server = |(primary, alternate, alternate_port)| StunServer { primary, alternate, alternate_port };
     Site { stun: stun.into_iter().map(server).collect(), relay: RelayAccess { ips, tcp, tls } }
+}
+
+/// The multiplexer's settings between servers. Both sides have proven the secret of all servers, so the buffers need no limit.
+pub(super) fn mux_config() -> yamux::Config {
+    let mut config = yamux::Config::default();
+    config.set_max_connection_receive_window(None).set_max_num_streams(MAX_CONNECTIONS);
+    config
 }

@@ -8,7 +8,8 @@ use meetpoint_logs::{Membership, ServerSet, Servers, Transport};
 use meetpoint_raft::Consensus;
 use tracing::warn;
 
-use crate::store::{Store, StoreError, log_holders};
+use crate::addons::logs::store as log_holders;
+use crate::store::{Store, StoreError};
 
 pub(super) struct LogServers {
     pub(super) consensus: Consensus,

@@ -44,8 +44,9 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
 
-use crate::addresses::AddressWatch;
+use crate::addons;
 use crate::addons::blocks::service::LedBlocks;
+use crate::addresses::AddressWatch;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
@@ -56,7 +57,7 @@ use crate::http::serve::PROTOCOLS;
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, bind_metrics, shown};
 use crate::relay::RunningTurn;
-use crate::server::{IngressSockets, LeaderContext, RunError, StartError, probe_address};
+use crate::server::{LeaderContext, RunError, StartError, probe_address};
 use crate::store::{OpenError, check_at_start, replica};
 use crate::unverified_tls::unverified_connector;
 use blocks::BlocksCopy;
@@ -98,7 +99,8 @@ impl RaftServer {
         let RaftSettings { addr, join, edge, secret } = settings;
         let (http, _) = bind_http_of(&config)?;
         config.http = http.local_addr()?;
-        let (metrics, public) = (bind_metrics(&config)?, IngressSockets::open(&config, None)?.sockets);
+        let metrics = bind_metrics(&config)?;
+        let addons = addons::Sockets::open(&config, None)?;
         let in_use = |source| ConfigError::Bind { flag: "--raft-addr", addr, source };
         let listener = TcpListener::bind(addr).await.map_err(in_use)?;
         let addresses = AddressWatch::start(&config).await?;
@@ -127,12 +129,7 @@ impl RaftServer {
         let turn = relay.running.handle.clone();
         let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone(), turn));
         let logs = meetpoint_logs::Replica::replicated(&config.data.join(files::LOGS_FOLDER));
-        let raft_group = RaftGroup {
-            servers: Some(Arc::new(consensus.clone())),
-            blocks: LedBlocks::new(&config.data),
-            logs: Some(logs.clone()),
-            ..RaftGroup::default()
-        };
+        let raft_group = group_of(&config, &consensus, &logs);
         let handler = PeerHandler {
             raft_group: raft_group.clone(),
             logs,
@@ -148,7 +145,7 @@ impl RaftServer {
             raft_group,
             http: Arc::new(http),
             metrics: metrics.map(Arc::new),
-            public,
+            addons,
             turn: relay.running.clone(),
         };
         Ok(Self {
@@ -253,7 +250,8 @@ impl RaftServer {
             (self.consensus.clone(), self.tasks.clone(), self.relay.running.clone());
         let leader_proxy =
             LeaderProxy::new(consensus, tasks, turn, self.process.clone(), handoff, self.front.clone());
-        let (public, for_visitors) = (&self.leader_context.public, leader_proxy.with_own_link());
+        let public = &self.leader_context.addons.publish.sockets;
+        let for_visitors = leader_proxy.with_own_link();
         // On a worker thread, an accepted connection needs no other thread to be woken.
         let following = CancellationToken::new();
         let accept = following.clone().run_until_cancelled_owned(leader_proxy.run(listener));
@@ -340,6 +338,18 @@ fn entry(config: &ServeConfig, addr: SocketAddr, is_edge: bool) -> Address {
     let seed = config.seeds.iter().find(|seed| seed.host == Host::Ip(addr.ip()));
     let name = seed.map_or_else(|| addr.to_string(), |seed| seed.name.to_string());
     Address { name, raft: addr.to_string(), is_edge }
+}
+
+fn group_of(config: &ServeConfig, consensus: &Consensus, logs: &meetpoint_logs::Replica) -> RaftGroup {
+    RaftGroup {
+        servers: Some(Arc::new(consensus.clone())),
+        addons: addons::Replicated {
+            blocks: LedBlocks::new(&config.data),
+            logs: Some(logs.clone()),
+            ..Default::default()
+        },
+        ..RaftGroup::default()
+    }
 }
 
 fn process_of(config: &ServeConfig, turn: &RunningTurn, consensus: Consensus, tls: TlsAcceptor) -> Process {

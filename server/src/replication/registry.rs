@@ -21,7 +21,8 @@ use tracing::warn;
 
 use crate::data_dir::DataDir;
 use crate::data_dir::files::{self, ENCLOSED_FILES};
-use crate::store::changeset::{self, Apply, JoinedChangesets};
+use crate::store::changeset::joined::JoinedChangesets;
+use crate::store::changeset::{self, Apply};
 use crate::store::older_schema::OlderSchema;
 use crate::store::{newest_schema, replica};
 

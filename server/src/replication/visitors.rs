@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use super::leader_proxy::{LeaderLink, LeaderProxy};
-use crate::config::ServeConfig;
 use crate::addons::publish::publishing::PublicSockets;
+use crate::config::ServeConfig;
 use crate::trusted_proxies::TrustedProxies;
 
 /// The visitors that one server passes on at a time.

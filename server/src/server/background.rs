@@ -1,4 +1,4 @@
-//! The server's background tasks, which serve no client: they watch addresses, certificate and seeds, notify the operator, and remove expired data.
+//! The server's background tasks, which serve no client: they watch addresses, certificate and seeds, and remove expired data.
 
 use std::sync::Arc;
 
@@ -13,9 +13,7 @@ use crate::clock::UnixMs;
 use crate::config::{SeedTiming, ServeConfig};
 use crate::data_dir::DataDir;
 use crate::http::App;
-use crate::identity::{Identity, Reloader};
-use crate::addons::notify::notifier::{Certificate, Notifier, Sources};
-use crate::addons::publish::publishing::Publishing;
+use crate::identity::Reloader;
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
 use crate::seeds::linker::Linker;
@@ -33,8 +31,6 @@ pub(super) struct Background {
     seed_timing: SeedTiming,
     revocation_pusher: RevocationPusher,
     registrar: Option<Registrar>,
-    /// `None` while no server leads, because each of them would tell the same.
-    notifier: Option<(Arc<Notifier>, Sources)>,
 }
 
 impl Background {
@@ -46,7 +42,8 @@ impl Background {
         data: &Arc<DataDir>,
         started: UnixMs,
     ) -> Self {
-        let (service, seed_identity) = (&app.service, &app.keys.seed_identity);
+        let service = &app.service;
+        let seed_identity = &app.keys.seed_identity;
         Self {
             address_notifier: AddressNotifier {
                 addresses: app.stun.addresses.clone(),
@@ -56,13 +53,7 @@ impl Background {
                 service: Arc::clone(service),
                 broker: app.broker.clone(),
             },
-            upkeep: Upkeep {
-                service: Arc::clone(service),
-                blocks: Arc::clone(&app.blocks),
-                logs: app.logs.clone(),
-                started,
-                audit_retention: config.audit_retention,
-            },
+            upkeep: Upkeep { app: app.clone(), started, audit_retention: config.audit_retention },
             certificate_reloader: Reloader {
                 identity: Arc::clone(&app.keys.identity),
                 data: Arc::clone(data),
@@ -76,11 +67,6 @@ impl Background {
             ),
             revocation_pusher: RevocationPusher::new(service, seed_identity),
             registrar: registrar(config, verdict, seed_identity),
-            notifier: app
-                .raft_group
-                .leaderless_since
-                .is_none()
-                .then(|| (Arc::clone(&app.notifier), notify_sources(config, app))),
         }
     }
 
@@ -98,44 +84,5 @@ impl Background {
         if let Some(registrar) = self.registrar {
             supervisor.spawn("registration as a seed", registrar.run(stop.clone()));
         }
-        if let Some((notifier, sources)) = self.notifier {
-            supervisor.spawn("notifications", notifier.run(sources, stop.clone()));
-        }
     }
-}
-
-/// The parts of the server that notifications are about.
-fn notify_sources(config: &ServeConfig, app: &App) -> Sources {
-    let (identity, drain) = (Arc::clone(&app.keys.identity), app.lifecycle.drain.clone());
-    let publishing = app.publishing.clone();
-    Sources {
-        broker: app.broker.clone(),
-        data: config.data.clone(),
-        certificates: vec![
-            Box::new(move |now| own_certificate(&identity, now).into_iter().collect()),
-            Box::new(move |now| {
-                publishing.iter().flat_map(|publishing| ingress_certificates(publishing, now)).collect()
-            }),
-        ],
-        is_draining: Box::new(move || drain.is_on()),
-    }
-}
-
-/// The certificates of published names that end soon, or can't be ordered.
-fn ingress_certificates(publishing: &Publishing, now: UnixMs) -> Vec<Certificate> {
-    let given = publishing.given_certificate().and_then(|given| own_certificate(given, now));
-    let given = given.map(|given| Certificate { name: "the published names".to_owned(), ..given });
-    let ordered = publishing.failing_certificates().into_iter().map(|(name, status)| Certificate {
-        name: name.to_string(),
-        not_after: status.not_after_s.map(|seconds| UnixMs(seconds.cast_signed() * 1_000)),
-        reason: status.error,
-    });
-    ordered.chain(given).collect()
-}
-
-/// The server's certificate, if it has ended or ends soon.
-fn own_certificate(identity: &Identity, now: UnixMs) -> Option<Certificate> {
-    let (not_after, reason) = identity.expiry(now)?;
-    let name = identity.host().map_or_else(|| "the server".to_owned(), ToString::to_string);
-    Some(Certificate { name, not_after: Some(not_after), reason })
 }

@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use meetpoint_ingress::Entrypoint;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken};
@@ -68,14 +67,15 @@ impl Info {
         join_token: Option<JoinToken>,
         new_admin_token: Option<Secret>,
     ) -> Self {
+        let [public_https, public_http] = sockets.addons.public_addrs();
         Self {
             http: sockets.http_shown,
             http_ips: reachable_ips(sockets),
             url: url(config, sockets, &decision.verdict),
             stun: sockets.listen_addrs.stun_servers(sockets.external()),
             metrics: sockets.metrics.as_ref().and_then(|socket| socket.local_addr().ok()),
-            public_https: sockets.ingress.sockets.addr(Entrypoint::Https),
-            public_http: sockets.ingress.sockets.addr(Entrypoint::Http),
+            public_https,
+            public_http,
             stun_tcp: sockets.listen_addrs.tcp.clone(),
             stun_tls: sockets.listen_addrs.tls.clone(),
             effective: cluster.effective,

@@ -3,8 +3,8 @@
 use std::net::TcpListener;
 use std::sync::Arc;
 
+use crate::addons;
 use crate::http::raft_group::RaftGroup;
-use crate::addons::publish::publishing::PublicSockets;
 use crate::relay::RunningTurn;
 use crate::store::Replicas;
 
@@ -18,7 +18,6 @@ pub(crate) struct LeaderContext {
     pub(crate) http: Arc<TcpListener>,
     /// The listener of `--metrics`.
     pub(crate) metrics: Option<Arc<TcpListener>>,
-    /// The listeners for visitors.
-    pub(crate) public: PublicSockets,
+    pub(crate) addons: addons::Sockets,
     pub(crate) turn: RunningTurn,
 }

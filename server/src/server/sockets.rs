@@ -6,7 +6,8 @@ use std::sync::Arc;
 use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
 
-use super::{IngressSockets, LeaderContext, StartError};
+use super::{LeaderContext, StartError};
+use crate::addons;
 use crate::addresses::AddressWatch;
 use crate::config::{ConfigError, ServeConfig};
 use crate::identity::Identity;
@@ -22,7 +23,7 @@ pub(crate) struct Sockets {
     pub(crate) http_shown: SocketAddr,
     pub(crate) listen_addrs: ListenAddrs,
     pub(crate) turn: Turn,
-    pub(crate) ingress: IngressSockets,
+    pub(crate) addons: addons::Sockets,
     pub(crate) addresses: AddressWatch,
 }
 
@@ -57,8 +58,8 @@ impl Sockets {
         let http_addr = http.local_addr().map_err(wrong)?;
         listen_addrs.missing.extend(missing);
         let http_shown = shown(http_addr, config.listens_by_default.http);
-        let ingress = IngressSockets::open(config, leader_context.map(|context| &context.public))?;
-        Ok(Self { http, http_addr, http_shown, metrics, listen_addrs, turn, ingress, addresses })
+        let addons = addons::Sockets::open(config, leader_context.map(|context| &context.addons))?;
+        Ok(Self { http, http_addr, http_shown, metrics, listen_addrs, turn, addons, addresses })
     }
 
     /// The public address of this server, if the machine does not have it itself.

@@ -1,7 +1,6 @@
 //! The steps of a start: decides the cluster's type, registers the cluster and its seeds, and makes the settings of the
 //! parts.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -20,7 +19,6 @@ use crate::config::{ConfigError, RegisterWith, ServeConfig};
 use crate::data_dir::{DataDir, check_files, files};
 use crate::http::raft_group::RaftGroup;
 use crate::identity::Identity;
-use crate::addons::notify::notifier::Notifier;
 use crate::restore;
 use crate::secrets;
 use crate::seeds::registrar::Registrar;
@@ -184,17 +182,6 @@ pub(super) async fn open_service(
         );
     }
     Ok(Arc::new(service))
-}
-
-/// Opens the notifier. Notifications name the server by its own seed, or else by its listener.
-pub(super) async fn open_notifier(
-    config: &ServeConfig,
-    service: &Arc<Service>,
-    verdict: &Verdict,
-    http: SocketAddr,
-) -> Result<Arc<Notifier>, ServiceError> {
-    let name = own_seed(config, verdict).map_or_else(|| http.to_string(), |seed| seed.host.to_string());
-    Notifier::open(Arc::clone(service), UnixMs::now(), name, config.notify.clone()).await.map(Arc::new)
 }
 
 /// Writes this run's first entry to the audit log, with the flags that decide which nodes are admitted.

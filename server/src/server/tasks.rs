@@ -14,15 +14,15 @@ use crate::http::state::Lifecycle;
 
 /// The server's tasks, and the tokens that tell them to end.
 #[derive(Default)]
-pub(super) struct Tasks {
+pub(crate) struct Tasks {
     /// Tasks that run as long as the server, such as the registry's writer, the broker and the listeners.
-    pub(super) core: TaskTracker,
+    pub(crate) core: TaskTracker,
     /// Tasks of connections and joins.
-    pub(super) work: TaskTracker,
+    pub(crate) work: TaskTracker,
     /// First stage: no new connections are accepted, and the nodes are notified.
-    pub(super) soft: CancellationToken,
+    pub(crate) soft: CancellationToken,
     /// Second stage: everything that still runs ends.
-    pub(super) hard: CancellationToken,
+    pub(crate) hard: CancellationToken,
 }
 
 impl Tasks {
@@ -39,7 +39,7 @@ impl Tasks {
 }
 
 /// Reports the first of the long-lived tasks that returns or panics. Dropping it leaves the tasks running on their tracker.
-pub(super) struct Supervisor {
+pub(crate) struct Supervisor {
     tracker: TaskTracker,
     /// Each resolves to its task's name.
     ends: FuturesUnordered<BoxFuture<'static, &'static str>>,
@@ -51,7 +51,7 @@ impl Supervisor {
     }
 
     /// Starts a task that must run until the shutdown. `name` becomes part of [`RunError::TaskEnded`].
-    pub(super) fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let handle = self.tracker.spawn(task);
         self.watch(handle.map(move |_| name));
     }

@@ -1,21 +1,19 @@
-//! Periodic removal of expired data. From the registry: credential secrets that no credential needs any more, ephemeral nodes that did
-//! not come back after a restart, and old audit entries. From the block directory: expired blocks, and the locations of nodes that are
-//! gone.
+//! Periodic removal of expired data: credential secrets that no credential needs any more, ephemeral nodes that did not come back after a
+//! restart, old audit entries, and the data of add-ons.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::addons::blocks::service::Blocks;
+use crate::addons;
 use crate::clock::UnixMs;
-use crate::service::Service;
+use crate::http::App;
 
 /// How long the nodes of an earlier run have to come back, before ephemeral ones and the locations of absent ones are forgotten. The
 /// audit log is not shortened earlier either, because all nodes rejoin after a start.
-const RETURN_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const RETURN_TIMEOUT: Duration = Duration::from_secs(600);
 /// How often to look for credential secrets that are no longer needed: it compares a few numbers in memory.
 const RETIRE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after the registry has failed to drop a secret.
@@ -24,22 +22,16 @@ const RETIRE_PAUSE: Duration = Duration::from_secs(60);
 const SHORTEN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// The pause between two transactions that drop many entries, so that others can write.
 const SHORTEN_PAUSE: Duration = Duration::from_millis(200);
-/// How often expired entries are removed from the block directory.
-const TIDY_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the last-seen time of present nodes is stored. Without it, a node that has been present for weeks would count as absent for
 /// weeks after a crash of the server.
 const NOTE_INTERVAL: Duration = Duration::from_secs(60 * 60);
-/// How often to look for logs whose cluster is gone.
-const ORPHAN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The delay of the full registry check, because all nodes rejoin after a start.
 const CHECK_DELAY: Duration = Duration::from_secs(60);
 
-/// Removes expired rows and blocks from time to time.
+/// Removes expired data from time to time.
 pub(super) struct Upkeep {
-    pub(super) service: Arc<Service>,
-    pub(super) blocks: Arc<Blocks>,
-    pub(super) logs: meetpoint_logs::Logs,
+    pub(super) app: App,
     /// When the server started.
     pub(super) started: UnixMs,
     /// How long entries of the audit log are kept; `None`: for ever.
@@ -54,11 +46,9 @@ impl Upkeep {
                 self.retire_secrets(),
                 self.forget_unseen(),
                 self.shorten_audit(),
-                self.tidy_blocks(),
-                self.forget_locations(),
                 self.note_present(),
                 self.check_registry(),
-                self.delete_orphaned_logs(),
+                addons::upkeep(&self.app),
             )
         };
         stop.run_until_cancelled(work).await;
@@ -70,7 +60,7 @@ impl Upkeep {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;
-            if let Err(error) = self.service.drop_unneeded_relay_secrets(UnixMs::now()).await {
+            if let Err(error) = self.app.service.drop_unneeded_relay_secrets(UnixMs::now()).await {
                 warn!(%error, "a credential secret that is no longer needed could not be removed, and is still accepted");
                 sleep(RETIRE_PAUSE).await;
             }
@@ -80,7 +70,7 @@ impl Upkeep {
     /// Forgets, once, the ephemeral nodes of an earlier run that did not come back.
     async fn forget_unseen(&self) {
         sleep(RETURN_TIMEOUT).await;
-        match self.service.forget_unseen(self.started).await {
+        match self.app.service.forget_unseen(self.started).await {
             Ok(0) => {}
             Ok(forgotten) => info!(forgotten, "ephemeral nodes that did not come back are forgotten"),
             Err(error) => warn!(%error, "ephemeral nodes that did not come back are still registered"),
@@ -94,7 +84,7 @@ impl Upkeep {
         loop {
             days.tick().await;
             loop {
-                match self.service.shorten_audit(UnixMs::now(), keep).await {
+                match self.app.service.shorten_audit(UnixMs::now(), keep).await {
                     Ok(true) => sleep(SHORTEN_PAUSE).await,
                     Ok(false) => break,
                     Err(error) => {
@@ -105,49 +95,10 @@ impl Upkeep {
         }
     }
 
-    /// Forgets blocks that have expired.
-    async fn tidy_blocks(&self) {
-        let mut tick = interval(TIDY_INTERVAL);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tick.tick().await;
-            if let Err(error) = self.blocks.tidy(UnixMs::now()).await {
-                warn!(%error, "the directory of blocks still has what has expired");
-            }
-        }
-    }
-
-    /// Forgets the block locations of nodes that are gone.
-    async fn forget_locations(&self) {
-        let mut tick = interval_at(Instant::now() + RETURN_TIMEOUT, TIDY_INTERVAL);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tick.tick().await;
-            match self.blocks.forget_gone(UnixMs::now()).await {
-                Ok(0) => {}
-                Ok(forgotten) => info!(forgotten, "locations of blocks at nodes that are gone are forgotten"),
-                Err(error) => {
-                    warn!(%error, "the directory of blocks still has locations at nodes that are gone");
-                }
-            }
-        }
-    }
-
-    /// Deletes the logs that the removal of their cluster has left behind. The first day's delay protects the logs of a server that was started
-    /// without its registry by mistake.
-    async fn delete_orphaned_logs(&self) {
-        loop {
-            sleep(ORPHAN_INTERVAL).await;
-            if let Err(error) = self.logs.retain_clusters(|key| self.service.has_logs_of(key)).await {
-                warn!(%error, "the logs of removed clusters may still take space");
-            }
-        }
-    }
-
     /// Checks the whole registry once. The start has checked only a part.
     async fn check_registry(&self) {
         sleep(CHECK_DELAY).await;
-        if let Err(error) = self.service.check_registry().await {
+        if let Err(error) = self.app.service.check_registry().await {
             warn!(%error, "the registry could not be checked for damage");
         }
     }
@@ -159,7 +110,7 @@ impl Upkeep {
         loop {
             tick.tick().await;
             let now = UnixMs::now();
-            if let Err(error) = self.service.note_present(now, now.minus(NOTE_INTERVAL)).await {
+            if let Err(error) = self.app.service.note_present(now, now.minus(NOTE_INTERVAL)).await {
                 warn!(%error, "the registry does not know which nodes are present");
             }
         }

@@ -17,8 +17,9 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::audit::{Action, Actor};
 use super::{DEFAULT_CLUSTER, Service, ServiceError};
+use crate::addons::{self, absent};
 use crate::clock::UnixMs;
-use crate::data_dir::files::{ENCLOSED_FILES, LOGS_FOLDER};
+use crate::data_dir::files::ENCLOSED_FILES;
 use crate::data_dir::{DataDir, DataError};
 use crate::secrets;
 use crate::store::StoreError;
@@ -47,6 +48,7 @@ impl Service {
         actor: Actor,
         fingerprint: Fingerprint,
     ) -> Result<Backup, ServiceError> {
+        absent::check_data(self.data.path())?;
         let permit = Arc::clone(&self.backups).try_acquire_owned();
         let permit = permit.map_err(|_| ServiceError::BackupRuns)?;
         // Recorded before the snapshot, so that the backup has the entry.
@@ -64,8 +66,8 @@ impl Service {
             fingerprint: fingerprint.to_string(),
         };
         backup::enclose(&draft.0, &label, files).await?;
-        let logs = self.data.file(LOGS_FOLDER);
-        let finish = move || meetpoint_logs::add_to_backup(&logs, &draft.0).and_then(|()| draft.finish());
+        let data = self.data.path().to_owned();
+        let finish = move || addons::add_to_backup(&data, &draft.0).and_then(|()| draft.finish());
         let finished = tokio::task::spawn_blocking(finish).await;
         let (file, bytes, sha256) =
             finished.map_err(|_| StoreError::Closed)?.map_err(ServiceError::BackupFile)?;

@@ -3,6 +3,7 @@
 use meetpoint_proto::{Code, NamePattern, NodeId, NodeName, SeedAddr, SeedName, TokenScope};
 use thiserror::Error;
 
+use crate::addons::absent::MissingFeature;
 use crate::problem_code::ProblemCode;
 use crate::secrets::SecretsError;
 use crate::store::StoreError;
@@ -150,6 +151,8 @@ pub(crate) enum ServiceError {
     ApiTokenFile(SecretsError),
     #[error("a backup is being made or downloaded")]
     BackupRuns,
+    #[error(transparent)]
+    MissingFeature(#[from] MissingFeature),
     #[error("the backup's file: {0}")]
     BackupFile(std::io::Error),
     #[error("the system gives no randomness")]
@@ -229,6 +232,7 @@ impl ServiceError {
             Self::GivenToken(_) => (P::GivenToken, None),
             Self::NoTokenBefore => (P::NoTokenBefore, None),
             Self::BackupRuns => (P::BackupRuns, None),
+            Self::MissingFeature(_) => (P::Storage, None),
             Self::Random(_) => (P::Internal, None),
             Self::SeedRefused { code, .. } | Self::ClusterRule(code) => (P::of_rule(*code), Some(*code)),
             Self::BackupFile(error) if error.kind() == std::io::ErrorKind::StorageFull => (P::DiskFull, None),

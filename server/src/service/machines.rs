@@ -11,12 +11,16 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError, revocations};
+use crate::addons;
 use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, NodeRow};
-use crate::addons::publish::store::{self, Subject};
 use crate::store::tokens::{self, TokenRow};
 use crate::store::{StoreError, Tx};
+
+/// The key in a node's metadata by which a command says that it uses a machine's key only for a while. The value is the command's name.
+/// Such a node is not reported as offline when it leaves.
+pub const COMMAND_METADATA: &str = "meetpoint.command";
 
 /// Whether this is the name of a command's temporary node: the command with eight random letters, or `invite` with a token's id.
 #[must_use]
@@ -59,7 +63,7 @@ async fn has_lasting_key(tx: &mut Tx, cluster: ClusterId, token: &TokenId) -> Re
 }
 
 /// The own token of a node's machine; `None` if the node came by a shared token or by another right.
-pub(super) async fn own_token(
+pub(crate) async fn own_token(
     tx: &mut Tx,
     cluster: ClusterId,
     node: &NodeId,
@@ -95,12 +99,7 @@ async fn replace(
 ) -> Result<(), ServiceError> {
     let node = nodes::find(&mut **tx, cluster.id, &id).await?.ok_or(ServiceError::UnknownNode)?;
     let successor = successor(tx, cluster.id, &node).await?;
-    let publishers = publishing::publishers(&mut **tx).await?;
-    let of = |subject| publishers.iter().find(|row| (row.cluster, row.subject) == (cluster.id, subject));
-    // The new machine's key is not known yet, so its token gets the grant.
-    if let Some(row) = of(Subject::Node(id)).or_else(|| of(Subject::Token(node.token?))) {
-        publishing::put_publisher(tx, cluster.id, Subject::Token(successor), &row.grant).await?;
-    }
+    addons::machine_replaced(tx, cluster.id, &node, successor).await?;
     let mut keys = vec![id];
     if let Some(token) = own_token(tx, cluster.id, &id).await? {
         tokens::revoke(tx, cluster.id, &token, now.0).await?;
@@ -113,7 +112,6 @@ async fn replace(
             json!({ "with_nodes": true }),
         )
         .await?;
-        publishing::delete_publisher(tx, cluster.id, Subject::Token(token)).await?;
         keys = nodes::by_token(&mut **tx, cluster.id, &token).await?;
     }
     revocations::remove(tx, now, actor, cluster, keys).await?;

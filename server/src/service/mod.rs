@@ -20,13 +20,10 @@ mod foreign;
 mod joins;
 mod leases;
 mod logins;
-mod logs;
-mod machines;
+pub(crate) mod machines;
 mod node_acts;
-mod notifications;
 mod publisher;
-mod publishing;
-mod register;
+pub(crate) mod register;
 mod registration;
 mod registry;
 mod relay;
@@ -57,8 +54,7 @@ pub(crate) use clusters::{Cluster, Clusters, Established, establish_cluster, est
 pub(crate) use error::ServiceError;
 pub(crate) use foreign::{Foreign, ForeignClusters, establish_foreign};
 pub(crate) use logins::{Invitation, LoginOutcome};
-pub use machines::is_temporary_name;
-pub(crate) use register::Registrant;
+pub use machines::{COMMAND_METADATA, is_temporary_name};
 pub(crate) use relay::{
     DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN, MAX_PASSWORD_LEN, MAX_SECRET_LEN,
     MIN_PASSWORD_LEN,
@@ -205,6 +201,11 @@ impl Service {
     /// The rows of the registry that are kept in memory.
     pub(crate) fn cache(&self) -> &Cache {
         &self.cache
+    }
+
+    /// The registry, for the use cases of add-ons.
+    pub(crate) fn store(&self) -> &Store {
+        &self.store
     }
 
     /// The hub of the event stream.

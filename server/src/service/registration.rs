@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{Service, ServiceError};
-use crate::addons::publish::store::Machine;
+use crate::store::clusters::ClusterId;
+use crate::store::nodes::{self, Machine};
 
 /// The delay before a registry that could not be read is asked again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -45,6 +46,17 @@ impl Watchers {
 }
 
 impl Service {
+    /// A node that is registered, and whose session the operator has not ended.
+    pub(crate) async fn machine(
+        &self,
+        cluster: ClusterId,
+        id: NodeId,
+    ) -> Result<Option<Machine>, ServiceError> {
+        let row = self.store.timed(nodes::find(self.store.reads(), cluster, &id)).await?;
+        let row = row.filter(|row| row.session_expires_ms.is_some());
+        Ok(row.map(|row| Machine { cluster, id, name: row.name, token: row.token }))
+    }
+
     /// A node that may open connections by its key.
     pub(crate) async fn registered(&self, cluster: &str, id: NodeId) -> Result<Machine, ServiceError> {
         self.machine(self.cluster(cluster)?.id, id).await?.ok_or(ServiceError::UnknownNode)

@@ -139,6 +139,12 @@ impl Opened {
         Ok(counts)
     }
 
+    /// The names of the backup's tables.
+    pub(crate) async fn tables(&mut self) -> Result<Vec<String>, StoreError> {
+        let names = sqlx::query_scalar("SELECT name FROM sqlite_schema WHERE type = 'table'");
+        Ok(names.fetch_all(&mut self.0).await?)
+    }
+
     /// The enclosed files of the data directory.
     pub(crate) async fn files(&mut self) -> Result<Vec<Enclosed>, StoreError> {
         let rows = sqlx::query("SELECT name, content FROM backup_files ORDER BY name").fetch_all(&mut self.0);

@@ -7,11 +7,10 @@
 //! Changesets are applied on a connection without foreign keys, because rows that a cascade has removed are in the changeset too. The changeset of an
 //! older server has fewer columns; the other columns keep their values.
 
-mod joined;
+pub(crate) mod joined;
 
 use std::collections::BTreeMap;
 
-pub(crate) use joined::JoinedChangesets;
 pub(crate) use meetpoint_raft_types::{Changeset, TableChanges, Value};
 use sqlx::sqlite::{SqliteArguments, SqliteRow};
 use sqlx::{AssertSqlSafe, Row, SqliteConnection, TypeInfo, ValueRef};

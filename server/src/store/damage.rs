@@ -14,7 +14,7 @@ use crate::util::page::Page;
 
 /// A column, as `table.column`, whose value does not parse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Unparsed(pub(super) &'static str);
+pub(crate) struct Unparsed(pub(crate) &'static str);
 
 /// A row that does not parse.
 #[derive(Debug, Clone, PartialEq, Eq)]

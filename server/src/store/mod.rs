@@ -14,12 +14,9 @@ mod damage;
 pub(crate) mod decisions;
 pub(crate) mod foreign;
 pub(crate) mod leases;
-pub(crate) mod log_holders;
 pub(crate) mod nodes;
-pub(crate) mod notifications;
 pub(crate) mod older_schema;
 pub(crate) mod pending;
-pub(crate) mod publishing;
 pub(crate) mod relay;
 pub(crate) mod replica;
 pub(crate) mod revocations;
@@ -46,8 +43,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::metrics::instruments::{SqliteOp, SqliteTimes};
 pub(crate) use check::check_at_start;
-pub(crate) use damage::Damaged;
-use damage::{Unparsed, parse_page, parse_rows, with_id, with_name};
+pub(crate) use damage::{Damaged, Unparsed};
+use damage::{parse_page, parse_rows, with_id, with_name};
 pub(crate) use tx::{Change, NodeChange, Rows, Tx};
 use writer::Writer;
 pub(crate) use writer::{Commit, Ended, Job, Replicas};
@@ -341,12 +338,12 @@ async fn peek(path: &Path, table: &str) -> Result<Option<SqliteConnection>, Open
 }
 
 /// Reads a fixed-size blob.
-fn bytes<const N: usize>(column: &'static str, blob: &[u8]) -> Result<[u8; N], Unparsed> {
+pub(crate) fn bytes<const N: usize>(column: &'static str, blob: &[u8]) -> Result<[u8; N], Unparsed> {
     blob.try_into().map_err(|_| Unparsed(column))
 }
 
 /// Parses a column of text.
-fn parse_text<T: std::str::FromStr>(column: &'static str, text: &str) -> Result<T, Unparsed> {
+pub(crate) fn parse_text<T: std::str::FromStr>(column: &'static str, text: &str) -> Result<T, Unparsed> {
     text.parse().map_err(|_| Unparsed(column))
 }
 

@@ -39,6 +39,15 @@ pub(crate) struct NodeRow {
     pub(crate) last_seen_ms: i64,
 }
 
+/// A registered node that may open connections by its key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Machine {
+    pub(crate) cluster: ClusterId,
+    pub(crate) id: NodeId,
+    pub(crate) name: NodeName,
+    pub(crate) token: Option<TokenId>,
+}
+
 struct Raw {
     node_id: Vec<u8>,
     name: String,

@@ -30,42 +30,42 @@ enum Opened {
     Polling,
 }
 
-/// A handler's file in `src/http`, its path, and how it is opened.
+/// A handler's file in `src`, its path, and how it is opened.
 type Route = (&'static str, &'static str, Opened);
 
 const BY_TOKEN: [Route; 6] = [
-    ("events.rs", "/v1/events", Opened::EventStream),
-    ("events/socket.rs", "/v1/events", Opened::Socket),
-    ("events/socket.rs", "/v1/events", Opened::SocketByTicket),
-    ("messages.rs", "/v1/clusters/default/messages", Opened::Socket),
-    ("messages.rs", "/messages", Opened::SocketByTicket),
-    ("logs/socket.rs", "/v1/clusters/default/logs/orders/socket", Opened::Socket),
+    ("http/events.rs", "/v1/events", Opened::EventStream),
+    ("http/events/socket.rs", "/v1/events", Opened::Socket),
+    ("http/events/socket.rs", "/v1/events", Opened::SocketByTicket),
+    ("addons/blocks/http/messages.rs", "/v1/clusters/default/messages", Opened::Socket),
+    ("addons/blocks/http/messages.rs", "/messages", Opened::SocketByTicket),
+    ("addons/logs/http/socket.rs", "/v1/clusters/default/logs/orders/socket", Opened::Socket),
 ];
 const BY_NODE: [Route; 3] = [
-    ("messages.rs", "/v1/clusters/default/messages", Opened::Socket),
-    ("logs/session.rs", "/v1/clusters/default/log-session", Opened::Socket),
-    ("logs/session.rs", "/v1/clusters/default/log-session", Opened::Polling),
+    ("addons/blocks/http/messages.rs", "/v1/clusters/default/messages", Opened::Socket),
+    ("addons/logs/http/session.rs", "/v1/clusters/default/log-session", Opened::Socket),
+    ("addons/logs/http/session.rs", "/v1/clusters/default/log-session", Opened::Polling),
 ];
 /// The other files with long-lived connections.
 const OTHERS: [&str; 11] = [
     // `a_backup_breaks_off_with_its_token`
-    "backup.rs",
+    "http/backup.rs",
     // The relay ends these as any stream: `relay_streams_end_with_their_node_or_secret`.
-    "turn_socket.rs",
+    "http/turn_socket.rs",
     // The broker ends control channels of all transports: `removed_node_is_refused_and_members_are_notified`.
-    "control.rs",
-    "control/link/upgrade.rs",
-    "control/polling.rs",
+    "http/control.rs",
+    "http/control/link/upgrade.rs",
+    "http/control/polling.rs",
     // `tests/tests/publishing/access.rs`
-    "tunnel.rs",
+    "addons/publish/http/tunnel.rs",
     // `a_stolen_seed_has_no_secret_of_the_service_and_ends_when_it_is_deleted`
-    "seed_links.rs",
+    "http/seed_links.rs",
     // Downloads of the program need no right.
-    "install.rs",
+    "http/install.rs",
     // These have no route of their own.
-    "file_body.rs",
-    "frames.rs",
-    "right.rs",
+    "http/file_body.rs",
+    "http/frames.rs",
+    "http/right.rs",
 ];
 
 /// The source files that upgrade a connection, stream a response or open a session.
@@ -92,10 +92,11 @@ fn long_lived(path: PathBuf) -> Vec<PathBuf> {
 
 #[test]
 fn every_long_lived_route_is_listed() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/http");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let listed = BY_TOKEN.iter().chain(&BY_NODE).map(|route| route.0).chain(OTHERS);
     let listed: BTreeSet<_> = listed.map(|file| folder.join(file)).collect();
-    let found: BTreeSet<_> = long_lived(folder).into_iter().collect();
+    let found: BTreeSet<_> =
+        ["http", "addons"].into_iter().flat_map(|part| long_lived(folder.join(part))).collect();
     let differing: Vec<_> = found.symmetric_difference(&listed).collect();
     assert!(differing.is_empty(), "end the connections of {differing:?} by `Right`, and list them here");
 }

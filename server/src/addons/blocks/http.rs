@@ -2,9 +2,15 @@
 //!
 //! Nodes authenticate by signature, operators by API token.
 
-pub(super) mod copies;
-pub(super) mod health;
-pub(super) mod update;
+mod copies;
+mod health;
+mod messages;
+mod node;
+mod node_message;
+mod path_alias;
+mod peers;
+mod signed;
+mod update;
 
 use std::collections::BTreeMap;
 
@@ -20,20 +26,52 @@ use meetpoint_proto::{Code, NodeId};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
-use crate::http::App;
-use crate::http::extract::{Body, Path};
-use super::http::path_alias::{BlockPath, ClusterPath};
-use crate::http::problem::{Problem, ProblemCode};
-use super::http::signed::{Caller, SignedBody, read, signature, signer, with_body};
+pub(super) use self::messages::UnsubscribedPermits;
+use self::path_alias::{BlockPath, ClusterPath, with_alias, with_alias_at};
+pub(super) use self::signed::SignatureCache;
+use self::signed::{Caller, SignedBody, read, with_body};
 use super::service::{BlocksError, Found};
 use crate::broker_channel::Gone;
 use crate::clock::UnixMs;
+use crate::http::App;
+use crate::http::extract::{Body, Path};
+use crate::http::problem::{Problem, ProblemCode};
+use crate::http::route_groups::{BulkRoutes, Routes};
+use crate::http::signed::{signature, signer};
+
+/// The largest body of a request that syncs blocks.
+const MAX_SYNC_BYTES: usize = meetpoint_proto::directory::sync::MAX_QUESTION_LEN;
+
+pub(crate) fn routes() -> Routes {
+    let api = OpenApiRouter::new()
+        .routes(routes!(health::list, report))
+        .merge(with_alias(routes!(get)))
+        .merge(with_alias(routes!(metadata)))
+        .merge(with_alias(routes!(update::heat)))
+        .merge(with_alias(routes!(update::locate)))
+        .merge(with_alias(routes!(peers::announce)))
+        .merge(with_alias(routes!(peers::disconnect)))
+        .merge(with_alias_at(routes!(peers::list), |_| "/node/peers".to_owned()))
+        .routes(routes!(node::info))
+        .routes(routes!(node::status))
+        .merge(with_alias(routes!(messages::open)));
+    let comparisons = BulkRoutes {
+        routes: with_alias(routes!(sync))
+            .merge(with_alias(routes!(copies::metadata)))
+            .merge(with_alias(routes!(copies::temperature))),
+        max_body_bytes: MAX_SYNC_BYTES,
+        confirms_leader: true,
+    };
+    Routes { api, bulk: vec![comparisons], ..Routes::default() }
+}
 
 /// A block with its holders, temperature and metadata.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct BlockView {
+struct BlockView {
     /// The block's id, as the application chose it.
     #[schema(example = "films/1")]
     block_id: String,
@@ -48,7 +86,7 @@ pub(super) struct BlockView {
 /// A node that has a block.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct HolderView {
+struct HolderView {
     /// The node's id.
     node_id: String,
     /// The node's name.
@@ -68,7 +106,7 @@ pub(super) struct HolderView {
 /// The metadata that nodes have reported for a block. Times are milliseconds since 1970.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct MetadataView {
+struct MetadataView {
     /// The block's length in bytes.
     size: Option<u64>,
     /// `sha256:` and the hash of the block's content, in hexadecimal.
@@ -88,7 +126,7 @@ pub(super) struct MetadataView {
 
 /// The result of a batch of updates.
 #[derive(Serialize, ToSchema)]
-pub(super) struct AcceptedView {
+struct AcceptedView {
     /// The batch was known already, and nothing has changed.
     repeated: bool,
     /// The number of accepted updates.
@@ -99,7 +137,7 @@ pub(super) struct AcceptedView {
 
 /// A rejected update.
 #[derive(Serialize, ToSchema)]
-pub(super) struct RejectedView {
+struct RejectedView {
     /// The update's index in the batch, from 0.
     index: usize,
     /// The reason for the rejection.
@@ -146,7 +184,7 @@ impl From<Found> for BlockView {
 /// The differences between a node's blocks and the directory's record of them, in a range of hashes.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SyncView {
+struct SyncView {
     /// The number of the node's blocks that the directory has in the range. If it is 0, the node has to report all.
     known: usize,
     /// The estimated number of differences, if they exceed the sketch's capacity. Both lists are empty then.
@@ -174,7 +212,7 @@ impl From<Answer> for SyncView {
         (status = OK, body = AcceptedView, description = "Stored")
     )
 )]
-pub(super) async fn report(
+async fn report(
     State(app): State<App>,
     Path(cluster): Path<String>,
     Body(body): Body<SignedBody>,
@@ -182,7 +220,7 @@ pub(super) async fn report(
     let now = UnixMs::now();
     let (node, signed) = body.verify(now)?;
     let batch: RawBatch = read(&signed.payload)?;
-    Ok(Json(app.blocks.report(&cluster, node, now, batch).await?.into()))
+    Ok(Json(app.blocks().report(&cluster, node, now, batch).await?.into()))
 }
 
 /// Compares a node's blocks with the directory.
@@ -197,7 +235,7 @@ pub(super) async fn report(
         (status = OK, body = SyncView, description = "The differences, or how many there are")
     )
 )]
-pub(super) async fn sync(
+async fn sync(
     State(app): State<App>,
     Path(ClusterPath { cluster }): Path<ClusterPath>,
     uri: Uri,
@@ -208,7 +246,7 @@ pub(super) async fn sync(
     let node = signer(signature(&headers).ok_or_else(unsigned)?, &with_body(&Method::POST, &uri, &body))?;
     let invalid = || Problem::new(ProblemCode::Invalid, "the body is not a range and a sketch");
     let question = Question::decode(&body).ok_or_else(invalid)?;
-    Ok(Json(app.blocks.compare(&cluster, node, question).await?.into()))
+    Ok(Json(app.blocks().compare(&cluster, node, question).await?.into()))
 }
 
 /// Shows a block with its present holders, nearest first.
@@ -222,7 +260,7 @@ pub(super) async fn sync(
         (status = OK, body = BlockView, description = "The block")
     )
 )]
-pub(super) async fn get(
+async fn get(
     Caller(caller): Caller,
     State(app): State<App>,
     Path(place): Path<BlockPath>,
@@ -239,7 +277,7 @@ pub(super) async fn get(
         (status = OK, body = MetadataView, description = "The block's metadata")
     )
 )]
-pub(super) async fn metadata(
+async fn metadata(
     Caller(caller): Caller,
     State(app): State<App>,
     Path(place): Path<BlockPath>,
@@ -251,7 +289,7 @@ pub(super) async fn metadata(
 async fn find(app: &App, caller: Option<NodeId>, place: &BlockPath) -> Result<Found, Problem> {
     let id: BlockId =
         place.block.parse().map_err(|error| Problem::new(ProblemCode::Invalid, format!("block: {error}")))?;
-    let found = app.blocks.find(&place.cluster, &id, caller, UnixMs::now()).await?;
+    let found = app.blocks().find(&place.cluster, &id, caller, UnixMs::now()).await?;
     found.ok_or_else(|| Problem::new(ProblemCode::UnknownBlock, format!("no node has said anything of {id}")))
 }
 

@@ -4,29 +4,63 @@
 //! * `session`: the connection of the SDK. `socket`: the WebSocket of other programs.
 
 mod audit;
-pub(super) mod entries;
-pub(super) mod groups;
-pub(super) mod mailboxes;
+mod entries;
+mod groups;
+mod mailboxes;
 mod query;
-pub(super) mod session;
-pub(super) mod socket;
+mod session;
+mod socket;
 mod views;
 
 use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use axum::{Json, Router, routing};
 use meetpoint_logs::ChangeError;
-use meetpoint_proto::logs::{Change, Limit, Refusal};
+use meetpoint_proto::logs::{Change, Limit, Refusal, session_path};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use self::audit::Audited;
+pub(super) use self::session::NodeSessions;
 use self::views::{LogPage, LogSettings, LogView};
-use crate::http::App;
+use crate::clock::UnixMs;
 use crate::http::extract::{Admin, Body, PageQuery, Path, Query, Reader};
 use crate::http::problem::{Problem, ProblemCode};
-use crate::clock::UnixMs;
+use crate::http::route_groups::{BulkRoutes, Routes};
+use crate::http::{App, polling_sessions};
 use crate::service::Actor;
+
+/// The largest body or WebSocket message with an entry of a log. JSON may spell each character in six bytes, which makes eight
+/// for each byte of a payload in base64.
+const MAX_ENTRY_BYTES: usize = 9 * meetpoint_proto::logs::MAX_PAYLOAD_LEN;
+
+pub(crate) fn routes() -> Routes {
+    let api = OpenApiRouter::new()
+        .routes(routes!(list))
+        .routes(routes!(get, put, delete))
+        .routes(routes!(socket::open))
+        .routes(routes!(groups::delete))
+        .routes(routes!(groups::aside, groups::dismiss))
+        .routes(routes!(groups::retry))
+        .routes(routes!(mailboxes::list))
+        .routes(routes!(mailboxes::delete));
+    // Entries wait for no request about the registry.
+    let entries = BulkRoutes {
+        routes: OpenApiRouter::new().routes(routes!(entries::append, entries::read, entries::trim)),
+        max_body_bytes: MAX_ENTRY_BYTES,
+        confirms_leader: false,
+    };
+    let path = session_path("{cluster}");
+    Routes {
+        api,
+        polling: polling_sessions::routes(&path, routing::post(session::open_polled)).into(),
+        upgrades: Router::new().route(&path, routing::get(session::upgrade)),
+        bulk: vec![entries],
+        ..Routes::default()
+    }
+}
 
 /// Lists the logs of a cluster, with their groups.
 #[utoipa::path(
@@ -34,7 +68,7 @@ use crate::service::Actor;
     params(PageQuery),
     responses((status = OK, body = LogPage, description = "A page of logs"))
 )]
-pub(super) async fn list(
+async fn list(
     _: Reader,
     State(app): State<App>,
     Path(cluster): Path<String>,
@@ -42,10 +76,10 @@ pub(super) async fn list(
 ) -> Result<Json<LogPage>, Problem> {
     let (after, limit) = page.parse::<String>()?;
     let cluster = app.service.log_operator(&cluster)?.cluster;
-    let logs = app.logs.list(cluster, &after.unwrap_or_default(), limit as usize).await?;
+    let logs = app.logs().list(cluster, &after.unwrap_or_default(), limit as usize).await?;
     let mut next = logs.last().map(|last| last.name.clone());
     if let Some(last) = &next
-        && app.logs.list(cluster, last, 1).await?.is_empty()
+        && app.logs().list(cluster, last, 1).await?.is_empty()
     {
         next = None;
     }
@@ -57,12 +91,12 @@ pub(super) async fn list(
     get, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "get_log", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = LogView, description = "The log"))
 )]
-pub(super) async fn get(
+async fn get(
     _: Reader,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
 ) -> Result<Json<LogView>, Problem> {
-    Ok(Json(app.logs.describe(app.service.log_operator(&cluster)?.cluster, &log).await?.into()))
+    Ok(Json(app.logs().describe(app.service.log_operator(&cluster)?.cluster, &log).await?.into()))
 }
 
 /// Creates a log, or replaces its settings.
@@ -73,7 +107,7 @@ pub(super) async fn get(
     request_body = LogSettings,
     responses((status = OK, body = LogView, description = "The log as it is now"))
 )]
-pub(super) async fn put(
+async fn put(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
@@ -88,7 +122,7 @@ pub(super) async fn put(
     delete, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "delete_log", security(("admin" = [])),
     responses((status = NO_CONTENT, description = "Deleted"))
 )]
-pub(super) async fn delete(
+async fn delete(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
@@ -100,7 +134,8 @@ pub(super) async fn delete(
 async fn operate(app: &App, actor: Actor, cluster: &str, change: Change) -> Result<StatusCode, Problem> {
     let caller = app.service.log_operator(cluster)?;
     let audited = Audited::of(app.service.cluster(cluster)?.name.as_str(), &change);
-    let (logs, service) = (app.logs.clone(), Arc::clone(&app.service));
+    let logs = app.logs().clone();
+    let service = Arc::clone(&app.service);
     let done = app.finish(async move {
         logs.change(&caller, change).await?;
         let Some(Audited { action, target, detail }) = audited else { return Ok(()) };

@@ -5,7 +5,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
-pub(super) fn register(registry: &mut Registry, metrics: &Metrics) {
+pub(crate) fn register(registry: &mut Registry, metrics: &Metrics) {
     let Metrics { totals, quota, is_writable, appended, expired, refused_full } = *metrics;
     let gauges = [
         ("logs", "Logs of all clusters", totals.logs),

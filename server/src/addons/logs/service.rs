@@ -2,9 +2,9 @@
 
 use meetpoint_logs::{Caller, ClusterKey, Member};
 
-use crate::service::clusters::Cluster;
+use crate::service::Cluster;
 use crate::service::{Service, ServiceError};
-use crate::addons::publish::store::Machine;
+use crate::store::nodes::Machine;
 
 impl Service {
     /// An operator who asks about the logs of a cluster whose home this server is.
@@ -27,12 +27,6 @@ impl Service {
 /// The first eight bytes of a cluster's public key, which this server has made at random.
 fn cluster_key(cluster: &Cluster) -> ClusterKey {
     ClusterKey(
-        cluster
-            .key
-            .verifying_key()
-            .as_bytes()
-            .iter()
-            .take(8)
-            .fold(0, |key, byte| (key << 8) | i64::from(*byte)),
+        cluster.public_key().as_bytes().iter().take(8).fold(0, |key, byte| (key << 8) | i64::from(*byte)),
     )
 }

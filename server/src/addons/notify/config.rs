@@ -129,7 +129,7 @@ pub(crate) struct NotifyRules {
 }
 
 impl NotifyArgs {
-    pub(super) fn validate(self) -> Result<NotifySettings, ConfigError> {
+    pub(crate) fn validate(self) -> Result<NotifySettings, ConfigError> {
         let channels = channels::of(&self)?;
         let roots = self.notify_ca.as_deref().map_or_else(|| Ok(Vec::new()), roots)?;
         let is_chosen = !self.notify_kinds.is_empty();

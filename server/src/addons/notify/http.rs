@@ -7,18 +7,27 @@ use axum::extract::State;
 use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
+use super::config::{Channel, ChannelKind};
+use super::notifier::{Delivery, DeliveryState};
+use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::Admin;
 use crate::http::problem::Problem;
-use crate::clock::UnixMs;
-use crate::config::{Channel, ChannelKind};
-use super::notifier::{Delivery, DeliveryState};
+use crate::http::route_groups::Routes;
 use crate::service::Action;
+
+pub(crate) fn routes() -> Routes {
+    let api = OpenApiRouter::new().routes(routes!(list));
+    let slow = OpenApiRouter::new().routes(routes!(test));
+    Routes { api, slow, ..Routes::default() }
+}
 
 /// The channels, and their deliveries.
 #[derive(Serialize, ToSchema)]
-pub(super) struct NotificationsView {
+struct NotificationsView {
     /// The configured channels.
     channels: Vec<ChannelView>,
     /// The deliveries that wait, and the last 100 that have ended. Newest first.
@@ -60,7 +69,7 @@ struct DeliveryView {
 
 /// The outcome of a test.
 #[derive(Serialize, ToSchema)]
-pub(super) struct ChannelTestList {
+struct ChannelTestList {
     /// One for each configured channel.
     items: Vec<ChannelTest>,
 }
@@ -83,11 +92,11 @@ struct ChannelTest {
     get, path = "/v1/notifications", tag = "status", operation_id = "list_notifications", security(("admin" = [])),
     responses((status = OK, body = NotificationsView, description = "The channels and deliveries"))
 )]
-pub(super) async fn list(_: Admin, State(app): State<App>) -> Json<NotificationsView> {
+async fn list(_: Admin, State(app): State<App>) -> Json<NotificationsView> {
     let view = |channel: &Channel| ChannelView { channel: channel.kind(), receiver: channel.receiver() };
     Json(NotificationsView {
-        channels: app.notifier.settings().channels.iter().map(view).collect(),
-        deliveries: app.notifier.deliveries().into_iter().map(DeliveryView::from).collect(),
+        channels: app.notifier().settings().channels.iter().map(view).collect(),
+        deliveries: app.notifier().deliveries().into_iter().map(DeliveryView::from).collect(),
     })
 }
 
@@ -98,13 +107,10 @@ pub(super) async fn list(_: Admin, State(app): State<App>) -> Json<Notifications
     post, path = "/v1/notifications/test", tag = "status", operation_id = "test_notifications", security(("admin" = [])),
     responses((status = OK, body = ChannelTestList, description = "The outcome on each channel"))
 )]
-pub(super) async fn test(
-    Admin(actor): Admin,
-    State(app): State<App>,
-) -> Result<Json<ChannelTestList>, Problem> {
+async fn test(Admin(actor): Admin, State(app): State<App>) -> Result<Json<ChannelTestList>, Problem> {
     let now = UnixMs::now();
     app.service.note(now, actor, Action::NotificationTest, "server".to_owned(), json!({})).await?;
-    let items = app.notifier.test(now).await?.into_iter().map(|(channel, outcome)| ChannelTest {
+    let items = app.notifier().test(now).await?.into_iter().map(|(channel, outcome)| ChannelTest {
         channel: channel.kind(),
         receiver: channel.receiver(),
         error: outcome.err().map(|failure| failure.for_admin()),

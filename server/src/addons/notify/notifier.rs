@@ -24,17 +24,16 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::config::{Channel, ChannelKind, NotifySettings};
 use crate::clock::{self, UnixMs};
-use crate::config::{Channel, ChannelKind, NotifySettings};
 use crate::service::{Service, ServiceError};
 use crate::store::StoreError;
 use crate::util::random;
 use ledger::Ledger;
 use notification::{Content, Notification};
 pub(crate) use outbox::{Delivery, DeliveryState, Failure};
-pub use survey::COMMAND_METADATA;
+pub(crate) use survey::Sources;
 use survey::Survey;
-pub(crate) use survey::{Certificate, Sources};
 
 /// Surveys within the time of `--notify-offline-after`.
 const SURVEYS_PER_OFFLINE_TIME: u32 = 20;

@@ -2,8 +2,8 @@
 
 use sqlx::{SqliteConnection, SqliteExecutor};
 
-use crate::store::StoreError;
 use crate::clock::UnixMs;
+use crate::store::StoreError;
 
 /// What has been told about a subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -84,7 +84,7 @@ pub struct PublicSettings {
 
 impl PublicArgs {
     /// The settings; `None` if nothing can be published.
-    pub(super) fn settings(self) -> Option<PublicSettings> {
+    pub(crate) fn settings(self) -> Option<PublicSettings> {
         let ends_tls = self.public_proxy == Some(PublicProxy::Http);
         let https =
             self.public_https.or((self.public_domain.is_some() && !ends_tls).then_some(DEFAULT_HTTPS));

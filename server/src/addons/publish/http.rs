@@ -1,29 +1,44 @@
 //! REST: who may publish, and what is published.
 
-use axum::Json;
+mod tunnel;
+
 use axum::extract::State;
 use axum::http::StatusCode;
-use meetpoint_ingress::{AccessKeys, Ingress, MAX_PUBLICATIONS};
+use axum::{Json, Router, routing};
+use meetpoint_ingress::{AccessKeys, Ingress, MAX_PUBLICATIONS, tunnel_path};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
+use super::publishing::{Published, unix_ms};
+use super::store::{Grant, PublisherRow};
+use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::{Admin, Body, Path, Reader, whole};
 use crate::http::problem::{Problem, ProblemCode};
-use crate::clock::UnixMs;
-use super::publishing::{Published, unix_ms};
+use crate::http::route_groups::Routes;
 use crate::service::ServiceError;
-use super::store::{Grant, PublisherRow};
 
 const DEFAULT_MAX_ADDRESSES: u32 = 10;
 const DEFAULT_MAX_CONNECTIONS: u32 = 4_096;
 /// The patterns of one grant. They fit one entry of the audit log.
 const MAX_PATTERNS: usize = 24;
 
+pub(crate) fn routes() -> Routes {
+    let api = OpenApiRouter::new()
+        .routes(routes!(publishers))
+        .routes(routes!(allow, deny))
+        .routes(routes!(publications))
+        .routes(routes!(release));
+    let upgrades = Router::new().route(&tunnel_path("{cluster}"), routing::get(tunnel::upgrade));
+    Routes { api, upgrades, ..Routes::default() }
+}
+
 /// The addresses that a machine may publish, and its limits.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct NewPublisher {
+struct NewPublisher {
     /// Labels below the public domain, full names and ports. The first label may have one `*`. `OFFER-MACHINE` is always allowed. If absent
     /// or empty: any free label below the public domain, and any free public port.
     #[serde(default)]
@@ -41,7 +56,7 @@ pub(super) struct NewPublisher {
 
 /// A machine that may publish, or a join token whose machines may.
 #[derive(Serialize, ToSchema)]
-pub(super) struct PublisherView {
+struct PublisherView {
     /// The machine's id, or `token:` and the token's id.
     publisher: String,
     /// The machine's name, or the token's label.
@@ -56,14 +71,14 @@ pub(super) struct PublisherView {
 
 /// All who may publish.
 #[derive(Serialize, ToSchema)]
-pub(super) struct PublisherList {
+struct PublisherList {
     /// By name.
     items: Vec<PublisherView>,
 }
 
 /// A published offer.
 #[derive(Serialize, ToSchema)]
-pub(super) struct PublicationView {
+struct PublicationView {
     /// A host name, or a port of the server.
     address: String,
     /// The URL for visitors; null for a port.
@@ -94,7 +109,7 @@ pub(super) struct PublicationView {
 
 /// The public addresses of a cluster.
 #[derive(Serialize, ToSchema)]
-pub(super) struct PublicationList {
+struct PublicationList {
     /// The server's --public-domain.
     domain: Option<String>,
     /// Whether the server takes visitors by HTTPS.
@@ -171,7 +186,7 @@ impl TryFrom<NewPublisher> for Grant {
     get, path = "/v1/clusters/{cluster}/publishers", tag = "publishing", operation_id = "list_publishers", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = PublisherList, description = "All who may publish"))
 )]
-pub(super) async fn publishers(
+async fn publishers(
     _: Reader,
     State(app): State<App>,
     Path(cluster): Path<String>,
@@ -191,7 +206,7 @@ pub(super) async fn publishers(
     request_body = NewPublisher,
     responses((status = OK, body = PublisherView, description = "The grant"))
 )]
-pub(super) async fn allow(
+async fn allow(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, publisher)): Path<(String, String)>,
@@ -211,7 +226,7 @@ pub(super) async fn allow(
     params(("publisher" = String, Path, description = "The machine's name or id, or `token:` and a join token's id", example = "alice")),
     responses((status = NO_CONTENT, description = "Taken back"))
 )]
-pub(super) async fn deny(
+async fn deny(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, publisher)): Path<(String, String)>,
@@ -230,7 +245,7 @@ async fn put_in_force<T: Send + 'static>(
     app: &App,
     change: impl Future<Output = Result<T, ServiceError>> + Send + 'static,
 ) -> Result<T, Problem> {
-    let publishing = app.publishing.clone();
+    let publishing = app.publishing().cloned();
     app.finish(async move {
         let changed = change.await?;
         if let Some(publishing) = publishing {
@@ -248,14 +263,14 @@ async fn put_in_force<T: Send + 'static>(
     get, path = "/v1/clusters/{cluster}/publications", tag = "publishing", operation_id = "list_publications", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = PublicationList, description = "The public addresses"))
 )]
-pub(super) async fn publications(
+async fn publications(
     _: Reader,
     State(app): State<App>,
     Path(cluster): Path<String>,
 ) -> Result<Json<PublicationList>, Problem> {
     let cluster = app.service.cluster(&cluster)?.id;
-    let space = app.publishing.as_ref().map(|publishing| &publishing.space);
-    let published = app.publishing.iter().flat_map(|publishing| publishing.published());
+    let space = app.publishing().map(|publishing| &publishing.space);
+    let published = app.publishing().into_iter().flat_map(|publishing| publishing.published());
     Ok(Json(PublicationList {
         domain: space.and_then(|space| space.domain.as_ref()).map(ToString::to_string),
         https: space.is_some_and(|space| space.has_https),
@@ -275,14 +290,14 @@ pub(super) async fn publications(
     params(("address" = String, Path, description = "The host name, its label below the public domain, or the port", example = "photos")),
     responses((status = NO_CONTENT, description = "Freed"))
 )]
-pub(super) async fn release(
+async fn release(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, address)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
     app.service.cluster(&cluster)?;
     let (publishing, address) =
-        app.publishing.clone().zip(address.parse().ok()).ok_or(ServiceError::UnknownPublication)?;
+        app.publishing().cloned().zip(address.parse().ok()).ok_or(ServiceError::UnknownPublication)?;
     app.finish(async move { publishing.release(actor, &cluster, address).await }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -25,12 +25,12 @@ use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
 
+use super::config::PublicSettings;
+use super::store::{PublicationRow, PublisherRow};
 use crate::clock::UnixMs;
-use crate::config::PublicSettings;
 use crate::identity::Identity;
 use crate::service::{Actor, Service, ServiceError};
 use crate::store::clusters::ClusterId;
-use super::store::{PublicationRow, PublisherRow};
 use crate::trusted_proxies::TrustedProxies;
 pub(crate) use rules::AddressSpace;
 use rules::{Request, Settlement, Verdict, grant_of};

@@ -1,15 +1,16 @@
 //! Use cases for public addresses: the operator's grants, and the registry's memory of addresses and certificates.
 
 use meetpoint_ingress::Address;
-use meetpoint_proto::NodeId;
+use meetpoint_proto::id::TokenId;
 use serde_json::json;
 
+use super::store::{self, Grant, PublicationRow, PublisherRow, Subject};
+use crate::clock::UnixMs;
 use crate::service::audit::{Action, Actor, record};
 use crate::service::{Service, ServiceError, machines};
-use crate::clock::UnixMs;
+use crate::store::Tx;
 use crate::store::clusters::ClusterId;
-use crate::store::nodes;
-use super::store::{self, Grant, Machine, PublicationRow, PublisherRow, Subject};
+use crate::store::nodes::NodeRow;
 
 /// The grants of all clusters.
 const MAX_PUBLISHERS: usize = 1_000;
@@ -17,7 +18,7 @@ const MAX_PUBLISHERS: usize = 1_000;
 impl Service {
     /// The grants of all clusters.
     pub(crate) async fn publishers(&self) -> Result<Vec<PublisherRow>, ServiceError> {
-        Ok(self.store.timed(publishing::publishers(self.store.reads())).await?)
+        Ok(self.store().timed(store::publishers(self.store().reads())).await?)
     }
 
     /// Lets a node publish, or all nodes of a join token. `word` is the node's name or id, or `token:ID`.
@@ -35,15 +36,15 @@ impl Service {
             Subject::Token(id) => self.token(cluster, &id).await?.label,
         };
         let (target, cluster) = (format!("{cluster}/{subject}"), self.cluster(cluster)?.id);
-        let work = self.store.write(move |tx| {
+        let work = self.store().write(move |tx| {
             Box::pin(async move {
-                let known = publishing::publishers(&mut **tx).await?;
+                let known = store::publishers(&mut **tx).await?;
                 if known.iter().filter(|row| (row.cluster, row.subject) != (cluster, subject)).count()
                     >= MAX_PUBLISHERS
                 {
                     return Err(ServiceError::TooManyPublishers);
                 }
-                publishing::put_publisher(tx, cluster, subject, &grant).await?;
+                store::put_publisher(tx, cluster, subject, &grant).await?;
                 let detail = json!({
                     "name": name,
                     "addresses": grant.addresses,
@@ -67,13 +68,13 @@ impl Service {
     ) -> Result<(), ServiceError> {
         let subject = self.subject(cluster, word).await?;
         let (target, cluster) = (format!("{cluster}/{subject}"), self.cluster(cluster)?.id);
-        let work = self.store.write(move |tx| {
+        let work = self.store().write(move |tx| {
             Box::pin(async move {
-                let mut was_granted = publishing::delete_publisher(tx, cluster, subject).await?;
+                let mut was_granted = store::delete_publisher(tx, cluster, subject).await?;
                 if let Subject::Node(node) = subject
                     && let Some(token) = machines::own_token(tx, cluster, &node).await?
                 {
-                    was_granted |= publishing::delete_publisher(tx, cluster, Subject::Token(token)).await?;
+                    was_granted |= store::delete_publisher(tx, cluster, Subject::Token(token)).await?;
                 }
                 if !was_granted {
                     return Err(ServiceError::UnknownPublisher);
@@ -91,20 +92,9 @@ impl Service {
         }
     }
 
-    /// A node that is registered, and whose session the operator has not ended.
-    pub(crate) async fn machine(
-        &self,
-        cluster: ClusterId,
-        id: NodeId,
-    ) -> Result<Option<Machine>, ServiceError> {
-        let row = self.store.timed(nodes::find(self.store.reads(), cluster, &id)).await?;
-        let row = row.filter(|row| row.session_expires_ms.is_some());
-        Ok(row.map(|row| Machine { cluster, id, name: row.name, token: row.token }))
-    }
-
     /// The published addresses of all clusters.
     pub(crate) async fn publications(&self) -> Result<Vec<PublicationRow>, ServiceError> {
-        Ok(self.store.timed(publishing::publications(self.store.reads())).await?)
+        Ok(self.store().timed(store::publications(self.store().reads())).await?)
     }
 
     /// Stores the addresses that are new or changed, and frees others.
@@ -113,13 +103,13 @@ impl Service {
         changed: Vec<PublicationRow>,
         freed: Vec<PublicationRow>,
     ) -> Result<(), ServiceError> {
-        let work = self.store.write(move |tx| {
+        let work = self.store().write(move |tx| {
             Box::pin(async move {
                 for row in &freed {
-                    publishing::delete_publication(tx, row.machine.cluster, &row.address).await?;
+                    store::delete_publication(tx, row.machine.cluster, &row.address).await?;
                 }
                 for row in &changed {
-                    publishing::put_publication(tx, row).await?;
+                    store::put_publication(tx, row).await?;
                 }
                 Ok(())
             })
@@ -136,9 +126,9 @@ impl Service {
         address: Address,
     ) -> Result<(), ServiceError> {
         let (name, cluster) = (cluster.to_owned(), self.cluster(cluster)?.id);
-        let work = self.store.write(move |tx| {
+        let work = self.store().write(move |tx| {
             Box::pin(async move {
-                if !publishing::delete_publication(tx, cluster, &address).await? {
+                if !store::delete_publication(tx, cluster, &address).await? {
                     return Err(ServiceError::UnknownPublication);
                 }
                 record(tx, now, &actor, Action::PublicationRelease, &name, json!({ "address": address }))
@@ -150,7 +140,7 @@ impl Service {
 
     /// The name and content of all stored certificates.
     pub(crate) async fn certificates(&self) -> Result<Vec<(String, String)>, ServiceError> {
-        Ok(self.store.timed(publishing::certificates(self.store.reads())).await?)
+        Ok(self.store().timed(store::certificates(self.store().reads())).await?)
     }
 
     /// Stores a certificate, or removes it.
@@ -159,9 +149,27 @@ impl Service {
         name: String,
         content: Option<String>,
     ) -> Result<(), ServiceError> {
-        let work = self.store.write(move |tx| {
-            Box::pin(async move { Ok(publishing::set_certificate(tx, &name, content.as_deref()).await?) })
+        let work = self.store().write(move |tx| {
+            Box::pin(async move { Ok(store::set_certificate(tx, &name, content.as_deref()).await?) })
         });
         work.await
     }
+}
+
+/// Gives the grant of a replaced node to its successor's join token, because the successor's key is not known yet.
+pub(crate) async fn pass_on_grant(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    node: &NodeRow,
+    successor: TokenId,
+) -> Result<(), ServiceError> {
+    let publishers = store::publishers(&mut **tx).await?;
+    let of = |subject| publishers.iter().find(|row| (row.cluster, row.subject) == (cluster, subject));
+    if let Some(row) = of(Subject::Node(node.id)).or_else(|| of(Subject::Token(node.token?))) {
+        store::put_publisher(tx, cluster, Subject::Token(successor), &row.grant).await?;
+    }
+    if let Some(token) = machines::own_token(tx, cluster, &node.id).await? {
+        store::delete_publisher(tx, cluster, Subject::Token(token)).await?;
+    }
+    Ok(())
 }

@@ -1,19 +1,19 @@
 //! Starts publishing, if the configuration has public addresses.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use meetpoint_ingress::HostName;
+use meetpoint_ingress::{Entrypoint, HostName};
 use meetpoint_proto::seed::Host;
 
-use crate::server::StartError;
-use crate::server::tasks::Tasks;
-use crate::config::{ConfigError, ServeConfig};
-use crate::http::raft_group::RaftGroup;
-use crate::identity::Identity;
 use super::publishing::{Parts, PublicSockets, Publishing};
-use crate::service::Service;
+use crate::addons::Context;
+use crate::config::{ConfigError, ServeConfig};
+use crate::identity::Identity;
 
 /// The parts of publishing that can refuse a configuration, and so are made before anything is stored.
+#[derive(Clone)]
 pub(crate) struct IngressSockets {
     pub(crate) sockets: PublicSockets,
     given: Option<Arc<Identity>>,
@@ -28,18 +28,17 @@ impl IngressSockets {
         Ok(Self { sockets, given: given.transpose()?.map(Arc::new) })
     }
 
+    /// The bound addresses for HTTPS and for plain HTTP.
+    pub(crate) fn addrs(&self) -> [Option<SocketAddr>; 2] {
+        [Entrypoint::Https, Entrypoint::Http].map(|entrypoint| self.sockets.addr(entrypoint))
+    }
+
     /// Makes the ingress. Other servers pass their visitors on to it.
-    pub(super) async fn publish(
-        self,
-        (config, url_host): (&ServeConfig, Option<&Host>),
-        service: &Arc<Service>,
-        identity: &Arc<Identity>,
-        raft_group: &RaftGroup,
-        tasks: &Tasks,
-    ) -> Result<Option<Arc<Publishing>>, StartError> {
+    pub(crate) async fn publish(self, context: &Context<'_>) -> io::Result<Option<Arc<Publishing>>> {
+        let Context { config, host, service, identity, raft_group, tasks, .. } = *context;
         let Some(settings) = &config.public else { return Ok(None) };
         let seeds = config.seeds.iter().map(|seed| &seed.host);
-        let own = url_host.into_iter().chain(&config.external_ip).find_map(public_name);
+        let own = host.into_iter().chain(&config.external_ip).find_map(public_name);
         let parts = Parts {
             sockets: self.sockets,
             service: Arc::clone(service),
@@ -59,7 +58,7 @@ impl IngressSockets {
             tunnels: tasks.core.clone(),
         };
         let publishing = Publishing::open(settings, parts.sockets.front(config), parts).await?;
-        raft_group.ingress.send_replace(Arc::downgrade(&publishing.ingress));
+        raft_group.addons.publish.send_replace(Arc::downgrade(&publishing.ingress));
         Ok(Some(publishing))
     }
 }

@@ -3,11 +3,12 @@
 use std::fmt;
 
 use meetpoint_ingress::{Address, AddressPattern, Mode};
+use meetpoint_proto::NodeId;
 use meetpoint_proto::id::TokenId;
-use meetpoint_proto::{NodeId, NodeName};
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use crate::store::clusters::ClusterId;
+use crate::store::nodes::Machine;
 use crate::store::{StoreError, Unparsed, bytes, parse_text};
 
 /// The holder of a right to publish.
@@ -35,15 +36,6 @@ pub(crate) struct PublisherRow {
     /// The node's name or the token's label.
     pub(crate) name: Option<String>,
     pub(crate) grant: Grant,
-}
-
-/// A node, as far as the rules of publishing need it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Machine {
-    pub(crate) cluster: ClusterId,
-    pub(crate) id: NodeId,
-    pub(crate) name: NodeName,
-    pub(crate) token: Option<TokenId>,
 }
 
 /// A published address.

@@ -11,8 +11,7 @@ use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder};
 use utoipa::openapi::{ContentBuilder, OpenApi, Ref, RefOr, Response, ResponseBuilder};
 
 use super::path_parameters;
-use crate::addons::blocks::http::path_alias::SUFFIX;
-use crate::http::path_item::operations;
+use crate::http::path_item::{ALIAS_SUFFIX, operations};
 use crate::http::problem::{MEDIA_TYPE, Problem, ProblemCode};
 use crate::http::servers::is_registry;
 
@@ -99,7 +98,7 @@ fn give_example(path: &str, parameter: &mut Parameter) {
 fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCode> {
     use ProblemCode as P;
     let id = operation.operation_id.as_deref().unwrap_or_default();
-    let id = id.strip_suffix(SUFFIX).unwrap_or(id);
+    let id = id.strip_suffix(ALIAS_SUFFIX).unwrap_or(id);
     let schemes = serde_json::to_string(&operation.security).unwrap_or_default();
     let has = |name: &str| {
         let mut parameters = operation.parameters.iter().flatten();

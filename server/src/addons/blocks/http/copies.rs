@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::MetadataView;
+use super::path_alias::ClusterPath;
+use super::signed::CallerBody;
 use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::Path;
-use super::path_alias::ClusterPath;
 use crate::http::problem::{Problem, ProblemCode};
-use super::signed::CallerBody;
 
 /// The state of a program's copy of the metadata: a version up to which it is complete, or digests of ranges.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct MetadataSyncBody {
+pub(super) struct MetadataSyncBody {
     /// `next` of the last answer. Leave it out if you have nothing yet.
     #[schema(pattern = "^[0-9a-f]{16}$")]
     after: Option<String>,
@@ -34,7 +34,7 @@ pub(in crate::http) struct MetadataSyncBody {
 /// The digest of a program's copy in a range of hashes.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct RangeView {
+pub(super) struct RangeView {
     /// The common prefix of the hashes. The empty prefix matches all.
     #[schema(pattern = "^[0-9a-f]{0,16}$")]
     range: String,
@@ -44,7 +44,7 @@ pub(in crate::http) struct RangeView {
 
 /// The changes of the metadata.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct MetadataSyncView {
+pub(super) struct MetadataSyncView {
     /// Metadata that is new, has changed or is forgotten.
     items: Vec<VersionedMetadataView>,
     /// Give it as `after` the next time.
@@ -63,7 +63,7 @@ pub(in crate::http) struct MetadataSyncView {
 /// The metadata of a block.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::http) struct VersionedMetadataView {
+pub(super) struct VersionedMetadataView {
     /// The hash of the block, by which ranges are compared.
     hash: String,
     /// A version that changes whenever the metadata does.
@@ -78,7 +78,7 @@ pub(in crate::http) struct VersionedMetadataView {
 /// The state of a program's copy of the temperatures.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct TemperatureSyncBody {
+pub(super) struct TemperatureSyncBody {
     /// `next` of the last answer.
     #[schema(pattern = "^[0-9a-f]{40}$")]
     after: Option<String>,
@@ -91,7 +91,7 @@ pub(in crate::http) struct TemperatureSyncBody {
 /// The blocks that were used. All other blocks have only cooled down.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::http) struct TemperatureSyncView {
+pub(super) struct TemperatureSyncView {
     /// The blocks that were used.
     items: Vec<BlockHeatView>,
     /// Give it as `after` the next time.
@@ -105,7 +105,7 @@ pub(in crate::http) struct TemperatureSyncView {
 /// A block's temperature at its last use.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::http) struct BlockHeatView {
+pub(super) struct BlockHeatView {
     /// The block's id.
     #[schema(example = "films/1")]
     block_id: String,
@@ -176,12 +176,12 @@ impl From<TemperatureAnswer> for TemperatureSyncView {
     request_body = MetadataSyncBody,
     responses((status = OK, body = MetadataSyncView, description = "The changes: 1,000 blocks and about 1 MiB at most"))
 )]
-pub(in crate::http) async fn metadata(
+pub(super) async fn metadata(
     State(app): State<App>,
     Path(place): Path<ClusterPath>,
     CallerBody(caller, body): CallerBody<MetadataSyncBody>,
 ) -> Result<Json<MetadataSyncView>, Problem> {
-    Ok(Json(app.blocks.changed_metadata(&place.cluster, caller, body.try_into()?).await?.into()))
+    Ok(Json(app.blocks().changed_metadata(&place.cluster, caller, body.try_into()?).await?.into()))
 }
 
 /// Lists the blocks that were used.
@@ -192,11 +192,11 @@ pub(in crate::http) async fn metadata(
     request_body = TemperatureSyncBody,
     responses((status = OK, body = TemperatureSyncView, description = "The blocks that were used: 1,000 at most"))
 )]
-pub(in crate::http) async fn temperature(
+pub(super) async fn temperature(
     State(app): State<App>,
     Path(place): Path<ClusterPath>,
     CallerBody(caller, body): CallerBody<TemperatureSyncBody>,
 ) -> Result<Json<TemperatureSyncView>, Problem> {
     let now = UnixMs::now();
-    Ok(Json(app.blocks.changed_temperatures(&place.cluster, caller, body.try_into()?, now).await?.into()))
+    Ok(Json(app.blocks().changed_temperatures(&place.cluster, caller, body.try_into()?, now).await?.into()))
 }

@@ -9,17 +9,17 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::Caller;
+use super::peers::MetricsView;
 use crate::addons::blocks::service::{Holding, Rare};
 use crate::http::App;
 use crate::http::extract::{PageQuery, Path, Query};
-use super::peers::MetricsView;
 use crate::http::problem::Problem;
 use crate::util::page::Page;
 
 /// The distribution of a cluster's blocks, and a page of the rare ones, which have too few present holders.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::http) struct RareBlockPage {
+pub(super) struct RareBlockPage {
     /// Nodes that are present, with blocks or without.
     active_nodes: usize,
     /// Present nodes per announced region, or else per data center. Limited to the 100 regions with the most nodes.
@@ -40,7 +40,7 @@ pub(in crate::http) struct RareBlockPage {
 /// A node with its number of blocks, its region and its metrics.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::http) struct HoldingView {
+pub(super) struct HoldingView {
     /// The node's id.
     node_id: String,
     /// The node's name.
@@ -58,7 +58,7 @@ pub(in crate::http) struct HoldingView {
 /// A block with too few present holders.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::http) struct RareBlockView {
+pub(super) struct RareBlockView {
     /// The block's id.
     #[schema(example = "films/1")]
     block_id: String,
@@ -97,14 +97,14 @@ impl From<Rare> for RareBlockView {
         (status = OK, body = RareBlockPage, description = "A page of rare blocks")
     )
 )]
-pub(in crate::http) async fn list(
+pub(super) async fn list(
     Caller(caller): Caller,
     State(app): State<App>,
     Path(cluster): Path<String>,
     Query(page): Query<PageQuery<BlockId>>,
 ) -> Result<Json<RareBlockPage>, Problem> {
     let (after, limit) = page.parse::<BlockId>()?;
-    let health = app.blocks.health(&cluster, caller, after).await?;
+    let health = app.blocks().health(&cluster, caller, after).await?;
     let rare = health.rare.iter().take(limit as usize + 1).cloned().collect();
     let Page { items, next } = Page::of(rare, limit, |rare: &Rare| rare.id.to_string());
     // A node asks every few seconds, and does not need the others' numbers.

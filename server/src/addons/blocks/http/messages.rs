@@ -25,16 +25,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use self::query::SubscriptionQuery;
 use self::subscription::Subscription;
+use super::path_alias::ClusterPath;
+use crate::api_tokens::VerifiedToken;
+use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::control::NoUpgrade;
 use crate::http::events::Watcher;
 use crate::http::extract::{Path, Query};
 use crate::http::frames::{self, End, is_too_long, send};
-use super::path_alias::ClusterPath;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::right::Right;
-use crate::api_tokens::VerifiedToken;
-use crate::clock::UnixMs;
 
 /// The longest message: the same as the longest REST body.
 const MAX_MESSAGE_BYTES: usize = crate::http::MAX_BODY_BYTES;
@@ -57,7 +57,7 @@ const PING: &str = "system:ping";
 const PONG: &str = "system:pong";
 
 /// Permits for connections without subscriptions.
-pub(super) struct UnsubscribedPermits(Arc<Semaphore>);
+pub(crate) struct UnsubscribedPermits(Arc<Semaphore>);
 
 impl Default for UnsubscribedPermits {
     fn default() -> Self {
@@ -75,7 +75,7 @@ impl FromRequestParts<App> for WebSocketCaller {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
-        if let Some(node) = app.access.signatures.asking_node(parts) {
+        if let Some(node) = app.addons.blocks.signatures.asking_node(parts) {
             return node.map(Self::Node).map_err(IntoResponse::into_response);
         }
         Watcher::from_request_parts(parts, app).await.map(|Watcher(token)| Self::Token(token))
@@ -116,7 +116,7 @@ pub(super) async fn open(
     };
     let permit = if types.is_empty() {
         let full = |_| Problem::new(ProblemCode::Overloaded, "there are as many connections as there may be");
-        Arc::clone(&app.access.unsubscribed.0).try_acquire_owned().map_err(full)?
+        Arc::clone(&app.addons.blocks.unsubscribed.0).try_acquire_owned().map_err(full)?
     } else {
         app.access.streams.permit()?
     };

@@ -1,35 +1,16 @@
 //! REST: describes this server as a node of a storage network. A server that is embedded in a member describes that member instead.
 
-use std::sync::{Arc, OnceLock};
-
 use axum::Json;
 use axum::extract::State;
-use meetpoint_proto::{NodeId, NodeName};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::signed::Caller;
+use crate::clock::{UnixMs, millis};
 use crate::http::App;
 use crate::http::problem::Problem;
-use super::signed::Caller;
 use crate::http::status::StunPorts;
-use crate::clock::{UnixMs, millis};
 use crate::service::DEFAULT_CLUSTER;
-
-/// The identity of the node that embeds this server. `GET /node/info` shows it instead of the server's.
-#[derive(Debug, Clone, Default)]
-pub struct Member(Arc<OnceLock<(NodeId, NodeName)>>);
-
-impl Member {
-    /// Sets the node's id and name. Only the first call has an effect.
-    pub fn set(&self, id: NodeId, name: NodeName) {
-        // A program is one node, so a second call has nothing new.
-        let _ = self.0.set((id, name));
-    }
-
-    pub(crate) fn get(&self) -> Option<&(NodeId, NodeName)> {
-        self.0.get()
-    }
-}
 
 /// The capabilities of every server. Others depend on its configuration.
 const CAPABILITIES: [&str; 3] = ["blocks", "registry", "stun"];
@@ -97,7 +78,7 @@ fn uptime_ms(app: &App) -> u64 {
     responses((status = OK, body = NodeInfo, description = "The description"))
 )]
 pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Result<Json<NodeInfo>, Problem> {
-    app.blocks.check_asker(DEFAULT_CLUSTER, caller).await?;
+    app.blocks().check_asker(DEFAULT_CLUSTER, caller).await?;
     let relay = app.stun.is_relaying.then_some("relay");
     let mut capabilities: Vec<_> = CAPABILITIES.into_iter().chain(relay).collect();
     capabilities.sort_unstable();
@@ -122,12 +103,12 @@ pub(super) async fn status(
     Caller(caller): Caller,
     State(app): State<App>,
 ) -> Result<Json<NodeStatus>, Problem> {
-    app.blocks.check_asker(DEFAULT_CLUSTER, caller).await?;
+    app.blocks().check_asker(DEFAULT_CLUSTER, caller).await?;
     Ok(Json(NodeStatus {
         node_id: id(&app),
         status: if app.lifecycle.drain.is_on() { "draining" } else { "running" },
         uptime_ms: uptime_ms(&app),
         now: UnixMs::now().0,
-        active_nodes: app.blocks.active_nodes(DEFAULT_CLUSTER).await?,
+        active_nodes: app.blocks().active_nodes(DEFAULT_CLUSTER).await?,
     }))
 }

@@ -8,11 +8,11 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use super::signed::{SignedBody, batch_id, read};
+use crate::clock::UnixMs;
 use crate::http::extract::{Admin, Denied};
 use crate::http::nodes::parse_id;
 use crate::http::problem::{Problem, ProblemCode};
-use super::signed::{SignedBody, batch_id, read};
-use crate::clock::UnixMs;
 use crate::service::Actor;
 
 /// A message of a node, which signs it, or of an operator, who names the node.

@@ -8,13 +8,11 @@ use utoipa::openapi::path::{Parameter, PathItem};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use crate::http::App;
-use crate::http::path_item::operations;
+use crate::http::path_item::{ALIAS_SUFFIX, operations};
 use crate::service::DEFAULT_CLUSTER;
 
 /// The prefix that a short path omits.
 const CLUSTER: &str = "/v1/clusters/{cluster}";
-/// The suffix of a short path's operation ids.
-pub(super) const SUFFIX: &str = "_in_default";
 
 /// Path parameters: a cluster.
 #[derive(Deserialize)]
@@ -55,7 +53,7 @@ fn without_cluster(mut item: PathItem) -> PathItem {
     let is_cluster =
         |parameter: &RefOr<Parameter>| matches!(parameter, RefOr::T(found) if found.name == "cluster");
     for (_, operation) in operations(&mut item) {
-        operation.operation_id = operation.operation_id.take().map(|id| id + SUFFIX);
+        operation.operation_id = operation.operation_id.take().map(|id| id + ALIAS_SUFFIX);
         if let Some(parameters) = &mut operation.parameters {
             parameters.retain(|parameter| !is_cluster(parameter));
         }

@@ -14,14 +14,14 @@ use meetpoint_proto::directory::{Announcement, NodeMetrics};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::App;
-use crate::http::extract::{Admin, Body, Denied, PageQuery, Path, Query};
 use super::node_message::{NodeMessage, VerifiedMessage};
 use super::path_alias::ClusterPath;
-use crate::http::problem::{Problem, ProblemCode};
 use super::signed::Caller;
 use crate::addons::blocks::service::{MessageOrigin, Peer};
 use crate::clock::UnixMs;
+use crate::http::App;
+use crate::http::extract::{Admin, Body, Denied, PageQuery, Path, Query};
+use crate::http::problem::{Problem, ProblemCode};
 use crate::util::page::Page;
 
 /// The result of an announcement.
@@ -149,7 +149,7 @@ pub(super) async fn announce(
         app.access.unauthenticated.pass(Instant::now(), source.ip())?;
     }
     let (origin, work) = (sent.origin(source), app.clone());
-    let change = async move { work.blocks.announce(&cluster, origin, UnixMs::now(), said).await };
+    let change = async move { work.blocks().announce(&cluster, origin, UnixMs::now(), said).await };
     let until = app.finish(change).await.map_err(IntoResponse::into_response)?;
     Ok(Json(AnnouncedView { until: until.0 }))
 }
@@ -170,7 +170,7 @@ pub(super) async fn disconnect(
     Body(body): Body<NodeMessage>,
 ) -> Result<StatusCode, Response> {
     let sent = body.verify(admin, &cluster, &[("type", "node:leave")])?;
-    let left = app.blocks.depart(&cluster, sent.origin(source), UnixMs::now()).await;
+    let left = app.blocks().depart(&cluster, sent.origin(source), UnixMs::now()).await;
     left.map_err(|error| Problem::from(error).into_response())?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -190,6 +190,6 @@ pub(super) async fn list(
     Query(page): Query<PageQuery<NodeId>>,
 ) -> Result<Json<PeerPage>, Problem> {
     let (after, limit) = page.parse::<NodeId>()?;
-    let Page { items, next } = app.blocks.peers(&cluster, caller, UnixMs::now(), after, limit).await?;
+    let Page { items, next } = app.blocks().peers(&cluster, caller, UnixMs::now(), after, limit).await?;
     Ok(Json(PeerPage { items: items.into_iter().map(PeerView::from).collect(), next }))
 }

@@ -1,16 +1,14 @@
-//! Authentication of nodes by signature instead of token: signed report bodies, and signed requests.
+//! Authenticates the directory's callers: by a signed body, a signature for one or many requests, or a token.
 
 use std::collections::HashMap;
-use std::fmt::Display;
 
 use axum::body::{self, Bytes};
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{FromRequest, FromRequestParts, Request};
-use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Method, Uri};
+use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
-use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+use data_encoding::HEXLOWER;
 use meetpoint_proto::directory::{MAX_SKEW_MS, Signed, SignedError};
 use meetpoint_proto::{NodeId, number};
 use parking_lot::Mutex;
@@ -19,10 +17,11 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use utoipa::ToSchema;
 
+use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::{Body, Reader};
 use crate::http::problem::{Problem, ProblemCode};
-use crate::clock::UnixMs;
+use crate::http::signed::{decode, refused, signature, signer};
 
 /// Signatures in [`SignatureCache`]. A node needs a new one every few minutes.
 const MAX_CACHED_SIGNATURES: usize = 8_192;
@@ -70,7 +69,7 @@ impl FromRequestParts<App> for Caller {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
-        match app.access.signatures.asking_node(parts) {
+        match app.addons.blocks.signatures.asking_node(parts) {
             Some(node) => node.map(|node| Self(Some(node))).map_err(IntoResponse::into_response),
             None => {
                 let reader = Reader::from_request_parts(parts, app).await;
@@ -113,32 +112,9 @@ pub(super) fn batch_id(signature: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(signature))
 }
 
-/// The signature of a request, if it has one.
-pub(super) fn signature(headers: &HeaderMap) -> Option<&str> {
-    headers.get(AUTHORIZATION)?.to_str().ok()?.strip_prefix("Node ")
-}
-
-/// The node that has signed a request.
-pub(super) fn signer(text: &str, request: &str) -> Result<NodeId, Problem> {
-    let signed = decode(text)?;
-    if signed.payload != request {
-        return Err(refused(format_args!("the payload is not {request:?}")));
-    }
-    signed.verify(UnixMs::now().unsigned()).map_err(refused)
-}
-
-fn decode(text: &str) -> Result<Signed, Problem> {
-    let json = BASE64URL_NOPAD.decode(text.trim().as_bytes()).map_err(refused)?;
-    serde_json::from_slice(&json).map_err(refused)
-}
-
-fn refused(why: impl Display) -> Problem {
-    Problem::new(ProblemCode::Unauthorized, why.to_string())
-}
-
 /// Verified signatures that cover all requests below a path. Verifying one takes longer than answering a request.
 #[derive(Default)]
-pub(super) struct SignatureCache(Mutex<HashMap<String, Grant>>);
+pub(crate) struct SignatureCache(Mutex<HashMap<String, Grant>>);
 
 struct Grant {
     node: NodeId,

@@ -7,11 +7,11 @@ use meetpoint_proto::directory::{Batch, Update};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::node_message::{NodeMessage, VerifiedMessage};
+use super::path_alias::BlockPath;
 use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::{Admin, Body, Denied, Path};
-use super::node_message::{NodeMessage, VerifiedMessage};
-use super::path_alias::BlockPath;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::service::Action;
 
@@ -21,7 +21,7 @@ use crate::service::Action;
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"TEMPERATURE\", \"blockId\": \"films/1\", \"data\": {\"amount\": 1}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"amount": 1}})),
     responses((status = NO_CONTENT, description = "Stored"))
 )]
-pub(in crate::http) async fn heat(
+pub(super) async fn heat(
     admin: Result<Admin, Denied>,
     State(app): State<App>,
     Path(place): Path<BlockPath>,
@@ -37,7 +37,7 @@ pub(in crate::http) async fn heat(
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"LOCATION\", \"blockId\": \"films/1\", \"data\": {\"held\": true}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"held": true}})),
     responses((status = NO_CONTENT, description = "Stored"))
 )]
-pub(in crate::http) async fn locate(
+pub(super) async fn locate(
     admin: Result<Admin, Denied>,
     State(app): State<App>,
     Path(place): Path<BlockPath>,
@@ -58,7 +58,7 @@ async fn store(
     let batch = Batch { batch_id: id, timestamp: at_ms, updates: vec![read] };
     let (now, work) = (UnixMs::now(), app.clone());
     let change = async move {
-        let accepted = work.blocks.report(&cluster, node, now, batch.into()).await?;
+        let accepted = work.blocks().report(&cluster, node, now, batch.into()).await?;
         if let Some(rejected) = accepted.rejected.into_iter().next() {
             return Err(invalid(rejected.reason));
         }

@@ -11,7 +11,8 @@ use meetpoint_proto::{ClusterName, NodeId, NodeName, PresenceId};
 
 use super::{Blocks, BlocksError};
 use crate::clock::UnixMs;
-use crate::service::{Actor, Registrant, ServiceError};
+use crate::service::register::Registrant;
+use crate::service::{Actor, ServiceError};
 use crate::store::nodes::NodeRow;
 use crate::util::page::Page;
 use crate::util::random;

@@ -32,7 +32,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
     request_body = NewEntry,
     responses((status = OK, body = AppendedView, description = "The entry is stored"))
 )]
-pub(in crate::http) async fn append(
+pub(super) async fn append(
     _: Admin,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
@@ -40,10 +40,10 @@ pub(in crate::http) async fn append(
 ) -> Result<Json<AppendedView>, Problem> {
     let caller = app.service.log_operator(&cluster)?;
     let change = Change::Append { log: log.clone(), entry: Append::try_from(entry)? };
-    let outcome = match app.logs.change(&caller, change.clone()).await {
+    let outcome = match app.logs().change(&caller, change.clone()).await {
         Err(ChangeError::Refused(Refusal::NoLog(_))) => {
-            create(&app.logs, &caller, log).await?;
-            app.logs.change(&caller, change).await
+            create(app.logs(), &caller, log).await?;
+            app.logs().change(&caller, change).await
         }
         outcome => outcome,
     };
@@ -57,7 +57,7 @@ pub(super) async fn create(logs: &Logs, caller: &Caller, log: String) -> Result<
 
 /// Consecutive entries of a log.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct EntryPage {
+pub(super) struct EntryPage {
     /// Ordered by number. Empty at the end of the log.
     items: Vec<EntryView>,
     /// Give it as `from` for the next page.
@@ -76,7 +76,7 @@ pub(in crate::http) struct EntryPage {
     params(EntriesQuery),
     responses((status = OK, body = EntryPage, description = "A page of entries"))
 )]
-pub(in crate::http) async fn read(
+pub(super) async fn read(
     _: Admin,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
@@ -91,9 +91,9 @@ pub(in crate::http) async fn read(
     }
     let read =
         Read { source: Source::Log(log), created_ms: None, from: from.unwrap_or(0), max, waits: false };
-    let mut page = app.logs.read(&caller, read.clone()).await?;
+    let mut page = app.logs().read(&caller, read.clone()).await?;
     if page.entries.is_empty() && wait == Some(true) {
-        let arrival = timeout(WAIT_TIMEOUT, app.logs.read(&caller, Read { waits: true, ..read }));
+        let arrival = timeout(WAIT_TIMEOUT, app.logs().read(&caller, Read { waits: true, ..read }));
         if let Some(Ok(later)) = app.lifecycle.shutdown.run_until_cancelled(arrival).await {
             page = later?;
         }
@@ -110,7 +110,7 @@ pub(in crate::http) async fn read(
     params(TrimQuery),
     responses((status = NO_CONTENT, description = "The entries are being removed"))
 )]
-pub(in crate::http) async fn trim(
+pub(super) async fn trim(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,

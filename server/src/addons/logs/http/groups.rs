@@ -20,7 +20,7 @@ use crate::http::problem::Problem;
     delete, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}", tag = "logs", operation_id = "delete_group", security(("admin" = [])),
     responses((status = NO_CONTENT, description = "Deleted"))
 )]
-pub(in crate::http) async fn delete(
+pub(super) async fn delete(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,
@@ -30,7 +30,7 @@ pub(in crate::http) async fn delete(
 
 /// An entry on which a group has failed too often.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct AsideView {
+pub(super) struct AsideView {
     /// The entry's number.
     number: u64,
     /// How often the group has failed on it.
@@ -41,7 +41,7 @@ pub(in crate::http) struct AsideView {
 
 /// A page of entries that are set aside.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct AsidePage {
+pub(super) struct AsidePage {
     /// Ordered by number.
     items: Vec<AsideView>,
     /// Give it as `after` for the next page. `null` if no further one can follow.
@@ -54,7 +54,7 @@ pub(in crate::http) struct AsidePage {
     params(PageQuery<u64>),
     responses((status = OK, body = AsidePage, description = "A page of entries"))
 )]
-pub(in crate::http) async fn aside(
+pub(super) async fn aside(
     _: Admin,
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,
@@ -62,7 +62,7 @@ pub(in crate::http) async fn aside(
 ) -> Result<Json<AsidePage>, Problem> {
     let (after, limit) = page.parse::<u64>()?;
     let cluster = app.service.log_operator(&cluster)?.cluster;
-    let aside = app.logs.aside(cluster, &log, &group, after.unwrap_or(0), limit as usize).await?;
+    let aside = app.logs().aside(cluster, &log, &group, after.unwrap_or(0), limit as usize).await?;
     let next = aside.last().filter(|_| aside.len() == limit as usize).map(|last| last.number.to_string());
     let items =
         aside.into_iter().map(|Aside { number, failures, reason }| AsideView { number, failures, reason });
@@ -77,7 +77,7 @@ pub(in crate::http) async fn aside(
     security(("admin" = [])), params(AsideQuery),
     responses((status = NO_CONTENT, description = "The entries wait for a reader"))
 )]
-pub(in crate::http) async fn retry(
+pub(super) async fn retry(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,
@@ -92,7 +92,7 @@ pub(in crate::http) async fn retry(
     security(("admin" = [])), params(AsideQuery),
     responses((status = NO_CONTENT, description = "The entries count as done"))
 )]
-pub(in crate::http) async fn dismiss(
+pub(super) async fn dismiss(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,

@@ -15,7 +15,7 @@ use crate::http::problem::Problem;
 
 /// The messages of one name that are kept for one member.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct MailboxView {
+pub(super) struct MailboxView {
     /// The member's name.
     member: String,
     /// The messages' name.
@@ -32,7 +32,7 @@ pub(in crate::http) struct MailboxView {
 
 /// A page of mailboxes.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct MailboxPage {
+pub(super) struct MailboxPage {
     /// Ordered by member and name.
     items: Vec<MailboxView>,
     /// Give it as `after` for the next page. `null` if no further one can follow.
@@ -47,7 +47,7 @@ pub(in crate::http) struct MailboxPage {
     params(PageQuery),
     responses((status = OK, body = MailboxPage, description = "A page of mailboxes"))
 )]
-pub(in crate::http) async fn list(
+pub(super) async fn list(
     _: Reader,
     State(app): State<App>,
     Path(cluster): Path<String>,
@@ -56,7 +56,7 @@ pub(in crate::http) async fn list(
     let (after, limit) = page.parse::<String>()?;
     let (after, cluster) = (after.unwrap_or_default(), app.service.log_operator(&cluster)?.cluster);
     let mailboxes =
-        app.logs.mailboxes(cluster, after.split_once('/').unwrap_or((&after, "")), limit as usize).await?;
+        app.logs().mailboxes(cluster, after.split_once('/').unwrap_or((&after, "")), limit as usize).await?;
     let next = mailboxes.last().filter(|_| mailboxes.len() == limit as usize);
     let next = next.map(|last| format!("{}/{}", last.member, last.name));
     let view = |MailboxInfo { member, name, messages, bytes, oldest_ms, expired }| MailboxView {
@@ -77,7 +77,7 @@ pub(in crate::http) async fn list(
     delete, path = "/v1/clusters/{cluster}/mailboxes/{member}", tag = "logs", operation_id = "delete_mailboxes", security(("admin" = [])),
     responses((status = NO_CONTENT, description = "Nothing is kept for the member"))
 )]
-pub(in crate::http) async fn delete(
+pub(super) async fn delete(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, member)): Path<(String, String)>,

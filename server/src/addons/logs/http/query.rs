@@ -7,7 +7,7 @@ use utoipa::IntoParams;
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(in crate::http) struct EntriesQuery {
+pub(super) struct EntriesQuery {
     /// The lowest number. Default: the oldest entry.
     #[param(maximum = 9007199254740991_u64)]
     pub(super) from: Option<u64>,
@@ -22,7 +22,7 @@ pub(in crate::http) struct EntriesQuery {
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(in crate::http) struct TrimQuery {
+pub(super) struct TrimQuery {
     /// The lowest number that stays.
     #[param(example = "100", maximum = 9007199254740991_u64)]
     pub(super) before: u64,
@@ -32,7 +32,7 @@ pub(in crate::http) struct TrimQuery {
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(in crate::http) struct AsideQuery {
+pub(super) struct AsideQuery {
     /// The entry's number. Default: all entries that are set aside.
     #[param(maximum = 1099511627775_u64)]
     pub(super) number: Option<u64>,
@@ -42,7 +42,7 @@ pub(in crate::http) struct AsideQuery {
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(in crate::http) struct SocketQuery {
+pub(super) struct SocketQuery {
     /// Reads all entries from this number on, and then each new one. 0 is the oldest entry.
     #[param(maximum = 9007199254740991_u64)]
     pub(super) from: Option<u64>,

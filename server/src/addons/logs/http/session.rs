@@ -31,14 +31,14 @@ use crate::http::polling_sessions::PollingSessions;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::right::Right;
 use crate::http::{App, frames, signed};
-use crate::addons::publish::store::Machine;
+use crate::store::nodes::Machine;
 
 /// The sessions of one node. It uses one; earlier ones may not have been noticed to be broken yet.
 const MAX_SESSIONS_PER_NODE: usize = 2;
 /// The batches of answers that wait for the network.
 pub(super) const UNSENT_ANSWERS: usize = 4;
 
-pub(in crate::http) async fn upgrade(
+pub(super) async fn upgrade(
     State(app): State<App>,
     log_socket: LogSocket,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
@@ -62,7 +62,7 @@ pub(in crate::http) async fn upgrade(
 
 /// The open sessions of each node, the oldest first.
 #[derive(Default)]
-pub(in crate::http) struct NodeSessions(Mutex<HashMap<(ClusterKey, NodeId), Vec<CancellationToken>>>);
+pub(crate) struct NodeSessions(Mutex<HashMap<(ClusterKey, NodeId), Vec<CancellationToken>>>);
 
 impl NodeSessions {
     /// Runs a session until it ends, or until its node has too many newer ones.
@@ -86,7 +86,7 @@ impl NodeSessions {
 }
 
 /// The server's end of a node's session. As an extractor, it checks that a registered node has signed the request.
-pub(in crate::http) struct LogSocket {
+pub(super) struct LogSocket {
     app: App,
     cluster: String,
     node: Machine,
@@ -121,7 +121,7 @@ impl FromRequestParts<App> for LogSocket {
 }
 
 /// Starts a session by long polling, and answers with its token.
-pub(in crate::http) async fn open_polled(
+pub(super) async fn open_polled(
     State(app): State<App>,
     Extension(sessions): Extension<PollingSessions>,
     log_socket: LogSocket,
@@ -135,11 +135,14 @@ impl LogSocket {
         let app = self.app.clone();
         let key = (self.caller.cluster, self.node.id);
         let session = Right::Node(self.node.clone()).limit(app.clone(), Box::pin(self.carry(messages, sink)));
-        app.access.node_sessions.run(key, session).await;
+        app.addons.logs.node_sessions.run(key, session).await;
     }
 
     async fn carry(self, messages: impl Stream<Item = Bytes> + Unpin, sink: impl Sink<Bytes>) {
-        let (app, caller, node, pong) = (self.app.clone(), self.caller.clone(), self.node.id, &Notify::new());
+        let app = self.app.clone();
+        let caller = self.caller.clone();
+        let node = self.node.id;
+        let pong = &Notify::new();
         let (responses, unsent) = mpsc::channel(UNSENT_ANSWERS);
         let requests = stream::unfold((self, messages), |(mut socket, mut messages)| async move {
             let requests = socket.requests(&messages.next().await?)?;
@@ -156,7 +159,7 @@ impl LogSocket {
         tokio::select! {
             biased;
             () = app.lifecycle.shutdown.cancelled() => {}
-            end = app.logs.serve(caller, requests, responses) => debug!(%node, ?end, "a session for logs has ended"),
+            end = app.logs().serve(caller, requests, responses) => debug!(%node, ?end, "a session for logs has ended"),
             () = sent => {}
         }
     }

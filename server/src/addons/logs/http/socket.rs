@@ -15,16 +15,17 @@ use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use self::translator::{Output, Translator};
+use super::MAX_ENTRY_BYTES;
 use super::entries::create;
 use super::query::SocketQuery;
 use super::session::UNSENT_ANSWERS;
 use crate::api_tokens::VerifiedToken;
+use crate::http::App;
 use crate::http::control::NoUpgrade;
 use crate::http::extract::{Admin, Path, Query};
 use crate::http::frames::{self, End};
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::right::Right;
-use crate::http::{App, MAX_ENTRY_BYTES};
 
 /// The end of a socket whose server has begun or stopped to lead.
 const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server changes: connect again");
@@ -38,7 +39,7 @@ const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server ch
     params(SocketQuery),
     responses((status = SWITCHING_PROTOCOLS, description = "A WebSocket"))
 )]
-pub(in crate::http) async fn open(
+pub(super) async fn open(
     _: Admin,
     token: VerifiedToken,
     State(app): State<App>,
@@ -58,8 +59,8 @@ pub(in crate::http) async fn open(
         ));
     }
     let permit = app.access.streams.permit()?;
-    let groups = match app.logs.describe(caller.cluster, &log).await {
-        Err(Refusal::NoLog(_)) => create(&app.logs, &caller, log.clone()).await.map(|()| Vec::new())?,
+    let groups = match app.logs().describe(caller.cluster, &log).await {
+        Err(Refusal::NoLog(_)) => create(app.logs(), &caller, log.clone()).await.map(|()| Vec::new())?,
         described => described?.groups,
     };
     let translator = Translator::new(log, query, &groups);
@@ -76,7 +77,7 @@ async fn serve(app: &App, caller: Caller, socket: &mut WebSocket, translator: Tr
     let (requests, mut asked) = mpsc::channel(1);
     let (responses, answers) = mpsc::channel(UNSENT_ANSWERS);
     let mut session =
-        std::pin::pin!(app.logs.serve(caller, stream::poll_fn(move |cx| asked.poll_recv(cx)), responses));
+        std::pin::pin!(app.logs().serve(caller, stream::poll_fn(move |cx| asked.poll_recv(cx)), responses));
     let end = tokio::select! {
         () = app.lifecycle.shutdown.cancelled() => return frames::STOPPING,
         end = &mut session => return match end {

@@ -11,7 +11,7 @@ use crate::http::problem::{Problem, ProblemCode};
 /// The settings of a log. By default it keeps all entries.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct LogSettings {
+pub(super) struct LogSettings {
     /// Older entries are removed, also if a group has not finished with them.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 3155760000000_u64)]
@@ -63,7 +63,7 @@ impl From<Settings> for LogSettings {
 
 /// A log: entries that all readers get in the same order.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct LogView {
+pub(super) struct LogView {
     /// The log's name.
     name: String,
     /// When the log was created, in milliseconds since 1970.
@@ -94,7 +94,7 @@ impl From<LogInfo> for LogView {
 
 /// A group of readers, of which one gets each entry.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct GroupView {
+pub(super) struct GroupView {
     /// The group's name.
     name: String,
     /// The entries that are neither done nor set aside.
@@ -140,7 +140,7 @@ impl From<GroupInfo> for GroupView {
 
 /// A page of logs.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct LogPage {
+pub(super) struct LogPage {
     /// Ordered by name.
     pub(super) items: Vec<LogView>,
     /// Give it as `after` for the next page. `null` on the last one.
@@ -150,7 +150,7 @@ pub(in crate::http) struct LogPage {
 /// An entry to append. Its payload of up to 1 MiB is either `text` or `base64`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct NewEntry {
+pub(super) struct NewEntry {
     /// The payload, as UTF-8.
     text: Option<String>,
     /// The payload, as base64 with padding (RFC 4648, section 4).
@@ -185,7 +185,7 @@ impl TryFrom<NewEntry> for Append {
 
 /// An entry that a majority of the servers has on disk.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct AppendedView {
+pub(super) struct AppendedView {
     /// The entry's number.
     number: u64,
     /// An earlier append with the same id has stored the entry.
@@ -205,7 +205,7 @@ impl TryFrom<Outcome> for AppendedView {
 
 /// An entry of a log. It has `text` if its payload is UTF-8, and `base64` otherwise.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct EntryView {
+pub(super) struct EntryView {
     /// The entry's place in its log, from 1.
     number: u64,
     /// When it was appended, in milliseconds since 1970.

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::notification::Notification;
 use super::outbox::{Failure, Retry};
-use crate::config::Channel;
+use crate::addons::notify::config::Channel;
 
 /// Timeout for DNS and TCP together, and for TLS to a web server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

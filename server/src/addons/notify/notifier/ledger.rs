@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::outbox::Outbox;
 use super::watch::Watch;
+use crate::addons::notify::store::Update;
 use crate::clock::UnixMs;
 use crate::service::Service;
 use crate::store::StoreError;
-use crate::addons::notify::store::Update;
 
 /// The state of notifications. Memory has the newest, so that a full disk can be reported too.
 pub(super) struct Ledger {

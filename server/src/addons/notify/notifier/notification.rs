@@ -6,9 +6,10 @@ use meetpoint_proto::{ClusterName, NodeName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::survey::{Certificate, Node, Refusal};
+use super::survey::{Node, Refusal};
 use super::watch::Report;
 use crate::clock::UnixMs;
+use crate::identity::overdue::OverdueCertificate;
 use crate::service::DEFAULT_CLUSTER;
 use crate::store::pending::Candidate;
 use crate::util::date::{rfc3339, span, utc};
@@ -181,7 +182,7 @@ fn refused(Refusal { cluster, id, name, code, source }: &Refusal) -> Item {
     Item { title: format!("{name} was refused"), line, data }
 }
 
-fn certificate(now: UnixMs, Certificate { name, not_after, reason }: &Certificate) -> Item {
+fn certificate(now: UnixMs, OverdueCertificate { name, not_after, reason }: &OverdueCertificate) -> Item {
     let (name, reason) = (quote(name), reason.as_deref().map(quote));
     let title = match *not_after {
         None => format!("There is no certificate for {name}"),

@@ -8,23 +8,17 @@ use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
 
 use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
+use crate::identity::overdue::{CertificateSource, OverdueCertificate};
 use crate::metrics::process::free_bytes;
-use crate::service::{Service, ServiceError};
+use crate::service::{COMMAND_METADATA, Service, ServiceError};
 use crate::store::StoreError;
 use crate::store::nodes::NodeRow;
 use crate::store::pending::Candidate;
-
-/// The key in a node's metadata by which a command says that it uses a machine's key only for a while. The value is the command's name.
-/// Such a node is not reported as offline when it leaves.
-pub const COMMAND_METADATA: &str = "meetpoint.command";
 
 /// Nodes in one query of the registry and of the broker, whose loop waits meanwhile.
 const NODES_PER_QUERY: u32 = 500;
 /// Refusals in one survey: as many as the broker keeps for a cluster.
 const MAX_REFUSALS: usize = 1024;
-
-/// Lists the certificates that need the operator at this time. It must not block.
-pub(crate) type CertificateSource = Box<dyn Fn(UnixMs) -> Vec<Certificate> + Send + Sync>;
 
 /// The parts of the server that a survey asks.
 pub(crate) struct Sources {
@@ -34,17 +28,6 @@ pub(crate) struct Sources {
     pub(crate) certificates: Vec<CertificateSource>,
     /// Whether the server sends its nodes away, so that their absence means nothing.
     pub(crate) is_draining: Box<dyn Fn() -> bool + Send + Sync>,
-}
-
-/// A certificate that should have been renewed or issued by now.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Certificate {
-    /// The host that it is for.
-    pub(crate) name: String,
-    /// `None` if there is no certificate yet.
-    pub(crate) not_after: Option<UnixMs>,
-    /// Why there is no new one, if that is known. It is sent to the receivers.
-    pub(crate) reason: Option<String>,
 }
 
 /// A registered node that is not ephemeral.
@@ -80,7 +63,7 @@ pub(super) struct Survey {
     /// The machines that wait for approval.
     pub(super) pending: Vec<(ClusterName, Candidate)>,
     pub(super) refusals: Vec<Refusal>,
-    pub(super) certificates: Vec<Certificate>,
+    pub(super) certificates: Vec<OverdueCertificate>,
     /// `None` if the system does not say.
     pub(super) free_bytes: Option<u64>,
 }

@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use meetpoint_proto::ClusterName;
 
-use super::survey::{Certificate, Node, Refusal, Survey};
+use super::survey::{Node, Refusal, Survey};
 use super::tracked::Tracked;
-use crate::clock::UnixMs;
-use crate::config::{NotifyKind, NotifyRules};
+use crate::addons::notify::config::{NotifyKind, NotifyRules};
 use crate::addons::notify::store::Mark;
+use crate::clock::UnixMs;
+use crate::identity::overdue::OverdueCertificate;
 use crate::store::pending::Candidate;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -65,7 +66,7 @@ pub(super) enum Report {
     Joined(Vec<Node>),
     Pending(Vec<(ClusterName, Candidate)>),
     Refused(Vec<Refusal>),
-    Certificates(Vec<Certificate>),
+    Certificates(Vec<OverdueCertificate>),
     Disk {
         free_bytes: u64,
     },
@@ -255,8 +256,12 @@ impl Watch {
         }
     }
 
-    fn report_certificates(&mut self, now: UnixMs, mut certificates: Vec<Certificate>) -> Option<Report> {
-        certificates.retain(|Certificate { name, not_after, .. }| {
+    fn report_certificates(
+        &mut self,
+        now: UnixMs,
+        mut certificates: Vec<OverdueCertificate>,
+    ) -> Option<Report> {
+        certificates.retain(|OverdueCertificate { name, not_after, .. }| {
             let stage =
                 not_after.map_or(0, |end| i64::from(now.plus(LAST_DAYS) >= end) + i64::from(now >= end));
             self.escalate(now, format!("{CERTIFICATE}{name}/{}", not_after.map_or(0, |end| end.0)), stage)

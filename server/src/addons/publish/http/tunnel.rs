@@ -24,7 +24,7 @@ pub(super) async fn upgrade(
     let node = signed::signer(signature, &format!("GET {}", request.uri().path()))?;
     let cluster = app.service.cluster(&cluster)?.id;
     let off = || Problem::new(ProblemCode::PublishingOff, "the server gives no public addresses");
-    let publishing = app.publishing.as_ref().ok_or_else(off)?;
+    let publishing = app.publishing().ok_or_else(off)?;
     publishing.admit(cluster, node).await?;
     let headers = [(CONNECTION, "upgrade"), (UPGRADE, TUNNEL_PROTOCOL)];
     if request.headers().get(UPGRADE).is_none_or(|protocol| protocol != TUNNEL_PROTOCOL) {

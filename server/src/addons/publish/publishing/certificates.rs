@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use meetpoint_ingress::{CertificateSettings, Certificates, GivenCertificate, HostName, Vault};
 use meetpoint_proto::seed::Host;
 
-use crate::config::PublicSettings;
+use crate::addons::publish::config::PublicSettings;
 use crate::identity::Identity;
 use crate::service::{Service, ServiceError};
 

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use meetpoint_ingress::{Address, HostName, Mode, Publication};
 
+use crate::addons::publish::store::{Grant, PublicationRow, PublisherRow, Subject};
 use crate::config::PortRange;
-use crate::addons::publish::store::{Grant, Machine, PublicationRow, PublisherRow, Subject};
+use crate::store::nodes::Machine;
 
 const FORGET_AFTER_MS: i64 = 30 * 24 * 3_600 * 1_000;
 /// The addresses of all nodes together.

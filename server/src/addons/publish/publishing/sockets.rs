@@ -16,7 +16,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use crate::config::{ConfigError, PublicProxy, PublicSettings, ServeConfig};
+use crate::addons::publish::config::{PublicProxy, PublicSettings};
+use crate::config::{ConfigError, ServeConfig};
 use crate::listen::bind_http;
 use crate::trusted_proxies::TrustedProxies;
 

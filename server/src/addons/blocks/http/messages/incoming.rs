@@ -14,13 +14,13 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::{BLOCK_SYNC, METADATA_SYNC, NODE_ANNOUNCE, PING, PONG, text};
+use crate::addons::blocks::http::copies::{MetadataSyncBody, MetadataSyncView};
+use crate::addons::blocks::http::signed::{SignedBody, batch_id, read};
+use crate::addons::blocks::http::{AcceptedView, SyncView};
 use crate::addons::blocks::service::MessageOrigin;
 use crate::clock::UnixMs;
 use crate::http::App;
-use crate::addons::blocks::http::copies::{MetadataSyncBody, MetadataSyncView};
-use crate::addons::blocks::http::{AcceptedView, SyncView};
 use crate::http::problem::{Problem, ProblemCode};
-use crate::addons::blocks::http::signed::{SignedBody, batch_id, read};
 
 const ACCEPTED: &str = "system:accepted";
 const PROBLEM: &str = "system:problem";
@@ -162,18 +162,18 @@ async fn dispatch(
     match said.r#type {
         Kind::Location | Kind::Temperature | Kind::Metadata => {
             let batch = batch(&said, &signed.signature)?;
-            let accepted = app.blocks.report(cluster.as_str(), node, now, batch).await?;
+            let accepted = app.blocks().report(cluster.as_str(), node, now, batch).await?;
             Ok(Some(Answer::Accepted(accepted.into())))
         }
         Kind::Sync => differences(app, cluster, node, said.data).await.map(Some),
         Kind::MetadataSync => {
             let question = read::<MetadataSyncBody>(said.data.get())?.try_into()?;
-            let changes = app.blocks.changed_metadata(cluster.as_str(), Some(node), question).await?;
+            let changes = app.blocks().changed_metadata(cluster.as_str(), Some(node), question).await?;
             Ok(Some(Answer::Metadata(changes.into())))
         }
         Kind::Announce => announce(app, cluster, origin, said.data).await.map(Some),
         Kind::Leave => {
-            app.blocks.depart(cluster.as_str(), origin, now).await?;
+            app.blocks().depart(cluster.as_str(), origin, now).await?;
             Ok(Some(Answer::Accepted(Accepted { accepted: 1, ..Accepted::default() }.into())))
         }
         Kind::Ping => Ok(Some(Answer::Pong)),
@@ -192,7 +192,7 @@ async fn announce(
         let detail = "a node that is not registered joins by POST /v1/clusters/{cluster}/peers/announce";
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
-    let until = app.blocks.announce(cluster.as_str(), origin, UnixMs::now(), said).await?;
+    let until = app.blocks().announce(cluster.as_str(), origin, UnixMs::now(), said).await?;
     Ok(Answer::Announced(until))
 }
 
@@ -231,5 +231,5 @@ async fn differences(
     let no_sketch =
         || Problem::new(ProblemCode::Invalid, "payload: `sketch` is not one in base64url without padding");
     let question = Question { range: first.0..=last.0, sketch: sketch.ok_or_else(no_sketch)? };
-    Ok(Answer::Differences(app.blocks.compare(cluster.as_str(), node, question).await?.into()))
+    Ok(Answer::Differences(app.blocks().compare(cluster.as_str(), node, question).await?.into()))
 }

@@ -16,7 +16,7 @@ const TYPES: [&str; 6] =
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct SubscriptionQuery {
+pub(in crate::addons::blocks::http) struct SubscriptionQuery {
     /// The types of events to subscribe to, separated by commas. If absent, only answers are sent.
     #[param(example = "block:location,metadata:update")]
     types: Option<String>,

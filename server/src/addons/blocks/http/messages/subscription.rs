@@ -13,10 +13,10 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{BLOCK_LOCATION, BLOCK_TEMPERATURE, METADATA_UPDATE, PING, text};
+use crate::addons::blocks::http::MetadataView;
 use crate::addons::blocks::service::{BlockChange, RareWatch};
 use crate::events::{Filter, Kind};
 use crate::http::App;
-use crate::addons::blocks::http::MetadataView;
 use crate::http::events::PING_INTERVAL;
 
 const GAP: &str = "system:gap";
@@ -74,7 +74,7 @@ fn nodes(app: &App, cluster: &ClusterName, kinds: BTreeSet<Kind>) -> BoxStream<'
 
 /// Blocks that become rare, and those that are no longer.
 fn rare(app: &App, cluster: &ClusterName) -> BoxStream<'static, Bytes> {
-    let watch = RareWatch::new(Arc::clone(&app.blocks), cluster.clone());
+    let watch = RareWatch::new(Arc::clone(app.blocks()), cluster.clone());
     let changes = unfold(watch, |mut watch| async move {
         let block = watch.next().await;
         Some((block, watch))
@@ -84,7 +84,7 @@ fn rare(app: &App, cluster: &ClusterName) -> BoxStream<'static, Bytes> {
 
 /// Metadata and temperatures that have changed.
 fn news(app: &App, cluster: &ClusterName, types: Vec<&'static str>) -> BoxStream<'static, Bytes> {
-    let news = unfold(app.blocks.listen(cluster), |mut news| async move {
+    let news = unfold(app.blocks().listen(cluster), |mut news| async move {
         match news.recv().await {
             Ok(one) => Some((one, news)),
             Err(RecvError::Lagged(_)) => Some((Arc::new(BlockChange::Missed), news)),

@@ -11,9 +11,9 @@ use meetpoint_proto::logs::{
 use meetpoint_proto::name::is_same_name;
 use serde::{Deserialize, Serialize};
 
-use crate::http::frames::End;
 use crate::addons::logs::http::query::SocketQuery;
 use crate::addons::logs::http::views::{AppendedView, EntryView, NewEntry};
+use crate::http::frames::End;
 use crate::http::problem::{Problem, ProblemCode};
 
 /// The id of the request that joins the group, which also names the reader.

@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 use self::transport::transport;
 use super::stream;
-use crate::config::{Email, SmtpSecurity};
+use crate::addons::notify::config::{Email, SmtpSecurity};
 use crate::addons::notify::notifier::notification::Notification;
 use crate::addons::notify::notifier::outbox::{Failure, Retry};
 

@@ -16,10 +16,10 @@ use tokio::time::timeout;
 use url::{Position, Url};
 
 use super::stream;
-use crate::clock::UnixMs;
-use crate::config::HttpFormat;
+use crate::addons::notify::config::HttpFormat;
 use crate::addons::notify::notifier::notification::Notification;
 use crate::addons::notify::notifier::outbox::{Failure, Retry};
+use crate::clock::UnixMs;
 
 /// How long the body of a refusal may take. It only adds to the explanation.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);

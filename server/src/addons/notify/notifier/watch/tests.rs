@@ -229,7 +229,8 @@ fn refusal_is_told_once_and_a_flood_once_a_day() {
 fn certificate_is_told_three_times() {
     let mut rig = Rig::with(&[]);
     let not_after = Some(rig.now.plus(DAY * 20 + HOUR));
-    rig.world.certificates = vec![Certificate { name: "a.example".to_owned(), not_after, reason: None }];
+    rig.world.certificates =
+        vec![OverdueCertificate { name: "a.example".to_owned(), not_after, reason: None }];
     let mut titles = Vec::new();
     for _ in 0..25 {
         titles.extend(rig.pass(10));

@@ -2,11 +2,11 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, DuplexStrea
 use tokio::time::sleep;
 
 use super::*;
-use crate::clock::UnixMs;
-use crate::config::ChannelKind;
+use crate::addons::notify::config::ChannelKind;
 use crate::addons::notify::notifier::notification::Content;
 use crate::addons::notify::notifier::outbox::Outbox;
 use crate::addons::notify::notifier::{DeliveryState, channel};
+use crate::clock::UnixMs;
 
 /// A mail server that takes two minutes for each reply, and never answers the line `ignored`. Returns whether it got a message.
 async fn slow_server(stream: DuplexStream, ignored: &str) -> bool {

@@ -1,0 +1,87 @@
+//! The block directory: which node has which block, and how hot each block is. `meetpoint-directory` stores it.
+
+mod http;
+pub(crate) mod service;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
+use tracing::{info, warn};
+
+use super::Context;
+use crate::clock::UnixMs;
+use crate::http::App;
+use crate::server::tasks::Supervisor;
+use crate::server::upkeep::RETURN_TIMEOUT;
+pub(super) use http::routes;
+use service::Blocks;
+
+/// How often expired entries are removed from the block directory.
+const TIDY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The add-on's state in a running server.
+pub(super) struct Addon {
+    blocks: Arc<Blocks>,
+    signatures: http::SignatureCache,
+    unsubscribed: http::UnsubscribedPermits,
+}
+
+impl App {
+    fn blocks(&self) -> &Arc<Blocks> {
+        &self.addons.blocks.blocks
+    }
+}
+
+/// Creates the block directory. If this server leads, the others replicate it.
+pub(super) fn open(context: &Context<'_>) -> Addon {
+    let led = &context.raft_group.addons.blocks;
+    // Without a leader the server works on a copy of its registry elsewhere, but the block directory stays in its place.
+    let data = led.data.as_deref().unwrap_or(&context.config.data);
+    let blocks = Arc::new(Blocks::new(data, Arc::clone(context.service), context.broker.clone()));
+    if context.raft_group.leaderless_since.is_none() {
+        led.set(&blocks);
+    }
+    Addon {
+        blocks,
+        signatures: http::SignatureCache::default(),
+        unsubscribed: http::UnsubscribedPermits::default(),
+    }
+}
+
+pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
+    let feed = Arc::clone(app.blocks()).publish_changes(app.lifecycle.shutdown.clone());
+    supervisor.spawn("feed of block changes", feed);
+}
+
+pub(super) async fn upkeep(app: &App) {
+    tokio::join!(tidy_blocks(app.blocks()), forget_locations(app.blocks()));
+}
+
+/// Forgets blocks that have expired.
+async fn tidy_blocks(blocks: &Blocks) {
+    let mut tick = interval(TIDY_INTERVAL);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        if let Err(error) = blocks.tidy(UnixMs::now()).await {
+            warn!(%error, "the directory of blocks still has what has expired");
+        }
+    }
+}
+
+/// Forgets the block locations of nodes that are gone.
+async fn forget_locations(blocks: &Blocks) {
+    let mut tick = interval_at(Instant::now() + RETURN_TIMEOUT, TIDY_INTERVAL);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        match blocks.forget_gone(UnixMs::now()).await {
+            Ok(0) => {}
+            Ok(forgotten) => info!(forgotten, "locations of blocks at nodes that are gone are forgotten"),
+            Err(error) => {
+                warn!(%error, "the directory of blocks still has locations at nodes that are gone");
+            }
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The server's trusted proxies, as the ingress uses them.
+
+use std::net::{IpAddr, SocketAddr};
+
+use axum::http::HeaderMap;
+
+use crate::http::forwarded::by_forwarded_for;
+use crate::trusted_proxies::TrustedProxies;
+
+/// Visitors of published names may send any `Forwarded`, so only X-Forwarded-For counts for them.
+impl meetpoint_ingress::Proxies for TrustedProxies {
+    fn is_trusted(&self, ip: IpAddr) -> bool {
+        self.has(ip)
+    }
+
+    fn visitor(&self, proxy: SocketAddr, headers: &HeaderMap) -> Option<SocketAddr> {
+        by_forwarded_for(self, proxy, headers)
+    }
+}
