@@ -20,8 +20,8 @@ const TAIL_LINES: usize = 60;
 /// A longer line is cut; the rest of it counts as the next line.
 const MAX_LINE_BYTES: u64 = 1024 * 1024;
 
-/// Time between SIGTERM and SIGKILL.
-const TERMINATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time between SIGTERM and SIGKILL. A node waits up to 10 s for a silent peer to acknowledge its data.
+const TERMINATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long an ended child's standard error is read on.
 const STDERR_TIMEOUT: Duration = Duration::from_millis(500);
@@ -262,7 +262,7 @@ impl Process {
     ///
     /// # Errors
     ///
-    /// [`ProcessError::StillRunning`] if it does not obey within ten seconds; it is then killed.
+    /// [`ProcessError::StillRunning`] if it does not obey within 30 seconds; it is then killed.
     pub fn terminate(&mut self) -> Result<ExitStatus, ProcessError> {
         self.ask_to_end()?;
         let outcome = self.wait(TERMINATION_TIMEOUT);

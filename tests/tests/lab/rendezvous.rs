@@ -32,6 +32,7 @@ async fn live_without_the_server(server: &mut Server) -> Result<Duration, Failur
     assert_eq!(bob.path().borrow().kind, PathKind::Direct);
     assert_eq!(echo(&bob).await?, vec![7; ECHO_BYTES]);
     assert_eq!(echo(&carol).await?.len(), ECHO_BYTES, "the other one is as it was");
+    alice.leave().await;
     Ok(took)
 }
 
