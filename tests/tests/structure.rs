@@ -11,7 +11,21 @@ use std::process::Command;
 use serde_json::Value;
 
 /// Each crate's modules, from the lowest layer to the highest.
-const CRATES: [(&str, &[&str]); 9] = [
+const CRATES: [(&str, &[&str]); 10] = [
+    (
+        "cli/src",
+        &[
+            "terminal",
+            "log",
+            "exit",
+            "input os output",
+            "args",
+            "help join traces",
+            "reach",
+            "invitation",
+            "commands main",
+        ],
+    ),
     (
         "server/src",
         &[
