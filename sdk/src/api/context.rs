@@ -20,3 +20,23 @@ pub(crate) struct NodeContext {
     /// Cancelled when the node ends.
     pub(crate) cancel: CancellationToken,
 }
+
+impl NodeContext {
+    pub(crate) fn new(
+        dialer: Dialer,
+        key: NodeKey,
+        cluster: ClusterName,
+        datacenter: Option<String>,
+        cancel: CancellationToken,
+    ) -> Result<Self, getrandom::Error> {
+        Ok(Self {
+            dialer,
+            key,
+            cluster,
+            datacenter,
+            started: Instant::now(),
+            run_id: getrandom::u64()?,
+            cancel,
+        })
+    }
+}

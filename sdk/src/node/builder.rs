@@ -569,16 +569,7 @@ impl Builder {
         let dialer =
             Dialer::new(key.id(), shared, commands, quic, tasks.clone(), Arc::clone(&parts.connections));
         let protocol = Protocol::new(DEFAULT_PROTOCOL, dialer.clone()).map_err(|e| io(&e))?;
-        let run_id = getrandom::u64().map_err(|e| io(&e))?;
-        let context = NodeContext {
-            dialer,
-            key,
-            cluster,
-            datacenter,
-            started: std::time::Instant::now(),
-            run_id,
-            cancel,
-        };
+        let context = NodeContext::new(dialer, key, cluster, datacenter, cancel).map_err(|e| io(&e))?;
         let addons = Addons::new(&context, self.directory).map_err(|e| io(&e))?;
         let started = Started { name: own_name, context, protocol, addons, mux, stage: stages };
         Ok((started, Driver::new(parts, acceptor, tasks.new_group())))

@@ -165,7 +165,7 @@ impl Checks {
             match ask().await {
                 Ok(Some(answer)) => return Ok(answer),
                 Err(BenchError::Log(error)) if users::is_transient(&error) => {
-                    eprintln!("{otherwise}: {error}")
+                    eprintln!("{otherwise}: {error}");
                 }
                 Ok(None) => {}
                 Err(error) => return Err(error),

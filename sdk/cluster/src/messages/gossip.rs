@@ -171,7 +171,7 @@ impl Gossip {
             let output = self.topics.lock().poll_output();
             match output {
                 Some(TopicOutput::Send { to, gossip }) => {
-                    send_gossip(messenger, to, &GossipMessage::Topic(gossip))
+                    send_gossip(messenger, to, &GossipMessage::Topic(gossip));
                 }
                 Some(TopicOutput::Deliver(message)) => self.deliver(message),
                 None => return,
