@@ -1,6 +1,7 @@
 //! The commands, one module each. `operator` has those that call a server's REST interface. Commands about offers are in `reach`.
 
 pub(crate) mod ca;
+#[cfg(feature = "cluster")]
 pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod demo;

@@ -35,6 +35,14 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    /// The command needs a Cargo feature that this build lacks.
+    #[cfg(not(feature = "cluster"))]
+    pub(crate) fn missing_feature(feature: &str) -> Self {
+        Self::usage(format!(
+            "this command needs the feature `{feature}`, and this program was built without it"
+        ))
+    }
+
     /// Exit code 1: the command failed.
     pub(crate) fn failed(message: impl Display) -> Self {
         Self { code: 1, message: message.to_string(), is_temporary: false }

@@ -265,7 +265,7 @@ export class Store {
   }
 
   async #readBlocks(signal) {
-    const found = this.cluster.foreign ? null : await get(`${this.base()}/blocks`, signal);
+    const found = this.cluster.foreign ? null : await get(`${this.base()}/blocks`, signal).catch(unlessGone);
     const blocks = found?.totalBlocks ? found : null;
     if (JSON.stringify(blocks) === JSON.stringify(this.blocks)) return;
     this.blocks = blocks;

@@ -1,11 +1,8 @@
 //! `meetpoint servers`: manages servers that replicate one registry.
 
-use std::io::{self, IsTerminal as _};
-use std::path::Path;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::url::segment;
-use meetpoint_server::{RecoverError, Survivor};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -17,6 +14,9 @@ use crate::args::{ServerArgs, ServersArgs, ServersCommand};
 use crate::exit::Failure;
 use crate::output;
 use crate::output::table::Table;
+
+#[cfg(feature = "replication")]
+mod recover;
 
 /// Time between two checks whether a server is back.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -44,7 +44,10 @@ pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
         Some(ServersCommand::Restart { delay, patience }) => {
             restart(&args.server, delay.unwrap_or_default(), patience).await
         }
-        Some(ServersCommand::Recover { data, yes }) => recover(&data, yes).await,
+        #[cfg(feature = "replication")]
+        Some(ServersCommand::Recover { data, yes }) => recover::run(&data, yes).await,
+        #[cfg(not(feature = "replication"))]
+        Some(ServersCommand::Recover { .. }) => Err(Failure::missing_feature("replication")),
         None => {
             let list = Client::new(&args.server, Access::Read)?.items("/v1/servers").await?;
             show_answer(&args.server, &list, table)
@@ -101,53 +104,6 @@ async fn is_back(client: &Client, before: &Server) -> bool {
 
 async fn list(client: &Client) -> Result<Vec<Server>, Failure> {
     parse(&client.items("/v1/servers").await?)
-}
-
-async fn recover(data: &Path, yes: bool) -> Result<(), Failure> {
-    let refused = |error| match error {
-        error @ (RecoverError::Alone(_) | RecoverError::Stranger(_)) => Failure::usage(error),
-        error => Failure::failed(error),
-    };
-    let survivor = Survivor::open(data).await.map_err(refused)?;
-    let newest = survivor.newest_ms().map_or_else(|| "at an unknown time".to_owned(), ago);
-    let others = survivor.others().join(", ");
-    output::warn(format_args!(
-        "the newest change that this server has was made {newest}.\n\
-         LATER CHANGES ARE LOST, also those that the other servers have: {others}.\n\
-         Never start them on their data directories again; they can join with empty ones."
-    ));
-    if !yes {
-        confirm()?;
-    }
-    let left_out = survivor.go_on_alone().await.map_err(refused)?;
-    if !left_out.is_empty() {
-        output::warn(format_args!(
-            "left out, because it does not fit the rest:\n  {}",
-            left_out.join("\n  ")
-        ));
-    }
-    output::print("this server is the only one now: start it with the flags that it had")
-}
-
-fn confirm() -> Result<(), Failure> {
-    if !io::stdin().is_terminal() {
-        return Err(Failure::usage("nothing was changed; use --yes to go on"));
-    }
-    output::warn("type `yes` to go on");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer).map_err(Failure::failed)?;
-    if answer.trim() == "yes" { Ok(()) } else { Err(Failure::failed("nothing was changed")) }
-}
-
-/// How long ago a time in milliseconds since 1970 was.
-fn ago(at_ms: i64) -> String {
-    let at = UNIX_EPOCH + Duration::from_millis(at_ms.try_into().unwrap_or(0));
-    let minutes = SystemTime::now().duration_since(at).unwrap_or_default().as_secs() / 60;
-    match (minutes / (24 * 60), minutes / 60 % 24, minutes % 60) {
-        (0, 0, 0) => "less than a minute ago".to_owned(),
-        (0, hours, minutes) => format!("{hours} h {minutes} min ago"),
-        (days, hours, _) => format!("{days} days {hours} h ago"),
-    }
 }
 
 fn table(servers: Vec<Server>) -> String {

@@ -13,9 +13,9 @@ use super::root;
 /// With this variable, the test writes the document instead of comparing it.
 const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
 /// Commands with their own section.
-const PROGRAMS: [&str; 3] = ["serve", "seed", "node"];
-/// A flag of the other commands is listed if at least this many of them have it.
-const MIN_COMMANDS_PER_SHARED_FLAG: usize = 3;
+const PROGRAMS: [&[&str]; 5] = [&["serve"], &["seed"], &["node"], &["up"], &["cluster", "start"]];
+/// The operator's commands are those with this flag.
+const OPERATOR_FLAG: &str = "admin-token-file";
 /// No flag accepts this value. The error message names the allowed ones.
 const INVALID_VALUE: &str = "?\u{1}";
 
@@ -159,8 +159,10 @@ fn table(page: &mut String, flags: impl Iterator<Item = Flag>) {
 }
 
 /// The flags of one command, grouped by the headings of its help.
-fn section(page: &mut String, command: &Command) {
-    let name = command.get_name();
+fn section(page: &mut String, program: &Command, path: &[&str]) {
+    let command =
+        path.iter().fold(program, |command, name| command.find_subcommand(name).expect("a command"));
+    let name = path.join(" ");
     let _ = write!(page, "\n## meetpoint {name}\n");
     let mut headings: Vec<Option<&str>> = Vec::new();
     for heading in flags(command).map(Arg::get_help_heading) {
@@ -173,27 +175,30 @@ fn section(page: &mut String, command: &Command) {
             let _ = write!(page, "\n### {heading}\n");
         }
         let of_heading = flags(command).filter(|arg| arg.get_help_heading() == heading);
-        table(page, of_heading.map(|arg| flag(&[name], arg)));
+        table(page, of_heading.map(|arg| flag(path, arg)));
     }
 }
 
 /// The flags that the operator's commands share.
 fn shared(page: &mut String, command: &Command) {
     let mut by_name: Vec<(&str, Vec<Flag>)> = Vec::new();
-    for (path, command) in leaves(command, &[]).into_iter().filter(|(path, _)| !PROGRAMS.contains(&path[0])) {
+    let mut commands = leaves(command, &[]);
+    commands.retain(|(path, command)| {
+        !PROGRAMS.contains(&&path[..]) && flags(command).any(|arg| arg.get_long() == Some(OPERATOR_FLAG))
+    });
+    for (path, command) in &commands {
         for arg in flags(command) {
             let long = arg.get_long().unwrap_or_default();
             match by_name.iter_mut().find(|(name, _)| *name == long) {
-                Some((_, all)) => all.push(flag(&path, arg)),
-                None => by_name.push((long, vec![flag(&path, arg)])),
+                Some((_, all)) => all.push(flag(path, arg)),
+                None => by_name.push((long, vec![flag(path, arg)])),
             }
         }
     }
     page.push_str(
         "\n## The operator's commands\n\nThese flags are shared by most of them. `meetpoint COMMAND --help` lists all flags of a command.\n",
     );
-    let shared =
-        by_name.into_iter().map(|(_, all)| all).filter(|all| all.len() >= MIN_COMMANDS_PER_SHARED_FLAG);
+    let shared = by_name.into_iter().map(|(_, all)| all).filter(|all| all.len() > commands.len() / 2);
     table(page, shared.filter_map(most_common));
 }
 
@@ -226,8 +231,8 @@ fn page() -> String {
     let everywhere = command.get_arguments().filter(|arg| arg.is_global_set());
     page.push_str("\n## Every command\n");
     table(&mut page, everywhere.map(|arg| flag(&[], arg)));
-    for name in PROGRAMS {
-        section(&mut page, command.find_subcommand(name).expect("a command"));
+    for path in PROGRAMS {
+        section(&mut page, &command, path);
     }
     shared(&mut page, &command);
     page
