@@ -32,7 +32,7 @@ mod socket;
 
 use std::sync::Arc;
 
-use meetpoint_proto::logs::{Ask, Change, Outcome, Reply, check_name};
+use meetpoint_proto::logs::{Change, Operation, Outcome, Reply, check_name};
 
 use client::Client;
 pub use error::LogError;
@@ -110,7 +110,7 @@ impl Logs {
     pub async fn list(&self) -> Result<Vec<LogInfo>, LogError> {
         let mut all: Vec<LogInfo> = Vec::new();
         loop {
-            match self.0.ask(Ask::List { after: all.last().map(|last| last.name.clone()) }).await? {
+            match self.0.ask(Operation::List { after: all.last().map(|last| last.name.clone()) }).await? {
                 Reply::Logs(more) if more.is_empty() => return Ok(all),
                 Reply::Logs(more) => all.extend(more),
                 _ => return Err(unexpected()),
@@ -212,7 +212,7 @@ impl Log {
     /// # Errors
     /// [`LogError`]
     pub async fn info(&self) -> Result<LogInfo, LogError> {
-        match self.client.ask(Ask::Describe { log: self.name.to_string() }).await? {
+        match self.client.ask(Operation::Describe { log: self.name.to_string() }).await? {
             Reply::Log(info) => Ok(*info),
             _ => Err(unexpected()),
         }
@@ -260,7 +260,7 @@ impl Log {
             let after = all.last().map_or(0, |last| last.number);
             match self
                 .client
-                .ask(Ask::Aside { log: self.name.to_string(), group: group.to_owned(), after })
+                .ask(Operation::Aside { log: self.name.to_string(), group: group.to_owned(), after })
                 .await?
             {
                 Reply::Aside(more) if more.is_empty() => return Ok(all),

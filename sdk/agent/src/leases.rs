@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::{
-    ClientMessage, LeaseAnswer, LeaseAsk, LeaseRequest, LeaseState, MAX_LEASE_REQUESTS, Refusal,
+    ClientMessage, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, MAX_LEASE_REQUESTS, Refusal,
 };
 use meetpoint_proto::{Code, LeaseName, Timers};
 
@@ -147,7 +147,8 @@ impl Leases {
 
     /// This server keeps no leases. Leases that the node holds stay until their time is over: it may come back to its own server.
     fn refuse_all(&mut self, env: &mut Env, now: Instant) {
-        let is_for_others = |ask: &LeaseAsk| matches!(ask, LeaseAsk::Renew { .. } | LeaseAsk::End { .. });
+        let is_for_others =
+            |ask: &LeaseOperation| matches!(ask, LeaseOperation::Renew { .. } | LeaseOperation::End { .. });
         let refused = self.open.extract_if(.., |_, open| !is_for_others(&open.message.ask));
         for (_, open) in refused.collect::<Vec<_>>() {
             self.settle(env, now, open, Err(Refusal::new(Code::NoLeases)));
@@ -162,7 +163,7 @@ impl Leases {
                     Some(Some(grant)) if !grant.is_renewing && grant.standing != GrantState::Lost => {
                         grant.is_renewing = true;
                         let token = grant.token;
-                        self.ask(env, now, lease, LeaseAsk::Renew { token });
+                        self.ask(env, now, lease, LeaseOperation::Renew { token });
                     }
                     Some(None) => self.take(env, now, lease),
                     Some(Some(_)) | None => {}
@@ -186,14 +187,14 @@ impl Leases {
         }
         let Some(open) = self.open.remove(&request) else { return };
         let result = match (&open.message.ask, answer) {
-            (LeaseAsk::Take { .. }, LeaseAnswer::Taken { token, state }) => {
+            (LeaseOperation::Take { .. }, LeaseAnswer::Taken { token, state }) => {
                 return self.granted(env, now, &open, token, state);
             }
-            (LeaseAsk::Take { .. }, LeaseAnswer::Held { id, name }) => {
+            (LeaseOperation::Take { .. }, LeaseAnswer::Held { id, name }) => {
                 self.forget(open.lease);
                 return emit(env, open.lease, LeaseNews::Held { id, name });
             }
-            (LeaseAsk::Take { .. }, LeaseAnswer::Done) => Err(Refusal::new(Code::BadMessage)),
+            (LeaseOperation::Take { .. }, LeaseAnswer::Done) => Err(Refusal::new(Code::BadMessage)),
             (_, LeaseAnswer::Done) => Ok(()),
             (_, LeaseAnswer::Refused(refusal)) => Err(refusal),
             (
@@ -229,16 +230,16 @@ impl Leases {
 
     fn take(&mut self, env: &mut Env, now: Instant, lease: u32) {
         let Some(Lease { take, ttl, waits, .. }) = self.leases.get(&lease) else { return };
-        let (take, ask) = (*take, LeaseAsk::Take { ttl_ms: millis(*ttl), wait: *waits });
+        let (take, ask) = (*take, LeaseOperation::Take { ttl_ms: millis(*ttl), wait: *waits });
         self.ask_by(env, now, lease, take, ask);
     }
 
-    fn ask(&mut self, env: &mut Env, now: Instant, lease: u32, ask: LeaseAsk) {
+    fn ask(&mut self, env: &mut Env, now: Instant, lease: u32, ask: LeaseOperation) {
         let request = self.number(env);
         self.ask_by(env, now, lease, request, ask);
     }
 
-    fn ask_by(&mut self, env: &mut Env, now: Instant, lease: u32, request: u32, ask: LeaseAsk) {
+    fn ask_by(&mut self, env: &mut Env, now: Instant, lease: u32, request: u32, ask: LeaseOperation) {
         let Some(known) = self.leases.get(&lease) else { return };
         let message = LeaseRequest { request, name: known.name.to_string(), ask };
         if self.server == Some(true) {
@@ -258,7 +259,7 @@ impl Leases {
             return;
         }
         known.is_writing = true;
-        let ask = LeaseAsk::Write { token: grant.token, state: LeaseState(state) };
+        let ask = LeaseOperation::Write { token: grant.token, state: LeaseState(state) };
         self.ask(env, now, lease, ask);
     }
 
@@ -271,7 +272,7 @@ impl Leases {
         // Without an answer the lease ends by itself.
         let until = self.timers.get(&Timer::Lost(lease)).unwrap_or(now + ttl);
         self.timers.set(Timer::Lost(lease), Some(until));
-        self.ask(env, now, lease, LeaseAsk::End { take });
+        self.ask(env, now, lease, LeaseOperation::End { take });
     }
 
     fn granted(&mut self, env: &mut Env, now: Instant, open: &Open, token: u64, state: LeaseState) {
@@ -304,18 +305,18 @@ impl Leases {
         let Open { lease, message, sent } = open;
         let Some(known) = self.leases.get_mut(&lease) else { return };
         match (message.ask, result) {
-            (LeaseAsk::Renew { .. }, Ok(())) => self.hold(env, lease, sent),
-            (LeaseAsk::Renew { .. }, Err(refusal)) if refusal.code == Code::LeaseLost => {
+            (LeaseOperation::Renew { .. }, Ok(())) => self.hold(env, lease, sent),
+            (LeaseOperation::Renew { .. }, Err(refusal)) if refusal.code == Code::LeaseLost => {
                 self.lose(env, now, lease);
             }
-            (LeaseAsk::Renew { .. }, Err(_)) => {
+            (LeaseOperation::Renew { .. }, Err(_)) => {
                 if let Some(grant) = &mut known.grant {
                     grant.is_renewing = false;
                 }
                 self.timers
                     .set(Timer::Ask(lease), Some(now + RETRY_DELAY.min(known.ttl / MARGIN_TTL_DIVISOR)));
             }
-            (LeaseAsk::Write { .. }, result) => {
+            (LeaseOperation::Write { .. }, result) => {
                 known.is_writing = false;
                 match known.next_write.take() {
                     Some(state) => self.write(env, now, lease, state),
@@ -323,15 +324,15 @@ impl Leases {
                 }
             }
             // The registry may have another leading server in a moment.
-            (LeaseAsk::Take { wait: true, .. }, Err(refusal)) if refusal.code == Code::Storage => {
+            (LeaseOperation::Take { wait: true, .. }, Err(refusal)) if refusal.code == Code::Storage => {
                 self.timers.set(Timer::Ask(lease), Some(now + RETRY_DELAY));
             }
-            (LeaseAsk::Take { .. }, result) => {
+            (LeaseOperation::Take { .. }, result) => {
                 self.forget(lease);
                 let refusal = result.err().unwrap_or_else(|| Refusal::new(Code::BadMessage));
                 emit(env, lease, LeaseNews::Refused(refusal));
             }
-            (LeaseAsk::End { .. } | LeaseAsk::Decide { .. } | LeaseAsk::Unknown, _) => {
+            (LeaseOperation::End { .. } | LeaseOperation::Decide { .. } | LeaseOperation::Unknown, _) => {
                 self.forget(lease);
                 emit(env, lease, LeaseNews::Ended);
             }
@@ -352,7 +353,7 @@ impl Leases {
             // The server answers too slowly for this TTL.
             GrantState::Stale(_) => {
                 let take = known.take;
-                self.ask(env, now, lease, LeaseAsk::End { take });
+                self.ask(env, now, lease, LeaseOperation::End { take });
                 self.forget(lease);
                 emit(env, lease, LeaseNews::Refused(Refusal::new(Code::LeaseLost)));
             }

@@ -10,8 +10,8 @@
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::{
-    LEASE_TTL_MS, LeaseAnswer, LeaseAsk, LeaseRequest, LeaseState, MAX_DECISION_BYTES, MAX_DECISIONS_AT_ONCE,
-    MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES, Refusal, ServerMessage,
+    LEASE_TTL_MS, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, MAX_DECISION_BYTES,
+    MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES, Refusal, ServerMessage,
 };
 use meetpoint_proto::{ClusterName, Code, LeaseName};
 
@@ -36,7 +36,7 @@ impl Broker {
         let name: LeaseName = name.parse().map_err(|error| Refusal::new(Code::BadName).detail(error))?;
         let Some(presence) = self.presence(conn) else { return Ok(()) };
         let (cluster_name, node) = (presence.cluster.clone(), presence.node);
-        if let LeaseAsk::End { take } = ask {
+        if let LeaseOperation::End { take } = ask {
             self.end_lease(conn, request, &cluster_name, &name, take);
             return Ok(());
         }
@@ -50,24 +50,26 @@ impl Broker {
         let cluster = cluster.filter(|cluster| cluster.config.home.is_none());
         let leases = &mut cluster.ok_or_else(|| Refusal::new(Code::NoLeases))?.leases;
         let act = match ask {
-            LeaseAsk::Take { ttl_ms, wait } if LEASE_TTL_MS.contains(&ttl_ms) => {
+            LeaseOperation::Take { ttl_ms, wait } if LEASE_TTL_MS.contains(&ttl_ms) => {
                 let ttl = Duration::from_millis(ttl_ms);
                 let taker = LeaseTaker { conn, request, node, name: node_name, ttl, waits: wait };
                 leases.ask(name.clone(), taker, false);
                 None
             }
-            LeaseAsk::Renew { token } if leases.renew(now, &name, node, token) => {
+            LeaseOperation::Renew { token } if leases.renew(now, &name, node, token) => {
                 Some(LeaseAct::Renew { token })
             }
-            LeaseAsk::Write { state, .. } if state.0.len() > MAX_LEASE_STATE_BYTES => {
+            LeaseOperation::Write { state, .. } if state.0.len() > MAX_LEASE_STATE_BYTES => {
                 return Err(Refusal::new(Code::BadMessage).detail("the state of a lease is too long"));
             }
-            LeaseAsk::Write { token, state } if leases.is_held(now, &name, node, token) => {
+            LeaseOperation::Write { token, state } if leases.is_held(now, &name, node, token) => {
                 Some(LeaseAct::Write { token, state })
             }
-            LeaseAsk::Decide { value, more, forget } => Some(decide(&name, value, more, &forget)?),
-            LeaseAsk::Renew { .. } | LeaseAsk::Write { .. } => return Err(Refusal::new(Code::LeaseLost)),
-            LeaseAsk::Take { .. } | LeaseAsk::End { .. } | LeaseAsk::Unknown => {
+            LeaseOperation::Decide { value, more, forget } => Some(decide(&name, value, more, &forget)?),
+            LeaseOperation::Renew { .. } | LeaseOperation::Write { .. } => {
+                return Err(Refusal::new(Code::LeaseLost));
+            }
+            LeaseOperation::Take { .. } | LeaseOperation::End { .. } | LeaseOperation::Unknown => {
                 return Err(Refusal::new(Code::BadMessage).detail("not a request for a lease, or a bad TTL"));
             }
         };

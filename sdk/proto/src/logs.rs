@@ -56,12 +56,16 @@ pub struct Request {
     /// Grows with each request of a writer, also across its sessions. A request that is repeated keeps its id.
     pub id: u64,
     /// The content.
-    pub ask: Ask,
+    pub ask: Operation,
 }
+
+/// The former name of [`Operation`].
+#[deprecated = "renamed to `Operation`"]
+pub type Ask = Operation;
 
 /// The content of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ask {
+pub enum Operation {
     /// Names the writer by a random number that it keeps for all its sessions. Has no answer.
     Hello {
         /// The number.
@@ -108,14 +112,14 @@ pub enum Ask {
     },
     /// Waits for entries that no other reader of the group has. Answered by [`Reply::Jobs`].
     Take {
-        /// The id of the reader's [`Ask::Join`].
+        /// The id of the reader's [`Operation::Join`].
         reader: u64,
         /// The most entries.
         max: u32,
     },
     /// Ends a reader's work on an entry. Answered by [`Reply::Done`] once that is stored.
     Settle {
-        /// The id of the reader's [`Ask::Join`].
+        /// The id of the reader's [`Operation::Join`].
         reader: u64,
         /// The entry's number.
         number: u64,

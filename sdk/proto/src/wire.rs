@@ -26,13 +26,17 @@ pub use self::digest::FrameDigest;
 pub use self::handshake::{Challenge, Hello, Profile, ProfileError, Proof, Welcome};
 pub use self::introduction::{Candidate, CandidateKind, Introduction, PortWindow};
 pub use self::lease::{
-    DECISION_LIFE_MS, LEASE_TTL_MS, LeaseAnswer, LeaseAsk, LeaseRequest, LeaseState, MAX_DECISION_BYTES,
-    MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES, QUORUM_LEASE,
-    REMOVAL_DECISION,
+    DECISION_LIFE_MS, LEASE_TTL_MS, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState,
+    MAX_DECISION_BYTES, MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES,
+    QUORUM_LEASE, REMOVAL_DECISION,
 };
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
 pub use self::resumption::{PresenceRecord, Resumption};
+
+/// The former name of [`LeaseOperation`].
+#[deprecated = "renamed to `LeaseOperation`"]
+pub type LeaseAsk = LeaseOperation;
 
 /// This protocol. A server refuses any other with [`Code::ProtocolVersion`].
 pub const PROTOCOL_VERSION: u16 = 1;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use meetpoint_proto::logs::frames::{Decoder, Encoder};
-use meetpoint_proto::logs::{Ask, Change, MAX_OPEN_CHANGES, Outcome, PING_INTERVAL, Reply};
+use meetpoint_proto::logs::{Change, MAX_OPEN_CHANGES, Operation, Outcome, PING_INTERVAL, Reply};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
@@ -81,13 +81,13 @@ impl Client {
         result
     }
 
-    fn add(&self, ask: Ask, room: Option<OwnedSemaphorePermit>) -> Pending {
+    fn add(&self, ask: Operation, room: Option<OwnedSemaphorePermit>) -> Pending {
         let (id, answer) = self.with(|requests| requests.add(now(), ask, room));
         Pending { id, answer, client: Some(self.clone()) }
     }
 
     /// Adds a request at once.
-    pub(super) fn ask(&self, ask: Ask) -> Pending {
+    pub(super) fn ask(&self, ask: Operation) -> Pending {
         self.add(ask, None)
     }
 
@@ -96,13 +96,13 @@ impl Client {
         change.check()?;
         let share = change.payload_len().unwrap_or(0).max(MAX_OPEN_BYTES / MAX_OPEN_CHANGES);
         let room = self.0.room.clone().acquire_many_owned(share as u32).await.ok();
-        Ok(self.add(Ask::Change { change, oldest_open: 0 }, room))
+        Ok(self.add(Operation::Change { change, oldest_open: 0 }, room))
     }
 
     /// Makes a change. It is added at the first poll, so concurrent calls keep the order in which they began.
     pub(super) async fn change(&self, change: Change) -> Result<Outcome, LogError> {
         change.check()?;
-        outcome(&self.ask(Ask::Change { change, oldest_open: 0 }).await?)
+        outcome(&self.ask(Operation::Change { change, oldest_open: 0 }).await?)
     }
 
     /// Has a kept message removed.

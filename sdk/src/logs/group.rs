@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use meetpoint_proto::logs::{self as wire, Ask, MAX_TEXT_LEN, Reply, Verdict};
+use meetpoint_proto::logs::{self as wire, MAX_TEXT_LEN, Operation, Reply, Verdict};
 
 use super::client::{Client, Pending};
 use super::error::{LogError, unexpected};
@@ -47,7 +47,7 @@ impl Group {
         let (client, group, settings) =
             (log.client.clone(), group.to_owned(), settings.map(|settings| settings.0));
         let joined =
-            client.ask(Ask::Join { log: log.name.to_string(), group, settings, holding: Vec::new() });
+            client.ask(Operation::Join { log: log.name.to_string(), group, settings, holding: Vec::new() });
         let membership = Arc::new(Membership { client, reader: joined.id });
         joined.await?;
         Ok(Self { membership, prefetch: 1, jobs: VecDeque::new(), requested: None })
@@ -78,7 +78,7 @@ impl Group {
             }
             let reply = self
                 .requested
-                .get_or_insert_with(|| client.ask(Ask::Take { reader: *reader, max: self.prefetch }))
+                .get_or_insert_with(|| client.ask(Operation::Take { reader: *reader, max: self.prefetch }))
                 .await;
             self.requested = None;
             let Reply::Jobs(jobs) = reply? else { return Err(unexpected()) };
@@ -143,7 +143,7 @@ impl Job {
         self.is_settled = true;
         let Membership { client, reader } = &*self.membership;
         client
-            .ask(Ask::Settle { reader: *reader, number: self.entry.number, verdict })
+            .ask(Operation::Settle { reader: *reader, number: self.entry.number, verdict })
             .detach()
             .map(|reply| reply.map(drop))
     }

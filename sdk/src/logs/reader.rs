@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::Stream;
-use meetpoint_proto::logs::{self as wire, Ask, MAX_PAGE_ENTRIES, Page, Read, Refusal, Reply, Source};
+use meetpoint_proto::logs::{self as wire, MAX_PAGE_ENTRIES, Operation, Page, Read, Refusal, Reply, Source};
 
 use super::Log;
 use super::client::{Client, Pending};
@@ -59,13 +59,15 @@ impl Pages {
         }
         loop {
             let was_asked_earlier = self.requested.is_some();
-            let reply =
-                self.requested.get_or_insert_with(|| self.client.ask(Ask::Read(self.read.clone()))).await;
+            let reply = self
+                .requested
+                .get_or_insert_with(|| self.client.ask(Operation::Read(self.read.clone())))
+                .await;
             self.requested = None;
             let Reply::Page(page) = reply? else { return Err(unexpected()) };
             if !page.entries.is_empty() {
                 (self.read.from, self.read.created_ms) = (page.next, Some(page.created_ms));
-                self.requested = Some(self.client.ask(Ask::Read(self.read.clone())));
+                self.requested = Some(self.client.ask(Operation::Read(self.read.clone())));
                 return Ok(page);
             }
             if !was_asked_earlier && !waits {

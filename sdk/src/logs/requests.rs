@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::logs::frames::Encoder;
 use meetpoint_proto::logs::{
-    Ask, Change, IDLE_PING_INTERVAL, MAX_OPEN_CHANGES, MAX_PAGE_ENTRIES, PING_INTERVAL, Read, Refusal, Reply,
-    Request, Response, Source, WRITER_LIFETIME,
+    Change, IDLE_PING_INTERVAL, MAX_OPEN_CHANGES, MAX_PAGE_ENTRIES, Operation, PING_INTERVAL, Read, Refusal,
+    Reply, Request, Response, Source, WRITER_LIFETIME,
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -29,7 +29,7 @@ pub(super) struct Now {
 }
 
 struct Open {
-    ask: Ask,
+    ask: Operation,
     answer: oneshot::Sender<Answer>,
     /// `None` if the request is never given up.
     began: Option<Now>,
@@ -47,16 +47,16 @@ impl Open {
 
     /// Whether the node should not leave before the answer.
     fn is_write(&self) -> bool {
-        matches!(self.ask, Ask::Change { .. } | Ask::Settle { .. })
+        matches!(self.ask, Operation::Change { .. } | Operation::Settle { .. })
     }
 
     /// Whether the server has to remember the request's outcome.
     fn is_remembered(&self) -> bool {
-        self.began.is_some() && matches!(self.ask, Ask::Change { .. })
+        self.began.is_some() && matches!(self.ask, Operation::Change { .. })
     }
 
     fn is_uncertain(&self) -> bool {
-        self.unanswered > 0 && matches!(self.ask, Ask::Change { .. })
+        self.unanswered > 0 && matches!(self.ask, Operation::Change { .. })
     }
 }
 
@@ -106,16 +106,16 @@ impl Requests {
     pub(super) fn add(
         &mut self,
         now: Now,
-        ask: Ask,
+        ask: Operation,
         room: Option<OwnedSemaphorePermit>,
     ) -> (u64, oneshot::Receiver<Answer>) {
         let (answer, answered) = oneshot::channel();
         let is_endless = matches!(
             ask,
-            Ask::Read(Read { waits: true, .. })
-                | Ask::Take { .. }
-                | Ask::Settle { .. }
-                | Ask::Change { change: Change::Taken { .. }, .. }
+            Operation::Read(Read { waits: true, .. })
+                | Operation::Take { .. }
+                | Operation::Settle { .. }
+                | Operation::Change { change: Change::Taken { .. }, .. }
         );
         self.last_id += 1;
         if !self.has_ended {
@@ -128,7 +128,7 @@ impl Requests {
     /// Adds the removal of a kept message, to the previous one if that is not sent yet.
     pub(super) fn add_taken(&mut self, now: Now, name: &str, created_ms: u64, number: u64) {
         if let Some(mut last) = self.open.last_entry().filter(|last| Some(*last.key()) > self.sent)
-            && let Ask::Change { change: Change::Taken { name: of, created_ms: at, numbers }, .. } =
+            && let Operation::Change { change: Change::Taken { name: of, created_ms: at, numbers }, .. } =
                 &mut last.get_mut().ask
             && (of.as_str(), *at) == (name, created_ms)
             && numbers.len() < MAX_PAGE_ENTRIES
@@ -136,13 +136,15 @@ impl Requests {
             return numbers.push(number);
         }
         let change = Change::Taken { name: name.to_owned(), created_ms, numbers: vec![number] };
-        self.add(now, Ask::Change { change, oldest_open: 0 }, None);
+        self.add(now, Operation::Change { change, oldest_open: 0 }, None);
     }
 
     /// The mailbox's time of creation and the number of the last message of this name whose removal is not confirmed yet.
     pub(super) fn last_taken(&self, name: &str) -> Option<(u64, u64)> {
         self.open.values().rev().find_map(|open| match &open.ask {
-            Ask::Change { change: Change::Taken { name: of, created_ms, numbers }, .. } if of == name => {
+            Operation::Change { change: Change::Taken { name: of, created_ms, numbers }, .. }
+                if of == name =>
+            {
                 Some((*created_ms, *numbers.last()?))
             }
             _ => None,
@@ -180,8 +182,8 @@ impl Requests {
     /// The interval of pings, which is also the longest pause between two attempts to connect.
     pub(super) fn ping_interval(&self) -> Duration {
         let of = |open: &Open| match open.ask {
-            Ask::Read(Read { waits: true, source: Source::Mailbox(_), .. }) => IDLE_PING_INTERVAL,
-            Ask::Read(Read { waits: true, .. }) => READER_PING_INTERVAL,
+            Operation::Read(Read { waits: true, source: Source::Mailbox(_), .. }) => IDLE_PING_INTERVAL,
+            Operation::Read(Read { waits: true, .. }) => READER_PING_INTERVAL,
             _ => PING_INTERVAL,
         };
         let of_groups = if self.readers.is_empty() { IDLE_PING_INTERVAL } else { PING_INTERVAL };
@@ -202,7 +204,8 @@ impl Requests {
 
     /// Fails the requests that a server without logs would never answer.
     pub(super) fn unsupported(&mut self) {
-        let is_mailbox = |open: &Open| matches!(open.ask, Ask::Read(Read { source: Source::Mailbox(_), .. }));
+        let is_mailbox =
+            |open: &Open| matches!(open.ask, Operation::Read(Read { source: Source::Mailbox(_), .. }));
         self.give_up(
             |open| open.began.is_some() && !is_mailbox(open),
             "a server without logs leads now",
@@ -226,10 +229,10 @@ impl Requests {
     pub(super) fn poll_requests(&mut self, out: &mut Encoder) {
         self.drop_left_readers();
         if self.sent.is_none() {
-            out.push(&Request { id: 0, ask: Ask::Hello { writer: self.writer } });
+            out.push(&Request { id: 0, ask: Operation::Hello { writer: self.writer } });
             for (&id, Joined { log, group, holding, .. }) in &self.readers {
                 let (log, group, holding) = (log.clone(), group.clone(), holding.iter().copied().collect());
-                out.push(&Request { id, ask: Ask::Join { log, group, settings: None, holding } });
+                out.push(&Request { id, ask: Operation::Join { log, group, settings: None, holding } });
             }
         }
         let (sent, mut bytes) = (self.sent.get_or_insert(0), 0);
@@ -240,7 +243,7 @@ impl Requests {
             if remembered > MAX_OPEN_CHANGES {
                 break;
             }
-            if let Ask::Change { change, oldest_open } = &mut open.ask {
+            if let Operation::Change { change, oldest_open } = &mut open.ask {
                 (*oldest_open, bytes) = (oldest, bytes + change.payload_len().unwrap_or(0));
             }
             // A pair is encoded like a `Request`, and needs no copy.
@@ -250,12 +253,14 @@ impl Requests {
                 break;
             }
         }
-        self.cancelled.drain(..).for_each(|id| out.push(&Request { id: 0, ask: Ask::Cancel { id } }));
+        self.cancelled.drain(..).for_each(|id| out.push(&Request { id: 0, ask: Operation::Cancel { id } }));
     }
 
     fn drop_left_readers(&mut self) {
         let settles = |id: u64| {
-            self.open.values().any(|open| matches!(open.ask, Ask::Settle { reader, .. } if reader == id))
+            self.open
+                .values()
+                .any(|open| matches!(open.ask, Operation::Settle { reader, .. } if reader == id))
         };
         let left: Vec<u64> = self
             .readers
@@ -265,7 +270,7 @@ impl Requests {
         for id in left {
             let takes = self
                 .open
-                .extract_if(.., |_, open| matches!(open.ask, Ask::Take { reader, .. } if reader == id));
+                .extract_if(.., |_, open| matches!(open.ask, Operation::Take { reader, .. } if reader == id));
             self.cancelled.extend(takes.map(|(take, _)| take).chain([id]));
         }
     }
@@ -284,19 +289,21 @@ impl Requests {
         };
         let mut result = result.map_err(LogError::from);
         let reader = match ask {
-            Ask::Take { reader, .. } | Ask::Settle { reader, .. } => self.readers.get_mut(&reader),
+            Operation::Take { reader, .. } | Operation::Settle { reader, .. } => {
+                self.readers.get_mut(&reader)
+            }
             _ => None,
         };
         let is_leaving = reader.as_ref().is_some_and(|reader| reader.is_leaving);
         match (ask, &result, reader) {
-            (Ask::Join { log, group, .. }, Ok(_), _) => {
+            (Operation::Join { log, group, .. }, Ok(_), _) => {
                 self.readers.insert(
                     id,
                     Joined { log, group, holding: BTreeSet::new(), refusal: None, is_leaving: false },
                 );
             }
             (_, Err(_), Some(Joined { refusal: Some(refusal), .. })) => result = Err(refusal.clone().into()),
-            (Ask::Settle { number, .. }, _, Some(reader)) => drop(reader.holding.remove(&number)),
+            (Operation::Settle { number, .. }, _, Some(reader)) => drop(reader.holding.remove(&number)),
             (_, Ok(Reply::Jobs(jobs)), Some(reader)) => {
                 reader.holding.extend(jobs.iter().map(|job| job.entry.number));
             }
@@ -318,8 +325,8 @@ mod tests {
         Now { instant: start + Duration::from_secs(seconds), unix_ms: (seconds + slept_s) * 1_000 }
     }
 
-    fn change() -> Ask {
-        Ask::Change { change: Change::Delete { log: "orders".to_owned() }, oldest_open: 0 }
+    fn change() -> Operation {
+        Operation::Change { change: Change::Delete { log: "orders".to_owned() }, oldest_open: 0 }
     }
 
     fn sent(requests: &mut Requests) -> Vec<u64> {

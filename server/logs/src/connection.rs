@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use meetpoint_proto::logs::{
-    Ask, Change, IDLE_PING_INTERVAL, Limit, MAX_OPEN_CHANGES, MAX_READERS, READER_TIMEOUT, Refusal, Reply,
-    Request, Response,
+    Change, IDLE_PING_INTERVAL, Limit, MAX_OPEN_CHANGES, MAX_READERS, Operation, READER_TIMEOUT, Refusal,
+    Reply, Request, Response,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
@@ -175,22 +175,24 @@ impl LogConnection {
         }
     }
 
-    async fn begin(&mut self, id: u64, ask: Ask) -> Result<(), Refusal> {
+    async fn begin(&mut self, id: u64, ask: Operation) -> Result<(), Refusal> {
         let (logs, cluster) = (&self.logs, self.caller.cluster);
         match ask {
-            Ask::Hello { writer } => self.writer = Some(writer),
-            Ask::Change { change, oldest_open } => {
+            Operation::Hello { writer } => self.writer = Some(writer),
+            Operation::Change { change, oldest_open } => {
                 // Removing a message twice does no harm.
                 let writer = self.writer.filter(|_| !matches!(change, Change::Taken { .. }));
                 let ticket = writer.map(|writer| Ticket { writer, id, oldest_open });
                 let command = Command { ticket, action: self.caller.action(change)? };
                 self.submit(id, true, command).await?;
             }
-            Ask::Settle { reader, number, verdict } => match self.reader(reader)?.settle(number, verdict) {
-                Some(action) => self.submit(id, false, action.into()).await?,
-                None => self.unsent.push(Response { id, result: Ok(Reply::Done) }),
-            },
-            Ask::Join { log, group, settings, holding } => {
+            Operation::Settle { reader, number, verdict } => {
+                match self.reader(reader)?.settle(number, verdict) {
+                    Some(action) => self.submit(id, false, action.into()).await?,
+                    None => self.unsent.push(Response { id, result: Ok(Reply::Done) }),
+                }
+            }
+            Operation::Join { log, group, settings, holding } => {
                 check_room(self.readers.len())?;
                 let reader =
                     Reader::join(logs, self.role.term()?, Join { cluster, log, group, settings, holding })
@@ -198,7 +200,7 @@ impl LogConnection {
                 self.readers.insert(id, reader);
                 self.unsent.push(Response { id, result: Ok(Reply::Done) });
             }
-            Ask::Take { reader, max } => {
+            Operation::Take { reader, max } => {
                 let full = |_| Refusal::Full(Limit::Readers(MAX_TAKES as u64));
                 let (jobs, permit) = (
                     self.reader(reader)?.take(logs, max),
@@ -206,27 +208,27 @@ impl LogConnection {
                 );
                 self.spawn(id, async move { (jobs.await.map(Reply::Jobs), Some(permit)) })?;
             }
-            Ask::Read(read) => {
+            Operation::Read(read) => {
                 self.query(id, move |logs, caller| async move {
                     logs.read(&caller, read).await.map(Reply::Page)
                 })?;
             }
-            Ask::Describe { log } => {
+            Operation::Describe { log } => {
                 self.query(id, move |logs, _| async move {
                     logs.describe(cluster, &log).await.map(|info| Reply::Log(Box::new(info)))
                 })?;
             }
-            Ask::List { after } => {
+            Operation::List { after } => {
                 self.query(id, move |logs, _| async move {
                     logs.list(cluster, &after.unwrap_or_default(), usize::MAX).await.map(Reply::Logs)
                 })?;
             }
-            Ask::Aside { log, group, after } => {
+            Operation::Aside { log, group, after } => {
                 self.query(id, move |logs, _| async move {
                     logs.aside(cluster, &log, &group, after, usize::MAX).await.map(Reply::Aside)
                 })?;
             }
-            Ask::Cancel { id } => {
+            Operation::Cancel { id } => {
                 self.waiting.remove(&id).inspect(AbortHandle::abort);
                 self.readers.remove(&id);
             }

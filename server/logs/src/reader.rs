@@ -25,7 +25,7 @@ pub(crate) struct Reader {
     is_there: Arc<AtomicBool>,
 }
 
-/// What a reader joins, as in [`Ask::Join`](meetpoint_proto::logs::Ask::Join).
+/// What a reader joins, as in [`Operation::Join`](meetpoint_proto::logs::Operation::Join).
 pub(crate) struct Join {
     pub(crate) cluster: ClusterKey,
     pub(crate) log: String,

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use meetpoint_proto::wire::{
-    ClientMessage, LeaseAnswer, LeaseAsk, LeaseRequest, LeaseState, MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN,
-    Refusal,
+    ClientMessage, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, MAX_DECISIONS_AT_ONCE,
+    MAX_FORGOTTEN, Refusal,
 };
 use meetpoint_proto::{Code, LeaseName};
 
@@ -54,7 +54,8 @@ impl Leases {
         }
         let (name, value) = wanted.remove(0);
         let request = self.number(env);
-        let message = LeaseRequest { request, name, ask: LeaseAsk::Decide { value, more: wanted, forget } };
+        let message =
+            LeaseRequest { request, name, ask: LeaseOperation::Decide { value, more: wanted, forget } };
         if self.server == Some(true) {
             env.send(ClientMessage::Lease(message.clone()));
         }

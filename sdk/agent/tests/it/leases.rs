@@ -6,7 +6,7 @@ use std::time::Duration;
 use meetpoint_agent::{Input, LeaseNews, LeaseWish, Output};
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::{
-    ClientMessage, LeaseAnswer, LeaseAsk, LeaseRequest, LeaseState, Refusal, ServerMessage,
+    ClientMessage, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, Refusal, ServerMessage,
 };
 
 use crate::rig::{MS, Rig};
@@ -69,7 +69,7 @@ fn a_lease_is_lost_before_the_server_can_end_it() {
     assert_eq!(told(&mut rig), [taken()]);
     rig.advance(TTL / 3 - MS * 100);
     let renewal = asked(&mut rig).pop().expect("a renewal");
-    assert_eq!(renewal.ask, LeaseAsk::Renew { token: 7 });
+    assert_eq!(renewal.ask, LeaseOperation::Renew { token: 7 });
     // The answer takes a second, which does not count.
     rig.advance(MS * 1_000);
     answer(&mut rig, renewal.request, LeaseAnswer::Done);
@@ -81,7 +81,7 @@ fn a_lease_is_lost_before_the_server_can_end_it() {
     // The server decides about late writes.
     wish(&mut rig, LeaseWish::Write(vec![2]));
     let write = asked(&mut rig).pop().expect("a write");
-    assert_eq!(write.ask, LeaseAsk::Write { token: 7, state: LeaseState(vec![2]) });
+    assert_eq!(write.ask, LeaseOperation::Write { token: 7, state: LeaseState(vec![2]) });
     answer(&mut rig, write.request, LeaseAnswer::Refused(Refusal::new(Code::LeaseLost)));
     assert_eq!(told(&mut rig), [LeaseNews::Written(Err(Refusal::new(Code::LeaseLost)))]);
 }
@@ -117,7 +117,7 @@ fn requests_outlive_the_connection() {
     rig.advance(Duration::from_secs(4));
     rig.join_with(|_| {});
     let end = asked(&mut rig).pop().expect("the release");
-    assert_eq!(end.ask, LeaseAsk::End { take: first.request });
+    assert_eq!(end.ask, LeaseOperation::End { take: first.request });
     answer(&mut rig, end.request, LeaseAnswer::Done);
     assert_eq!(told(&mut rig), [LeaseNews::Ended]);
 }
@@ -175,7 +175,7 @@ fn decisions_are_asked_for_together_until_they_are_made() {
 
     for count in [64, 14] {
         let next = asked(&mut rig).pop().expect("the others");
-        let LeaseAsk::Decide { more, forget, .. } = &next.ask else { panic!("{next:?}") };
+        let LeaseOperation::Decide { more, forget, .. } = &next.ask else { panic!("{next:?}") };
         assert_eq!((more.len() + 1, forget.len()), (count, count));
         answer(&mut rig, next.request, LeaseAnswer::Decided { values: values(count) });
         assert_eq!(told(&mut rig).len(), count);

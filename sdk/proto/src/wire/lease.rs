@@ -38,13 +38,13 @@ pub struct LeaseRequest {
     /// The lease.
     pub name: String,
     /// The operation.
-    pub ask: LeaseAsk,
+    pub ask: LeaseOperation,
 }
 
 /// An operation on a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub enum LeaseAsk {
+pub enum LeaseOperation {
     /// Take the lease. If the same request was granted before, the answer is the same.
     Take {
         /// Within [`LEASE_TTL_MS`].

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meetpoint_logs::Logs;
-use meetpoint_proto::logs::{Append, Ask, Change, ENTRY_OVERHEAD, GroupSettings, Reply, Settings, Verdict};
+use meetpoint_proto::logs::{
+    Append, Change, ENTRY_OVERHEAD, GroupSettings, Operation, Reply, Settings, Verdict,
+};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
@@ -95,7 +97,7 @@ async fn step(model: &mut Model, logs: &Logs, session: &mut Session, random: &mu
             change(logs, Change::Append { log, entry: Append { key: Some(key), ..Append::default() } }).await;
         }
         6..11 if group.waiting.keys().any(|number| !group.held.contains(number)) => {
-            let Ok(Reply::Jobs(jobs)) = session.ask(9, Ask::Take { reader, max: 2 }).await else {
+            let Ok(Reply::Jobs(jobs)) = session.ask(9, Operation::Take { reader, max: 2 }).await else {
                 panic!("no jobs")
             };
             for job in jobs {
@@ -107,7 +109,7 @@ async fn step(model: &mut Model, logs: &Logs, session: &mut Session, random: &mu
             let number = *group.held.iter().nth(random.next_u32() as usize % group.held.len()).unwrap();
             let is_done = random.next_u32().is_multiple_of(2);
             let verdict = if is_done { Verdict::Done } else { Verdict::Failed("no".to_owned()) };
-            session.ask(9, Ask::Settle { reader, number, verdict }).await.unwrap();
+            session.ask(9, Operation::Settle { reader, number, verdict }).await.unwrap();
             model.settle(index, number, is_done);
         }
         17 => {
@@ -143,8 +145,12 @@ async fn log_and_groups_agree_with_the_model() {
                 retry_delay_ms: 0,
                 ..GroupSettings::default()
             });
-            let join =
-                Ask::Join { log: LOG.to_owned(), group: group.to_owned(), settings, holding: Vec::new() };
+            let join = Operation::Join {
+                log: LOG.to_owned(),
+                group: group.to_owned(),
+                settings,
+                holding: Vec::new(),
+            };
             session.ask(reader, join).await.unwrap();
         }
         let mut model = Model { settings, last: 0, entries: BTreeMap::new(), groups: Default::default() };

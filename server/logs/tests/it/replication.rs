@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meetpoint_logs::{ChangeError, Logs, Replica};
-use meetpoint_proto::logs::{Append, Ask, Change, Outcome, Refusal, Reply, Settings};
+use meetpoint_proto::logs::{Append, Change, Operation, Outcome, Refusal, Reply, Settings};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::sync::mpsc;
@@ -152,7 +152,7 @@ async fn request_that_is_repeated_at_the_next_leader_counts_once() {
     change(&logs, create(Settings::default())).await;
     let ask = || {
         let entry = Append { expected: Some(1), ..Append::default() };
-        Ask::Change { change: Change::Append { log: LOG.to_owned(), entry }, oldest_open: 1 }
+        Operation::Change { change: Change::Append { log: LOG.to_owned(), entry }, oldest_open: 1 }
     };
     let first = Ok(Reply::Changed(Outcome::Appended { number: 1, is_repeat: false }));
     assert_eq!(Session::open(&logs, 7).ask(1, ask()).await, first);

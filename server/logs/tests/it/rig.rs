@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use meetpoint_logs::{Caller, ClusterKey, Logs, Membership, Replica, ServerSet, Servers, Transport};
 use meetpoint_proto::logs::{
-    Append, Ask, Change, Entry, Outcome, Read, Refusal, Reply, Request, Response, Settings, Source,
+    Append, Change, Entry, Operation, Outcome, Read, Refusal, Reply, Request, Response, Settings, Source,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -208,7 +208,7 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn open(logs: &Logs, writer: u64) -> Self {
         let ((requests, asked), (sender, responses)) = (mpsc::unbounded_channel(), mpsc::channel(1));
-        requests.send(vec![Request { id: 0, ask: Ask::Hello { writer } }]).unwrap();
+        requests.send(vec![Request { id: 0, ask: Operation::Hello { writer } }]).unwrap();
         let pinged = futures_util::stream::unfold(asked, async |mut asked| {
             let next = timeout(Duration::from_millis(100), asked.recv()).await;
             Some((next.unwrap_or(Some(Vec::new()))?, asked))
@@ -218,7 +218,7 @@ impl Session {
         Self { requests, responses }
     }
 
-    pub(crate) async fn ask(&mut self, id: u64, ask: Ask) -> Result<Reply, Refusal> {
+    pub(crate) async fn ask(&mut self, id: u64, ask: Operation) -> Result<Reply, Refusal> {
         self.requests.send(vec![Request { id, ask }]).unwrap();
         timeout(STEP_TIMEOUT, self.responses.recv()).await.unwrap().unwrap().remove(0).result
     }

@@ -18,7 +18,7 @@ use meetpoint_broker::Author;
 use meetpoint_logs::{Caller, ClusterKey};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::logs::frames::{Decoder, Encoder, MAX_MESSAGE_LEN};
-use meetpoint_proto::logs::{self as wire, Ask, Request};
+use meetpoint_proto::logs::{self as wire, Operation, Request};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -169,7 +169,7 @@ impl LogSocket {
         let requests: Vec<Request> = self.decoder.push(message).ok()?;
         for request in &requests {
             // The request is audited and not its answer, for which a node need not wait.
-            if let Ask::Change { change, .. } = &request.ask
+            if let Operation::Change { change, .. } = &request.ask
                 && let Some(Audited { action, target, detail }) = Audited::of(&self.cluster, change)
             {
                 self.app.service.note_act(&self.author, action, target, detail);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use axum::body::Bytes;
 use axum::extract::ws::close_code;
 use meetpoint_proto::logs::{
-    Append, Ask, Change, GroupInfo, GroupSettings, Job, MAX_PAGE_ENTRIES, Page, Read, Reply, Request,
+    Append, Change, GroupInfo, GroupSettings, Job, MAX_PAGE_ENTRIES, Operation, Page, Read, Reply, Request,
     Response, Source, Verdict,
 };
 use meetpoint_proto::name::is_same_name;
@@ -113,7 +113,7 @@ impl Translator {
         if let Some(group) = group {
             let settings =
                 (!groups.iter().any(|known| is_same_name(&known.name, &group))).then(GroupSettings::default);
-            translator.ask(READER, Ask::Join { log, group, settings, holding: Vec::new() });
+            translator.ask(READER, Operation::Join { log, group, settings, holding: Vec::new() });
         }
         translator.ask_for_entries();
         translator
@@ -121,7 +121,7 @@ impl Translator {
 
     /// The requests with which a client that closes its socket leaves its group, without a failure.
     pub(super) fn leave() -> Vec<Request> {
-        vec![Request { id: 0, ask: Ask::Cancel { id: READER } }]
+        vec![Request { id: 0, ask: Operation::Cancel { id: READER } }]
     }
 
     pub(super) fn is_in_group(&self) -> bool {
@@ -165,13 +165,13 @@ impl Translator {
     }
 
     /// The request for a frame, and the number of the entry that it settles.
-    fn request_of(&mut self, text: &str) -> Result<(Ask, Option<u64>), Problem> {
+    fn request_of(&mut self, text: &str) -> Result<(Operation, Option<u64>), Problem> {
         let invalid = |detail| Problem::new(ProblemCode::Invalid, detail);
         let (number, verdict) =
             match serde_json::from_str(text).map_err(|error| invalid(error.to_string()))? {
                 ClientFrame::Append(entry) => {
                     let change = Change::Append { log: self.log.clone(), entry: Append::try_from(entry)? };
-                    return Ok((Ask::Change { change, oldest_open: 0 }, None));
+                    return Ok((Operation::Change { change, oldest_open: 0 }, None));
                 }
                 ClientFrame::Ack { number } => (number, Verdict::Done),
                 ClientFrame::Fail { number, reason } => (number, Verdict::Failed(reason)),
@@ -180,7 +180,7 @@ impl Translator {
         if !self.held.remove(&number) {
             return Err(invalid(format!("this socket does not hold entry {number}")));
         }
-        Ok((Ask::Settle { reader: READER, number, verdict }, Some(number)))
+        Ok((Operation::Settle { reader: READER, number, verdict }, Some(number)))
     }
 
     pub(super) fn handle_response(&mut self, Response { id, result }: Response) {
@@ -229,14 +229,14 @@ impl Translator {
 
     fn ask_for_entries(&mut self) {
         let room = self.prefetch.saturating_sub(self.held.len()) as u32;
-        let take = (room > 0).then_some(Ask::Take { reader: READER, max: room });
-        if let Some(ask) = self.read.clone().map(Ask::Read).or(take).filter(|_| !self.is_asking) {
+        let take = (room > 0).then_some(Operation::Take { reader: READER, max: room });
+        if let Some(ask) = self.read.clone().map(Operation::Read).or(take).filter(|_| !self.is_asking) {
             self.is_asking = true;
             self.ask(ENTRIES, ask);
         }
     }
 
-    fn ask(&mut self, id: u64, ask: Ask) {
+    fn ask(&mut self, id: u64, ask: Operation) {
         self.requests.get_or_insert_default().push(Request { id, ask });
     }
 
