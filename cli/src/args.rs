@@ -28,11 +28,13 @@ mod watch;
 use crate::log::LogFormat;
 pub(crate) use backup::{BackupArgs, BundleArgs, RestoreArgs};
 pub(crate) use ca::{CaArgs, CaCommand};
+#[cfg(feature = "cluster")]
 pub(crate) use cluster::{
-    AtMemberArgs, BroadcastArgs, KeepArgs, ListenArgs, MemberArgs, MemberCommand, MemberPriority,
-    MessageArgs, OnNewFounder, PublishArgs, QuorumArgs, QuorumCommand, ReceiveArgs, RequestArgs, RestartArgs,
-    SendArgs, SocketArgs, StartArgs, StateArgs, StateCommand, SubscribeArgs,
+    AtMemberArgs, BroadcastArgs, KeepArgs, ListenArgs, MemberPriority, MessageArgs, OnNewFounder,
+    PublishArgs, QuorumArgs, QuorumCommand, ReceiveArgs, RequestArgs, RestartArgs, SendArgs, SocketArgs,
+    StartArgs, StateArgs, StateCommand, SubscribeArgs,
 };
+pub(crate) use cluster::{MemberArgs, MemberCommand};
 pub(crate) use config::{CompletionsArgs, ConfigArgs, ConfigCommand, ExplainedCommand, ManArgs};
 pub(crate) use identity::{
     ApiRole, ClusterSecretsArgs, ClusterSecretsCommand, OverlapArgs, RevocationsArgs, RevocationsCommand,
