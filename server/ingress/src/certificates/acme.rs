@@ -156,7 +156,11 @@ impl Order<'_> {
                 }
                 false => Challenge::Tls(self.challenge_certificate(answer.digest().as_ref())?),
             });
-            challenge.set_ready().await?;
+            match challenge.set_ready().await {
+                // A quick authority reports a failed validation already in this response.
+                Err(instant_acme::Error::Api(problem)) => return Err(self.explain(&problem).into()),
+                outcome => outcome?,
+            }
         }
         Ok(())
     }
