@@ -196,10 +196,10 @@ mod tests {
     async fn records_behind_aliases_are_found() {
         let names = NameServer::start(&[(1, 1, 1, "one.example.net."), (2, 1, 1, "two.example.net.")]).await;
         let expected = names.resolver().targets("example.org").await.unwrap();
-        for domain in ["alias.example.org", "alias.alias.example.org"] {
+        for domain in ["alias.example.org", "alias.alias.example.org", "remote.remote.example.org"] {
             assert_eq!(names.resolver().targets(domain).await.unwrap(), expected, "{domain}");
         }
-        let too_long = format!("{}example.org", "alias.".repeat(query::MAX_ALIASES + 1));
+        let too_long = format!("{}example.org", "remote.".repeat(query::MAX_ALIASES + 1));
         assert!(names.resolver().targets(&too_long).await.is_err());
     }
 

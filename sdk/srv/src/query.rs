@@ -5,13 +5,13 @@ use std::sync::Arc;
 use hickory_resolver::config::{ResolverConfig, ResolverOpts};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::xfer::FirstAnswer as _;
-use hickory_resolver::net::{DnsHandle as _, NetError, RetryDnsHandle};
+use hickory_resolver::net::{DnsHandle, NetError, RetryDnsHandle};
 use hickory_resolver::proto::op::{DnsRequestOptions, Query};
 use hickory_resolver::proto::rr::rdata::SRV;
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
 use hickory_resolver::{NameServerPool, PoolContext, TlsConfig};
 
-/// The longest chain of aliases that is followed.
+/// The most aliases that are followed within one answer, and the most queries that follow an alias.
 pub(crate) const MAX_ALIASES: usize = 8;
 
 /// The SRV records of the first name of the search list that has any. Fails if none has any and a query failed.
@@ -28,13 +28,9 @@ pub(crate) async fn records(
     request.use_edns = options.edns0;
     let mut outcome = Ok(Vec::new());
     for name in search_list(config, options.ndots, name) {
-        match client.lookup(Query::query(name.clone(), RecordType::SRV), request).first_answer().await {
-            Ok(response) => {
-                let found = records_of(&name, &response.answers);
-                if !found.is_empty() {
-                    return Ok(found);
-                }
-            }
+        match follow(&client, request, name).await {
+            Ok(found) if found.is_empty() => {}
+            Ok(found) => return Ok(found),
             Err(error) if error.is_no_records_found() => {}
             Err(error) => outcome = Err(error),
         }
@@ -56,18 +52,39 @@ fn search_list(config: &ResolverConfig, ndots: usize, mut name: Name) -> Vec<Nam
     names
 }
 
-/// The SRV records in an answer that belong to a name, or to the name that its aliases lead to.
-fn records_of(name: &Name, answers: &[Record]) -> Vec<SRV> {
-    let canonical_name = |alias: &&Name| {
+/// The SRV records of a name. If an answer ends at an alias, its target is queried (RFC 1034, section 5.3.3).
+async fn follow(
+    client: &impl DnsHandle,
+    request: DnsRequestOptions,
+    mut name: Name,
+) -> Result<Vec<SRV>, NetError> {
+    for _ in 0..=MAX_ALIASES {
+        let response =
+            client.lookup(Query::query(name.clone(), RecordType::SRV), request).first_answer().await?;
+        let owner = canonical_name(&name, &response.answers).clone();
+        let found: Vec<SRV> = response
+            .answers
+            .iter()
+            .filter_map(|record| match &record.data {
+                RData::SRV(srv) if record.name == owner => Some(srv.clone()),
+                _ => None,
+            })
+            .collect();
+        if !found.is_empty() || owner == name {
+            return Ok(found);
+        }
+        name = owner;
+    }
+    Ok(Vec::new())
+}
+
+/// The name that the aliases in an answer lead to.
+fn canonical_name<'a>(name: &'a Name, answers: &'a [Record]) -> &'a Name {
+    let target = |alias: &&Name| {
         answers.iter().find_map(|record| match &record.data {
             RData::CNAME(target) if record.name == **alias => Some(&target.0),
             _ => None,
         })
     };
-    let owner = std::iter::successors(Some(name), canonical_name).take(MAX_ALIASES + 1).last();
-    let owned = answers.iter().filter_map(|record| match &record.data {
-        RData::SRV(srv) if Some(&record.name) == owner => Some(srv.clone()),
-        _ => None,
-    });
-    owned.collect()
+    std::iter::successors(Some(name), target).take(MAX_ALIASES + 1).last().unwrap_or(name)
 }

@@ -27,7 +27,8 @@ struct Zone {
 }
 
 /// Answers for `_meetpoint._tcp.example.org` and for the hosts that it was told of, until its test ends. A name with the label
-/// `alias` is an alias of the name without that label, which only the answer to an SRV query shows.
+/// `alias` is an alias of the name without that label, which only the answer to an SRV query shows. The label `remote` is
+/// an alias too, but its answer lacks the records of the target.
 #[derive(Debug)]
 pub struct NameServer {
     port: u16,
@@ -101,6 +102,9 @@ async fn serve(socket: UdpSocket, zone: Arc<Mutex<Zone>>, asked: Arc<AtomicUsize
         };
         let asked = owner.to_ascii();
         match query.query_type() {
+            RecordType::SRV if asked.contains(".remote.") => {
+                add(RData::CNAME(CNAME(Name::from_ascii(asked.replacen(".remote.", ".", 1)).unwrap())));
+            }
             RecordType::SRV if asked == "_meetpoint._tcp.example.org." => {
                 for (priority, weight, port, target) in &zone.lock().targets {
                     add(RData::SRV(SRV::new(*priority, *weight, *port, Name::from_utf8(target).unwrap())));
