@@ -35,7 +35,8 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
     // Dropped when the server ends, which stops the announcements.
     let _announcing = announce::start(&announce, server.info());
     server.set_source(source);
-    let (reload, drain) = (server.reload(), server.drain());
+    let reload = server.reload();
+    let drain = server.drain();
     let drain = (!drain_timeout.is_zero()).then_some(drain);
     let shutdown = CancellationToken::new();
     let mut ended = AbortOnDropHandle::new(tokio::spawn(server.run(shutdown.clone())));

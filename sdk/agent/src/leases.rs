@@ -230,7 +230,8 @@ impl Leases {
 
     fn take(&mut self, env: &mut Env, now: Instant, lease: u32) {
         let Some(Lease { take, ttl, waits, .. }) = self.leases.get(&lease) else { return };
-        let (take, ask) = (*take, LeaseOperation::Take { ttl_ms: millis(*ttl), wait: *waits });
+        let take = *take;
+        let ask = LeaseOperation::Take { ttl_ms: millis(*ttl), wait: *waits };
         self.ask_by(env, now, lease, take, ask);
     }
 

@@ -28,7 +28,8 @@ pub(crate) async fn report_to_server(
     keeper: Arc<Keeper>,
     health: Arc<Health>,
 ) {
-    let (mut reported, mut work) = (None, Work::default());
+    let mut reported = None;
+    let mut work = Work::default();
     while let Some(core) = core.upgrade().filter(|core| !core.has_ended()) {
         let others = member_report(&core.machine());
         let seen =

@@ -36,7 +36,8 @@ impl Routes {
         most: u8,
         egress: &Arc<Egress>,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let (egress, sender) = (Arc::clone(egress), self.sender.clone());
+        let egress = Arc::clone(egress);
+        let sender = self.sender.clone();
         async move {
             let hops = route::trace(&egress, to, &payload, most).await;
             // The driver may be gone.

@@ -455,7 +455,8 @@ impl Builder {
         nearest::prefer_nearest(&mut servers, &egress).await;
         pool::add_known(&mut servers, &self.known_servers, self.insecure_http);
         let (started, driver) = self.assemble(&servers, sources, egress)?;
-        let (mut stage, cancel) = (started.stage.clone(), started.context.cancel.clone());
+        let mut stage = started.stage.clone();
+        let cancel = started.context.cancel.clone();
         let node = Node::new(started);
         node.tasks().spawn("shutdown", driver.run());
         // From here on dropping the node ends the driver.

@@ -187,7 +187,8 @@ impl Publishing {
     /// All published addresses.
     pub(crate) fn published(&self) -> Vec<Published> {
         let published = |row: &PublicationRow| {
-            let (route, url) = (self.ingress.route(&row.address)?, self.url(&row.address));
+            let route = self.ingress.route(&row.address)?;
+            let url = self.url(&row.address);
             let certificate = self.certificate(&row.address, row.mode).unwrap_or_default();
             Some(Published { row: row.clone(), route, url, certificate })
         };

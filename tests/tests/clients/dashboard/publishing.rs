@@ -15,7 +15,8 @@ fn an_admin_decides_who_may_publish() {
     if !has_browser("an_admin_decides_who_may_publish") {
         return;
     }
-    let (ingress, dir) = (Ingress::new(), tempfile::tempdir().expect("a directory"));
+    let ingress = Ingress::new();
+    let dir = tempfile::tempdir().expect("a directory");
     let flags = ingress.flags();
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     let server = Server::on_loopback(&dir.path().join("data"), &flags);

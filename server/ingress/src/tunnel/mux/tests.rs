@@ -43,7 +43,8 @@ fn read(mux: &mut Mux, id: u64) -> (Vec<u8>, Option<Result<(), ErrorKind>>) {
 
 impl Pair {
     fn new() -> Self {
-        let (ingress, node) = (Mux::new(Side::Ingress), Mux::new(Side::Node));
+        let ingress = Mux::new(Side::Ingress);
+        let node = Mux::new(Side::Node);
         Self { ingress, node, to_ingress: BytesMut::new(), to_node: BytesMut::new() }
     }
 
