@@ -564,7 +564,7 @@ components:
           number: {type: integer, minimum: 0}
     logFail:
       name: fail
-      summary: The job has failed. It comes again after a delay, or is set aside.
+      summary: The job has failed. It comes again after a delay, or becomes a dead letter.
       payload:
         type: object
         required: [type, number, reason]

@@ -44,8 +44,8 @@ pub(crate) use invite::InviteArgs;
 pub(crate) use leases::{LeasesArgs, LeasesCommand};
 pub(crate) use local::{DemoArgs, NetcheckArgs};
 pub(crate) use logs::{
-    AppendArgs, AsideArgs, ConfigureArgs, GroupArgs, LogArgs, LogCommand, MailboxesArgs, MailboxesCommand,
-    OneLogArgs, ReadArgs,
+    AppendArgs, ConfigureArgs, DeadLetterArgs, GroupArgs, LogArgs, LogCommand, MailboxesArgs,
+    MailboxesCommand, OneLogArgs, ReadArgs,
 };
 pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
 pub(crate) use notifications::{NotificationsArgs, NotificationsCommand};

@@ -230,7 +230,7 @@ tests:
       - { series: 'meetpoint_logs_quota_bytes{job="meetpoint",instance="a"}', values: '1e10x60' }
       - { series: 'meetpoint_logs_refused_full_total{job="meetpoint",instance="a"}', values: '0x55 1x5' }
       - { series: 'meetpoint_logs_most_behind{job="meetpoint",instance="a"}', values: '5000x60' }
-      - { series: 'meetpoint_logs_aside{job="meetpoint",instance="a"}', values: '1x60' }
+      - { series: 'meetpoint_logs_dead_letters{job="meetpoint",instance="a"}', values: '1x60' }
       - { series: 'meetpoint_kept_messages_expired_total{job="meetpoint",instance="a"}', values: '0x55 1x5' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -240,5 +240,5 @@ tests:
           - { labels: '{alertname="MeetpointLogsNearQuota"}', value: 1 }
           - { labels: '{alertname="MeetpointLogsFull"}', value: 1 }
           - { labels: '{alertname="MeetpointGroupFallsBehind"}', value: 1 }
-          - { labels: '{alertname="MeetpointEntriesSetAside"}', value: 1 }
+          - { labels: '{alertname="MeetpointDeadLetters"}', value: 1 }
           - { labels: '{alertname="MeetpointKeptMessagesExpire"}', value: 1 }

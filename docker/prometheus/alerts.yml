@@ -160,13 +160,13 @@ groups:
         annotations:
           summary: "A group is at least {{ $value | humanize }} entries behind, and does not catch up"
           action: "`meetpoint log list` shows in which log. Start more readers, or delete a group that nobody uses."
-      - alert: MeetpointEntriesSetAside
-        expr: max by (job) (meetpoint_logs_aside) > 0
+      - alert: MeetpointDeadLetters
+        expr: max by (job) (meetpoint_logs_dead_letters) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Groups have failed on {{ $value }} entries, and set them aside"
-          action: "`meetpoint log aside LOG GROUP` has the reasons. Then retry or dismiss the entries."
+          summary: "Groups have failed on {{ $value }} entries, which are dead letters now"
+          action: "`meetpoint log dead-letters LOG GROUP` has the reasons. Then retry or dismiss the entries."
       - alert: MeetpointKeptMessagesExpire
         expr: sum by (job) (increase(meetpoint_kept_messages_expired_total[1h])) > 0
         labels: { severity: info }

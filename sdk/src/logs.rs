@@ -38,7 +38,9 @@ use client::Client;
 pub use error::LogError;
 use error::unexpected;
 pub use group::{Group, Job};
-pub use meetpoint_proto::logs::{Aside, GroupInfo, Limit, LogInfo, MAX_PAYLOAD_LEN, Refusal, Start};
+#[expect(deprecated, reason = "released programs use this name")]
+pub use meetpoint_proto::logs::Aside;
+pub use meetpoint_proto::logs::{DeadLetter, GroupInfo, Limit, LogInfo, MAX_PAYLOAD_LEN, Refusal, Start};
 pub use reader::{Entry, Reader};
 pub use settings::{GroupSettings, NewEntry, Settings};
 use socket::Opener;
@@ -250,12 +252,12 @@ impl Log {
         self.change(|log| Change::DeleteGroup { log, group: group.to_owned() }).await.map(drop)
     }
 
-    /// The entries that a group has set aside, with the reason of each one's last failure.
+    /// A group's dead letters, with the reason of each one's last failure.
     ///
     /// # Errors
     /// [`LogError`]
-    pub async fn aside(&self, group: &str) -> Result<Vec<Aside>, LogError> {
-        let mut all: Vec<Aside> = Vec::new();
+    pub async fn dead_letters(&self, group: &str) -> Result<Vec<DeadLetter>, LogError> {
+        let mut all: Vec<DeadLetter> = Vec::new();
         loop {
             let after = all.last().map_or(0, |last| last.number);
             match self
@@ -270,7 +272,16 @@ impl Log {
         }
     }
 
-    /// Gives an entry that a group has set aside to its readers again; with `None`, all of them.
+    /// The former name of [`Log::dead_letters`].
+    ///
+    /// # Errors
+    /// [`LogError`]
+    #[deprecated(note = "use dead_letters")]
+    pub async fn aside(&self, group: &str) -> Result<Vec<DeadLetter>, LogError> {
+        self.dead_letters(group).await
+    }
+
+    /// Gives a group's dead letter to its readers again; with `None`, all of them.
     ///
     /// # Errors
     /// [`LogError`]
@@ -278,7 +289,7 @@ impl Log {
         self.change(|log| Change::Retry { log, group: group.to_owned(), number }).await.map(drop)
     }
 
-    /// Counts an entry that a group has set aside as done; with `None`, all of them.
+    /// Counts a group's dead letter as done; with `None`, all of them.
     ///
     /// # Errors
     /// [`LogError`]

@@ -8,7 +8,7 @@ import { h, set, span, state } from './dom.js';
 import { audit } from './pages/audit.js';
 import { events } from './pages/events.js';
 import { latency } from './pages/latency.js';
-import { logs, setAside } from './pages/logs.js';
+import { logs, deadLetters } from './pages/logs.js';
 import { members } from './pages/members.js';
 import { node } from './pages/node.js';
 import { nodes } from './pages/nodes.js';
@@ -45,7 +45,7 @@ function route() {
 
 function page([first = '', ...rest]) {
   if (first === 'nodes' && rest.length === 1) return node;
-  if (first === 'logs' && rest.length === 2) return setAside;
+  if (first === 'logs' && rest.length === 2) return deadLetters;
   if (first === 'paths' && rest.length === 2) return between;
   return rest.length === 0 ? TABS.find(([name]) => name === first)?.[2] : undefined;
 }

@@ -258,10 +258,10 @@ problems! {
         causes: ["The name has a typing error.", "No reader has joined the group yet.", "The group was deleted."],
         hint: "GET /v1/clusters/{cluster}/logs/{log} lists the groups",
     }
-    NotAside = NOT_FOUND, "not_aside" {
-        meaning: "The group has not set the entry with that number aside.",
+    NotDeadLetter = NOT_FOUND, "not_aside" {
+        meaning: "The entry with that number is not a dead letter of the group.",
         causes: ["The entry was retried or dismissed already.", "Retention has removed the entry."],
-        hint: "GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside lists the entries",
+        hint: "GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters lists the entries",
     }
     OtherNumber = CONFLICT, "other_number" {
         meaning: "The log's next number does not fit the request.",

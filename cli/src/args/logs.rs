@@ -40,11 +40,12 @@ pub(crate) enum LogCommand {
     /// Delete a group. The next reader that joins creates it anew.
     DeleteGroup(GroupArgs),
     /// List the entries on which a group has failed too often, with the last reason of each.
-    Aside(GroupArgs),
-    /// Give entries that are set aside to the group's readers again.
-    Retry(AsideArgs),
-    /// Count entries that are set aside as done.
-    Dismiss(AsideArgs),
+    #[command(alias = "aside")]
+    DeadLetters(GroupArgs),
+    /// Give dead letters to the group's readers again.
+    Retry(DeadLetterArgs),
+    /// Count dead letters as done.
+    Dismiss(DeadLetterArgs),
     /// List how many messages are kept for which member, or delete them.
     Mailboxes(MailboxesArgs),
 }
@@ -156,12 +157,12 @@ pub(crate) struct GroupArgs {
 /// `meetpoint log retry` and `dismiss`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("entries").required(true).args(["number", "all"])))]
-pub(crate) struct AsideArgs {
+pub(crate) struct DeadLetterArgs {
     #[command(flatten)]
     pub(crate) by: GroupArgs,
     /// Number of the entry.
     pub(crate) number: Option<u64>,
-    /// All entries that are set aside.
+    /// All dead letters.
     #[arg(long)]
     pub(crate) all: bool,
 }

@@ -90,7 +90,7 @@ pub enum Operation {
     },
     /// Answered by [`Reply::Page`].
     Read(Read),
-    /// Answered by [`Reply::Aside`].
+    /// Lists a group's dead letters. Answered by [`Reply::Aside`].
     Aside {
         /// The log's name.
         log: String,
@@ -192,8 +192,8 @@ pub enum Reply {
     Page(Page),
     /// At least one entry for a reader of a group.
     Jobs(Vec<Job>),
-    /// Some entries that a group has set aside, by number. Empty after the last one.
-    Aside(Vec<Aside>),
+    /// Some of a group's dead letters, by number. Empty after the last one.
+    Aside(Vec<DeadLetter>),
 }
 
 /// An entry of a log, or a kept message.
@@ -248,9 +248,13 @@ pub struct Job {
     pub failures: u32,
 }
 
+/// The former name of [`DeadLetter`].
+#[deprecated = "renamed to `DeadLetter`"]
+pub type Aside = DeadLetter;
+
 /// An entry on which a group has failed too often.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Aside {
+pub struct DeadLetter {
     /// The entry's number.
     pub number: u64,
     /// How often the group has failed on it.
@@ -289,9 +293,9 @@ pub struct GroupInfo {
     pub name: String,
     /// The settings.
     pub settings: GroupSettings,
-    /// The entries that are neither done nor set aside.
+    /// The entries that are neither done nor dead letters.
     pub behind: u64,
-    /// The entries that are set aside.
+    /// The number of dead letters.
     pub aside: u64,
     /// The entries that retention has removed before the group had finished with them.
     pub missed: u64,

@@ -27,6 +27,7 @@ __all__ = [
     "Aside",
     "ChangeUnknown",
     "Conflict",
+    "DeadLetter",
     "EntriesMissed",
     "Entry",
     "Group",
@@ -68,7 +69,7 @@ class GroupSettings:
     start: int | None = 0
     """The number at which a new group begins: 0 is the oldest entry, None the next new one."""
     max_failures: int = 5
-    """After so many failures an entry is set aside."""
+    """After so many failures an entry becomes a dead letter."""
     retry_delay: float = 1.0
     """The delay after an entry's first failure. It doubles with each further one, up to ten minutes."""
     timeout: float | None = None
@@ -104,7 +105,7 @@ class Job(Entry):
         await self._handle.ack()
 
     async def fail(self, reason: str) -> None:
-        """Counts a failure. The entry is given out again after a delay, or set aside with this reason after too many."""
+        """Counts a failure. The entry is given out again after a delay, or becomes a dead letter with this reason after too many."""
         # The text of an exception may have the surrogates that stand for the bytes of a file's name.
         await self._handle.fail(reason.encode(errors="replace").decode())
 
@@ -177,7 +178,7 @@ class Group(Arrivals[Job]):
 
 
 @dataclass(frozen=True)
-class Aside:
+class DeadLetter:
     """An entry on which a group has failed too often."""
 
     number: int
@@ -186,14 +187,19 @@ class Aside:
     """The reason of the last failure."""
 
 
+Aside = DeadLetter
+"""Deprecated: the former name of DeadLetter."""
+
+
 @dataclass(frozen=True)
 class GroupInfo:
     """The state of a group."""
 
     name: str
     behind: int
-    """The entries that are neither done nor set aside."""
+    """The entries that are neither done nor dead letters."""
     aside: int
+    """The number of dead letters."""
     missed: int
     """The entries that retention has removed before the group had finished with them."""
     readers: int
@@ -287,14 +293,18 @@ class Log:
         """Deletes a group. Its readers raise LogError."""
         await self._native.delete_group(group)
 
-    async def aside(self, group: str) -> list[Aside]:
-        """The entries that a group has set aside."""
-        return [Aside(*fields) for fields in await self._native.aside(group)]
+    async def dead_letters(self, group: str) -> list[DeadLetter]:
+        """A group's dead letters."""
+        return [DeadLetter(*fields) for fields in await self._native.dead_letters(group)]
+
+    async def aside(self, group: str) -> list[DeadLetter]:
+        """Deprecated: the former name of dead_letters."""
+        return await self.dead_letters(group)
 
     async def retry(self, group: str, number: int | None) -> None:
-        """Gives an entry that is set aside to the group's readers again; with None, all of them."""
+        """Gives a dead letter to the group's readers again; with None, all of them."""
         await self._native.retry(group, number)
 
     async def dismiss(self, group: str, number: int | None) -> None:
-        """Counts an entry that is set aside as done; with None, all of them."""
+        """Counts a dead letter as done; with None, all of them."""
         await self._native.dismiss(group, number)

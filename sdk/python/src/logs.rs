@@ -129,10 +129,10 @@ impl Log {
         self.0.future(py, |log| async move { Ok(log.delete_group(&group).await?) })
     }
 
-    /// A future of the number, the failures and the last reason of each entry that is set aside.
-    fn aside<'py>(&self, py: Python<'py>, group: String) -> PyResult<Bound<'py, PyAny>> {
+    /// A future of the number, the failures and the last reason of each dead letter.
+    fn dead_letters<'py>(&self, py: Python<'py>, group: String) -> PyResult<Bound<'py, PyAny>> {
         self.0.future(py, |log| async move {
-            let entries = log.aside(&group).await?.into_iter();
+            let entries = log.dead_letters(&group).await?.into_iter();
             Ok(entries.map(|entry| (entry.number, entry.failures, entry.reason)).collect::<Vec<_>>())
         })
     }

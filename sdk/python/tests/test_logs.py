@@ -11,7 +11,7 @@ from test_cluster import soon
 from test_meetpoint import TOKEN, URL
 
 from meetpoint import ArgumentError, Node
-from meetpoint.logs import Aside, Conflict, EntriesMissed, GroupSettings, LogError, LogFull, Settings
+from meetpoint.logs import Aside, Conflict, DeadLetter, EntriesMissed, GroupSettings, LogError, LogFull, Settings
 
 
 class Logs(unittest.IsolatedAsyncioTestCase):
@@ -77,8 +77,9 @@ class Logs(unittest.IsolatedAsyncioTestCase):
                 raise OSError("no file \udcff")
         async with await soon(billing.__anext__()) as job:
             await job.fail("its own reason")
-        self.assertEqual(await self.log.aside("billing"), [Aside(2, 1, "OSError: no file ?"), Aside(3, 1, "its own reason")])
+        self.assertEqual(await self.log.dead_letters("billing"), [DeadLetter(2, 1, "OSError: no file ?"), DeadLetter(3, 1, "its own reason")])
         await self.log.dismiss("billing", 3)
+        self.assertEqual(await self.log.aside("billing"), [Aside(2, 1, "OSError: no file ?")], "the former names")
         await self.log.retry("billing", None)
         await (await soon(billing.__anext__())).retry_after(0.01)
         await (await soon(billing.__anext__())).ack()

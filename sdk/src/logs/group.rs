@@ -113,8 +113,8 @@ impl Job {
         self.settle(Verdict::Done)
     }
 
-    /// Counts a failure. The entry is given out again after a delay, or set aside with this reason after the fifth one. Sent as [`Job::ack`]
-    /// is.
+    /// Counts a failure. The entry is given out again after a delay, or becomes a dead letter with this reason after the fifth one.
+    /// Sent as [`Job::ack`] is.
     ///
     /// # Errors
     /// As [`Group::next`].

@@ -61,7 +61,7 @@ impl GroupSettings {
         self
     }
 
-    /// After how many failures an entry is set aside: 5 if not set.
+    /// After how many failures an entry becomes a dead letter: 5 if not set.
     pub fn max_failures(mut self, failures: u32) -> Self {
         self.0.max_failures = failures;
         self

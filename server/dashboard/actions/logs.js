@@ -1,4 +1,4 @@
-// Changes of logs: deleting a log, a group or kept messages, and deciding on the entries that a group has set aside.
+// Changes of logs: deleting a log, a group or kept messages, and deciding on a group's dead letters.
 
 import { change, seg } from '../api.js';
 import { confirm } from '../dialog.js';
@@ -42,18 +42,18 @@ function remove(store, what, path, command, effects) {
   });
 }
 
-/** The entry with this number, or without one all that are set aside: as words, as a query, and as an argument of a command. */
-const chosen = (number) => (number ? [`entry ${number}`, `?number=${number}`, String(number)] : ['all entries that are set aside', '', '--all']);
+/** The entry with this number, or without one all dead letters: as words, as a query, and as an argument of a command. */
+const chosen = (number) => (number ? [`entry ${number}`, `?number=${number}`, String(number)] : ['all dead letters', '', '--all']);
 
 export function retry(store, log, group, number) {
   const [what, query, argument] = chosen(number);
   confirm(store, {
     title: `Retry ${what}`,
-    effects: () => [['The readers of ', h('b', {}, group.name), ` get ${what} again.`], `An entry is set aside again after ${plural(group.max_failures, 'failure')}.`],
+    effects: () => [['The readers of ', h('b', {}, group.name), ` get ${what} again.`], `An entry becomes a dead letter again after ${plural(group.max_failures, 'failure')}.`],
     command: () => ['log', 'retry', log, group.name, argument],
     verb: 'Retry',
     async run() {
-      await change('POST', `${groupPath(store, log, group.name)}/aside/retry${query}`);
+      await change('POST', `${groupPath(store, log, group.name)}/dead-letters/retry${query}`);
       return `${group.name} gets ${what} again.`;
     },
   });
@@ -68,7 +68,7 @@ export function dismiss(store, log, group, number) {
     verb: 'Dismiss',
     danger: true,
     async run() {
-      await change('DELETE', `${groupPath(store, log, group.name)}/aside${query}`);
+      await change('DELETE', `${groupPath(store, log, group.name)}/dead-letters${query}`);
       return `Dismissed ${what}.`;
     },
   });

@@ -1,4 +1,4 @@
-// The cluster's logs with their groups, the messages that are kept for members, and the entries that a group has set aside.
+// The cluster's logs with their groups, the messages that are kept for members, and a group's dead letters.
 
 import { deleteGroup, deleteKept, deleteLog, dismiss, groupPath, retry } from '../actions/logs.js';
 import { all, get, seg } from '../api.js';
@@ -33,7 +33,7 @@ export function logs(store) {
     const rate = found.some((log) => log.rate !== undefined) ? sum(found, (log) => log.rate ?? 0) : undefined;
     figures.hidden = false;
     set(figures, figure('Logs', count(found.length)), figure('Entries', count(sum(found, (log) => log.entries))), figure('Size', bytes(sum(found, (log) => log.bytes))),
-      figure('Appends', perSecond(rate)), figure('Set aside', count(sum(groups, (group) => group.aside))), figure('Kept messages', count(sum(mailboxes, (one) => one.messages))));
+      figure('Appends', perSecond(rate)), figure('Dead letters', count(sum(groups, (group) => group.aside))), figure('Kept messages', count(sum(mailboxes, (one) => one.messages))));
     set(troubles, oldCopy(found), cutOff(found, 'logs', 'log list'), cutOff(mailboxes, 'mailboxes', 'log mailboxes'));
     const fitting = found.filter((log) => search.fits(log.name, ...log.groups.map((group) => group.name)));
     total.textContent = some(fitting, found, 'log');
@@ -89,13 +89,13 @@ function logTable(store) {
 }
 
 function groupTable(store) {
-  const aside = ({ log, name, aside: entries }) => (store.mayChange() ? h('a', { href: `#/logs/${seg(log)}/${seg(name)}`, 'aria-label': `${entries} set aside by ${name} of ${log}` }, count(entries)) : count(entries));
+  const deadLetterLink = ({ log, name, aside: entries }) => (store.mayChange() ? h('a', { href: `#/logs/${seg(log)}/${seg(name)}`, 'aria-label': `${plural(entries, 'dead letter')} of ${name} in ${log}` }, count(entries)) : count(entries));
   return table('Groups', [
     { title: 'Group', cut: true, cell: (group) => [h('bdi', {}, group.log), ' / ', h('b', {}, group.name)], value: (group) => `${group.log} ${group.name}` },
     numbers('Behind', 'behind'),
     numbers('Readers', 'readers', { cell: (group) => (group.readers === 0 && group.behind > 0 ? state('warn', 'none') : count(group.readers)) }),
     numbers('Held', 'held', { cell: (group) => (group.held ? `${count(group.held)}, for up to ${span(group.held_longest_ms / 1000)}` : '0') }),
-    numbers('Set aside', 'aside', { cell: (group) => (group.aside ? state('bad', aside(group)) : '0') }),
+    numbers('Dead letters', 'aside', { cell: (group) => (group.aside ? state('bad', deadLetterLink(group)) : '0') }),
     numbers('Missed', 'missed', { cell: (group) => (group.missed ? state('warn', count(group.missed)) : '0') }),
     actionColumn(store, ({ log, name }) => action(store, 'Delete', () => deleteGroup(store, log, name), { about: `group ${name} of ${log}` })),
   ], 'No matching groups. The readers of a group share the entries of a log.');
@@ -113,9 +113,9 @@ function keptTable(store) {
   ], 'No matching messages are kept.');
 }
 
-/** The entries that a group has set aside. The reasons are the readers' own words, which a viewer may not read. */
-export function setAside(store, [log, name]) {
-  const title = `Set aside by ${name}`;
+/** A group's dead letters. The reasons are the readers' own words, which a viewer may not read. */
+export function deadLetters(store, [log, name]) {
+  const title = `Dead letters of ${name}`;
   const about = h('p', { class: 'soft' }, 'Entries of ', h('bdi', {}, log), ' on which the group has failed too often. It goes on with the others.');
   const heading = head(h('span', {}, h('span', { class: 'crumb' }, h('a', { href: '#/logs' }, 'Logs'), ' / '), title), about);
   if (!store.mayChange()) return { title, element: [heading, h('p', { class: 'empty' }, 'This page needs the admin token, at the cluster’s home server.')] };
@@ -130,13 +130,13 @@ export function setAside(store, [log, name]) {
     numbers('Failures', 'failures'),
     { title: 'Last reason', cut: true, long: true, cell: (entry) => h('bdi', { title: entry.reason }, entry.reason), value: (entry) => entry.reason },
     actionColumn(store, ({ number }) => verbs.map(([words, ask]) => action(store, words, () => ask(store, log, group, number), { about: `entry ${number}` }))),
-  ], 'No entry is set aside.');
+  ], 'The group has no dead letters.');
   offer(false);
   const end = asking(store, notes, async (signal) => {
-    const [{ groups }, entries] = await Promise.all([get(`${store.base()}/logs/${seg(log)}`, signal), all(`${groupPath(store, log, name)}/aside`, signal, MAX_ROWS)]);
+    const [{ groups }, entries] = await Promise.all([get(`${store.base()}/logs/${seg(log)}`, signal), all(`${groupPath(store, log, name)}/dead-letters`, signal, MAX_ROWS)]);
     group = groups.find((one) => one.name.toLowerCase() === name.toLowerCase()) ?? group;
     total.textContent = plural(entries.length, 'entry', 'entries');
-    set(troubles, cutOff(entries, 'entries', 'log aside'));
+    set(troubles, cutOff(entries, 'entries', 'log dead-letters'));
     offer(entries.length > 0);
     list.show(entries);
   });

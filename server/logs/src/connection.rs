@@ -225,7 +225,7 @@ impl LogConnection {
             }
             Operation::Aside { log, group, after } => {
                 self.query(id, move |logs, _| async move {
-                    logs.aside(cluster, &log, &group, after, usize::MAX).await.map(Reply::Aside)
+                    logs.dead_letters(cluster, &log, &group, after, usize::MAX).await.map(Reply::Aside)
                 })?;
             }
             Operation::Cancel { id } => {

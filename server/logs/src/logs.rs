@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use meetpoint_proto::logs::{Aside, Change, LogInfo, MAX_PAGE_ENTRIES, Outcome, Page, Read, Refusal, Source};
+use meetpoint_proto::logs::{
+    Change, DeadLetter, LogInfo, MAX_PAGE_ENTRIES, Outcome, Page, Read, Refusal, Source,
+};
 use meetpoint_raft::RETRY_INTERVAL;
 use rusqlite::Connection;
 use thiserror::Error;
@@ -303,21 +305,21 @@ impl Logs {
         self.query(move |db| read::mailboxes(db, &after, limit)).await
     }
 
-    /// Up to `limit` entries after the number `after` that a group has set aside. Only an empty list is the end.
+    /// Up to `limit` of a group's dead letters after the number `after`. Only an empty list is the end.
     ///
     /// # Errors
     /// [`Refusal::NoLog`], [`Refusal::NoGroup`], [`Refusal::Unreadable`]
-    pub async fn aside(
+    pub async fn dead_letters(
         &self,
         cluster: ClusterKey,
         log: &str,
         group: &str,
         after: u64,
         limit: usize,
-    ) -> Result<Vec<Aside>, Refusal> {
+    ) -> Result<Vec<DeadLetter>, Refusal> {
         let (key, group) = (LogKey::log(cluster, log), group.to_owned());
         self.catch_up().await?;
-        self.query(move |db| read::aside(db, &key, &group, after, limit.min(LIST_LEN))).await?
+        self.query(move |db| read::dead_letters(db, &key, &group, after, limit.min(LIST_LEN))).await?
     }
 
     /// A page of a log, or of one of the caller's mailboxes. A read that does not wait includes every acknowledged entry, or

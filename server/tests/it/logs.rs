@@ -116,6 +116,27 @@ async fn entries_are_appended_and_read_by_rest() {
 }
 
 #[tokio::test]
+async fn dead_letters_are_also_served_under_their_former_name() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    assert_eq!(append(&server, &json!({"text": "an order"})).await.json()["number"], 1);
+    let mut reader = Client::open(&server, "?group=billing").await;
+    reader.next("entry").await;
+    assert_eq!(get(ORDERS).admin(&server).await.json()["groups"][0]["aside"], 0);
+    let metrics = get("/metrics").send(server.info.http).await.text;
+    for (segment, metric) in [("dead-letters", "logs_dead_letters"), ("aside", "logs_aside")] {
+        let path = format!("{ORDERS}/groups/billing/{segment}");
+        assert_eq!(get(&path).admin(&server).await.json()["items"], json!([]));
+        for (method, end) in [(Method::POST, "/retry"), (Method::DELETE, "")] {
+            let reply = call(method, &format!("{path}{end}?number=1")).admin(&server).await;
+            reply.assert_problem(404, "not_aside");
+        }
+        assert!(metrics.contains(&format!("meetpoint_{metric} 0\n")), "{metrics}");
+    }
+    drop(reader);
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
 async fn cluster_that_is_added_again_has_none_of_the_old_logs() {
     let (server, _dir) = Running::fresh(&[]).await;
     let add = || {

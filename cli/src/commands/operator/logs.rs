@@ -23,8 +23,8 @@ use super::answer::parse;
 use super::client::{Access, Client};
 use super::{PAGE_SIZE, show, show_answer};
 use crate::args::{
-    AsideArgs, ClusterArgs, ConfigureArgs, GroupArgs, LogArgs, LogCommand, MailboxesArgs, MailboxesCommand,
-    OneLogArgs,
+    ClusterArgs, ConfigureArgs, DeadLetterArgs, GroupArgs, LogArgs, LogCommand, MailboxesArgs,
+    MailboxesCommand, OneLogArgs,
 };
 use crate::exit::Failure;
 use crate::output;
@@ -63,8 +63,10 @@ pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
             let done = format!("deleted the group {group} of {}", of.log);
             change(&of.at, Method::DELETE, &group_path(&args), result, done).await
         }
-        LogCommand::Aside(args) => {
-            list(&args.of.at, Access::Change, &format!("{}/aside", group_path(&args)), tables::aside).await
+        // These three use the former path, because earlier servers do not have `dead-letters`.
+        LogCommand::DeadLetters(args) => {
+            list(&args.of.at, Access::Change, &format!("{}/aside", group_path(&args)), tables::dead_letters)
+                .await
         }
         LogCommand::Retry(args) => settle(&args, Method::POST, "aside/retry", "retried").await,
         LogCommand::Dismiss(args) => settle(&args, Method::DELETE, "aside", "dismissed").await,
@@ -104,12 +106,12 @@ async fn change(
     show(&at.server, &result, || done)
 }
 
-/// Retries or dismisses entries that are set aside.
-async fn settle(args: &AsideArgs, method: Method, route: &str, done: &str) -> Result<(), Failure> {
+/// Retries or dismisses dead letters.
+async fn settle(args: &DeadLetterArgs, method: Method, route: &str, done: &str) -> Result<(), Failure> {
     let GroupArgs { of, group } = &args.by;
     let (query, what) = match args.number.filter(|_| !args.all) {
         Some(number) => (format!("?number={number}"), format!("entry {number}")),
-        None => (String::new(), "all entries that were set aside".to_owned()),
+        None => (String::new(), "all dead letters".to_owned()),
     };
     let path = format!("{}/{route}{query}", group_path(&args.by));
     let result = json!({ "log": of.log, "group": group, "number": args.number, done: true });

@@ -75,13 +75,13 @@ fn entries_go_in_and_come_out_unchanged() {
     let settings = &json_of(&server, "log configure orders --max-age off")["settings"];
     assert_eq!([&settings["max_age_ms"], &settings["max_bytes"]], [&json!(null), &json!(140)]);
     check(&server, "log append orders --lines", b"d\ne\n", (1, b"", "line 2 was refused"));
-    let table = b"NAME    ENTRIES  LAST  SIZE   GROUPS  BEHIND  ASIDE\norders  4        6     131 B  0       -       -\n";
+    let table = b"NAME    ENTRIES  LAST  SIZE   GROUPS  BEHIND  DEAD LETTERS\norders  4        6     131 B  0       -       -\n";
     check(&server, "log list", b"", (0, table, ""));
     assert_eq!(json_of(&server, &format!("backup {}", dir.path().join("backup").display()))["entries"], 4);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn operator_settles_what_a_group_has_set_aside_and_deletes_kept_messages() {
+async fn operator_settles_dead_letters_and_deletes_kept_messages() {
     let dir = Scratch::new();
     let server = Server::start(&dir.path().join("data"), 0);
     let token = std::fs::read_to_string(server.data.join("join-token")).expect("a join token");
@@ -96,12 +96,14 @@ async fn operator_settles_what_a_group_has_set_aside_and_deletes_kept_messages()
         billing.next().await.expect("a job").fail(reason).await.expect("stored");
     }
     let table = b"NUMBER  FAILURES  LAST REASON\n1       1         no price\n2       1         no address\n";
-    check(&server, "log aside orders Billing", b"", (0, table, ""));
+    check(&server, "log dead-letters orders Billing", b"", (0, table, ""));
+    // The command's former name.
+    check(&server, "log aside orders billing", b"", (0, table, ""));
     check(&server, "log retry orders billing 2", b"", (0, b"retried entry 2\n", ""));
     assert_eq!(billing.next().await.expect("a job").number, 2);
     check(&server, "log dismiss orders billing 1", b"", (0, b"dismissed entry 1\n", ""));
     check(&server, "log delete-group orders billing", b"", (0, b"deleted the group billing of orders\n", ""));
-    check(&server, "log aside orders billing", b"", (1, b"", "billing"));
+    check(&server, "log dead-letters orders billing", b"", (1, b"", "billing"));
 
     anna.send("Bob", Message::new("job", "a text").keep(STEP_TIMEOUT)).await.expect("it is kept");
     let waiting = &json_of(&server, "log mailboxes")[0];

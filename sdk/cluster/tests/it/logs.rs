@@ -155,7 +155,7 @@ async fn retention_removes_entries_and_tells_who_has_missed_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failing_entry_is_set_aside_and_holds_up_no_other() {
+async fn failing_entry_becomes_a_dead_letter_and_holds_up_no_other() {
     let (anna, _server, _folder) = member(&[]).await;
     let log = anna.log("orders").await.expect("a log");
     log.append("before the group").await.expect("stored");
@@ -173,11 +173,14 @@ async fn failing_entry_is_set_aside_and_holds_up_no_other() {
     let job = next(&mut group).await;
     assert_eq!(job.number, 3);
     job.ack().await.expect("stored");
-    let aside = log.aside("Billing").await.expect("a list");
+    let dead_letters = log.dead_letters("Billing").await.expect("a list");
     assert_eq!(
-        aside.iter().map(|aside| (aside.number, aside.reason.as_str())).collect::<Vec<_>>(),
+        dead_letters.iter().map(|letter| (letter.number, letter.reason.as_str())).collect::<Vec<_>>(),
         [(2, "no such product")]
     );
+    #[expect(deprecated, reason = "released programs use these names")]
+    let by_former_name: Vec<meetpoint_cluster::logs::Aside> = log.aside("billing").await.expect("a list");
+    assert_eq!(by_former_name, dead_letters);
 
     // The newest reader's settings hold.
     let mut impatient =

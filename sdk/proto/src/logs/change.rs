@@ -73,7 +73,7 @@ pub enum Start {
 pub struct GroupSettings {
     /// Where the group begins.
     pub start: Start,
-    /// After so many failures an entry is set aside.
+    /// After so many failures an entry becomes a dead letter.
     pub max_failures: u32,
     /// The delay after an entry's first failure. It doubles with each further one.
     pub retry_delay_ms: u64,
@@ -145,9 +145,9 @@ pub enum Change {
     Trim { log: String, before: u64 },
     /// Deletes a group.
     DeleteGroup { log: String, group: String },
-    /// Gives an entry that was set aside to the group again. Without a number, all of them.
+    /// Gives a dead letter to the group again. Without a number, all of them.
     Retry { log: String, group: String, number: Option<u64> },
-    /// Counts an entry that was set aside as done. Without a number, all of them.
+    /// Counts a dead letter as done. Without a number, all of them.
     Dismiss { log: String, group: String, number: Option<u64> },
     /// Keeps a message.
     Keep(Keep),

@@ -46,8 +46,8 @@ pub enum Refusal {
     /// A limit is reached.
     #[error(transparent)]
     Full(Limit),
-    /// The entry is not among those that the group has set aside.
-    #[error("the group has not set entry {0} aside")]
+    /// The entry is not among the group's dead letters.
+    #[error("entry {0} is not a dead letter of the group")]
     NotAside(u64),
     /// The logs can only be read for now, for this reason.
     #[error("the logs can't be changed now: {0}")]

@@ -1,4 +1,4 @@
-//! The stored state of groups: which entries of its log each has finished with, has failed on, and has set aside.
+//! The stored state of groups: which entries of its log each has finished with, has failed on, and keeps as dead letters.
 
 use meetpoint_proto::logs::{GroupSettings, Limit, MAX_NUMBER, Outcome, Refusal, Start};
 use meetpoint_proto::name::folded_name;
@@ -22,7 +22,7 @@ pub(super) struct Group {
     pub(super) settings: GroupSettings,
     pub(super) next: u64,
     pub(super) settled: u64,
-    pub(super) aside: u64,
+    pub(super) dead_letters: u64,
     pub(super) missed: u64,
 }
 
@@ -43,7 +43,7 @@ impl Group {
             settings: decoded(row, 4)?,
             next: row.get(5)?,
             settled: row.get(6)?,
-            aside: row.get(7)?,
+            dead_letters: row.get(7)?,
             missed: row.get(8)?,
         })
     }
@@ -54,10 +54,10 @@ impl Group {
 
     fn save(&self, db: &Connection) -> Result<()> {
         let sql = "UPDATE groups SET next = ?, settled = ?, aside = ? WHERE id = ?";
-        db.run(sql, (self.next, self.settled, self.aside, self.id)).map(drop)
+        db.run(sql, (self.next, self.settled, self.dead_letters, self.id)).map(drop)
     }
 
-    /// How often the group has failed on an entry. `None` if it has finished with it, or has set it aside.
+    /// How often the group has failed on an entry. `None` if it has finished with it, or if it is a dead letter.
     pub(super) fn failures(&self, db: &Connection, number: u64) -> Result<Option<u32>> {
         if number >= self.next {
             return Ok(Some(0));
@@ -68,8 +68,8 @@ impl Group {
         )
     }
 
-    /// The numbers of the entries that are set aside: the one that is named, or all.
-    fn aside_numbers(&self, db: &Connection, number: Option<u64>) -> Result<Result<Vec<u64>, Refusal>> {
+    /// The numbers of the dead letters: the one that is named, or all.
+    fn dead_letter_numbers(&self, db: &Connection, number: Option<u64>) -> Result<Result<Vec<u64>, Refusal>> {
         let sql = "SELECT number FROM unfinished WHERE group_id = ? AND number BETWEEN ? AND ? AND aside IS NOT NULL ORDER BY number";
         let numbers = db.values(sql, (self.id, number.unwrap_or(0), number.unwrap_or(MAX_NUMBER)))?;
         Ok(number.filter(|_| numbers.is_empty()).map_or(Ok(numbers), |number| Err(Refusal::NotAside(number))))
@@ -157,41 +157,46 @@ impl Log<'_> {
         self.remove_if_read(number).map(drop)
     }
 
-    /// Counts a failure. Returns the next attempt, unless the entry is set aside now or the group does not wait for it.
+    /// Counts a failure. Returns the next attempt, unless the entry is a dead letter now or the group does not wait for it.
     pub(super) fn fail(&mut self, mut group: Group, number: u64, reason: &str) -> Result<Option<Release>> {
         let Some(before) = self.reach(&mut group, number)? else { return Ok(None) };
         let GroupSettings { max_failures, retry_delay_ms, .. } = group.settings;
-        let aside = (before + 1 >= max_failures).then_some(reason);
-        self.db.run("REPLACE INTO unfinished VALUES (?, ?, ?, ?)", (group.id, number, before + 1, aside))?;
-        if aside.is_some() {
-            (group.settled, group.aside) = (group.settled + 1, group.aside + 1);
+        let final_reason = (before + 1 >= max_failures).then_some(reason);
+        self.db.run(
+            "REPLACE INTO unfinished VALUES (?, ?, ?, ?)",
+            (group.id, number, before + 1, final_reason),
+        )?;
+        if final_reason.is_some() {
+            group.settled += 1;
+            group.dead_letters += 1;
         }
         group.save(self.db)?;
         let doubled = retry_delay_ms.saturating_mul(2_u64.saturating_pow(before));
         let delay_ms = doubled.min(MAX_RETRY_DELAY_MS.max(retry_delay_ms));
-        Ok(aside.is_none().then_some(Release { group: group.id, number, delay_ms }))
+        Ok(final_reason.is_none().then_some(Release { group: group.id, number, delay_ms }))
     }
 
-    /// Gives entries that were set aside to the group again, with no failures.
+    /// Gives dead letters to the group again, with no failures.
     pub(super) fn retry(
         &mut self,
         mut group: Group,
         number: Option<u64>,
         releases: &mut Vec<Release>,
     ) -> Result<Decision> {
-        let numbers = ok_or_refuse!(group.aside_numbers(self.db, number)?);
+        let numbers = ok_or_refuse!(group.dead_letter_numbers(self.db, number)?);
         for number in numbers {
             self.db.run("REPLACE INTO unfinished VALUES (?, ?, 0, NULL)", (group.id, number))?;
-            (group.settled, group.aside) = (group.settled - 1, group.aside - 1);
+            group.settled -= 1;
+            group.dead_letters -= 1;
             releases.push(Release { group: group.id, number, delay_ms: 0 });
         }
         group.save(self.db).map(|()| Ok(Outcome::Done))
     }
 
-    /// Counts entries that were set aside as done.
+    /// Counts dead letters as done.
     pub(super) fn dismiss(&mut self, mut group: Group, number: Option<u64>) -> Result<Decision> {
-        let numbers = ok_or_refuse!(group.aside_numbers(self.db, number)?);
-        group.aside -= numbers.len() as u64;
+        let numbers = ok_or_refuse!(group.dead_letter_numbers(self.db, number)?);
+        group.dead_letters -= numbers.len() as u64;
         group.save(self.db)?;
         numbers.into_iter().try_for_each(|number| self.drop_unfinished(&group, number))?;
         Ok(Ok(Outcome::Done))
@@ -216,9 +221,9 @@ impl Log<'_> {
         let waiting = "UPDATE groups SET settled = settled + 1, missed = missed + ?3 WHERE log = ?1
              AND (next <= ?2 OR EXISTS (SELECT 1 FROM unfinished WHERE group_id = groups.id AND number = ?2 AND aside IS NULL))";
         self.db.run(waiting, params)?;
-        let aside = "UPDATE groups SET aside = aside - 1, missed = missed + ?3 WHERE log = ?1 AND aside > 0
+        let dead_letter = "UPDATE groups SET aside = aside - 1, missed = missed + ?3 WHERE log = ?1 AND aside > 0
              AND EXISTS (SELECT 1 FROM unfinished WHERE group_id = groups.id AND number = ?2 AND aside IS NOT NULL)";
-        self.db.run(aside, params)?;
+        self.db.run(dead_letter, params)?;
         let sql =
             "DELETE FROM unfinished WHERE number = ?2 AND group_id IN (SELECT id FROM groups WHERE log = ?1)";
         self.db.run(sql, (self.id, number)).map(drop)

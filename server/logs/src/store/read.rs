@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use meetpoint_proto::logs::{
-    Aside, EXPIRED_NAME, Entry, GroupInfo, GroupSettings, Job, LogInfo, MAX_NUMBER, Page, Read, Refusal,
+    DeadLetter, EXPIRED_NAME, Entry, GroupInfo, GroupSettings, Job, LogInfo, MAX_NUMBER, Page, Read, Refusal,
 };
 use rusqlite::{Connection, Row};
 
@@ -14,7 +14,7 @@ use crate::error::Result;
 
 /// A page ends with the entry that reaches this many bytes.
 const PAGE_BYTES: usize = 512 << 10;
-/// The most logs, or entries that are set aside, in one answer.
+/// The most logs, or dead letters, in one answer.
 pub(crate) const LIST_LEN: usize = 500;
 /// A list of logs ends with the log that reaches this many groups.
 const LIST_GROUPS: usize = 4_096;
@@ -54,8 +54,8 @@ pub struct Totals {
     pub largest_cluster_bytes: u64,
     /// The entries that the slowest group is behind.
     pub most_behind: u64,
-    /// The entries that groups have set aside.
-    pub aside: u64,
+    /// The dead letters of all groups.
+    pub dead_letters: u64,
 }
 
 /// The stored state with which a leader begins to give out a group's entries.
@@ -134,14 +134,14 @@ pub(crate) fn list(db: &Connection, after: &LogKey, limit: usize) -> Result<Vec<
 fn described(log: Log<'_>) -> Result<Described> {
     let (first, groups) = (log.first_from(0)?.map(|(number, _)| number), log.groups()?);
     let LogState { shown_name, created_ms, settings, last, entries, bytes, .. } = log.state;
-    let info = |Group { id, shown_name, settings, settled, aside, missed, .. }| {
+    let info = |Group { id, shown_name, settings, settled, dead_letters, missed, .. }| {
         let behind = last - settled;
         (
             GroupInfo {
                 name: shown_name,
                 settings,
                 behind,
-                aside,
+                aside: dead_letters,
                 missed,
                 readers: 0,
                 held: 0,
@@ -190,17 +190,18 @@ pub(crate) fn unfinished(db: &Connection, group: u64) -> Result<Vec<u64>> {
     db.values("SELECT number FROM unfinished WHERE group_id = ? AND aside IS NULL", (group,))
 }
 
-pub(crate) fn aside(
+pub(crate) fn dead_letters(
     db: &Connection,
     key: &LogKey,
     group: &str,
     after: u64,
     limit: usize,
-) -> Result<Result<Vec<Aside>, Refusal>> {
+) -> Result<Result<Vec<DeadLetter>, Refusal>> {
     let group = ok_or_refuse!(named_group(db, key, group)?);
     let sql = "SELECT number, failures, aside FROM unfinished WHERE group_id = ? AND number > ? AND aside IS NOT NULL ORDER BY number LIMIT ?";
-    let aside = |row: &Row<'_>| Ok(Aside { number: row.get(0)?, failures: row.get(1)?, reason: row.get(2)? });
-    db.rows(sql, (group.id, after.min(MAX_NUMBER), limit), aside).map(Ok)
+    let dead_letter =
+        |row: &Row<'_>| Ok(DeadLetter { number: row.get(0)?, failures: row.get(1)?, reason: row.get(2)? });
+    db.rows(sql, (group.id, after.min(MAX_NUMBER), limit), dead_letter).map(Ok)
 }
 
 /// Entries that can be given to a reader.
@@ -255,7 +256,7 @@ pub(crate) fn totals(db: &Connection) -> Result<Totals> {
         (totals.logs, totals.bytes) = (totals.logs + u64::from(is_log), totals.bytes + state.bytes);
         totals.most_behind =
             totals.most_behind.max(row.get::<_, Option<u64>>(2)?.map_or(0, |settled| state.last - settled));
-        totals.aside += row.get::<_, Option<u64>>(3)?.unwrap_or(0);
+        totals.dead_letters += row.get::<_, Option<u64>>(3)?.unwrap_or(0);
         Ok(())
     })?;
     Ok(totals)

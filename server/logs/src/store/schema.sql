@@ -74,8 +74,9 @@ CREATE TABLE groups (
     settings BLOB NOT NULL,
     -- The group has finished with the entries below this number, except for those in `unfinished`.
     next INTEGER NOT NULL,
-    -- How many of the log's numbers the group does not wait for: done, set aside, removed, or before its start.
+    -- How many of the log's numbers the group does not wait for: done, dead letters, removed, or before its start.
     settled INTEGER NOT NULL,
+    -- The number of dead letters.
     aside INTEGER NOT NULL,
     missed INTEGER NOT NULL
 ) STRICT;
@@ -85,7 +86,7 @@ CREATE TABLE unfinished (
     group_id INTEGER NOT NULL,
     number INTEGER NOT NULL,
     failures INTEGER NOT NULL,
-    -- The reason of the last failure, once the entry is set aside.
+    -- The reason of the last failure, once the entry is a dead letter.
     aside TEXT,
     PRIMARY KEY (group_id, number)
 ) STRICT, WITHOUT ROWID;

@@ -21,7 +21,7 @@ struct Group {
     /// The failures of each entry that the group waits for.
     waiting: BTreeMap<u64, u32>,
     held: BTreeSet<u64>,
-    aside: BTreeSet<u64>,
+    dead_letters: BTreeSet<u64>,
     missed: u64,
 }
 
@@ -37,7 +37,7 @@ impl Model {
     fn remove(&mut self, number: u64, is_missed: bool) {
         self.entries.remove(&number);
         for group in &mut self.groups {
-            let was_open = group.waiting.remove(&number).is_some() | group.aside.remove(&number);
+            let was_open = group.waiting.remove(&number).is_some() | group.dead_letters.remove(&number);
             group.missed += u64::from(was_open && is_missed);
         }
     }
@@ -56,20 +56,22 @@ impl Model {
     }
 
     fn settle(&mut self, group: usize, number: u64, is_done: bool) {
-        let Group { waiting, held, aside, .. } = &mut self.groups[group];
+        let Group { waiting, held, dead_letters, .. } = &mut self.groups[group];
         held.remove(&number);
         match waiting.remove(&number) {
             Some(failures) if !is_done && failures + 1 < MAX_FAILURES => {
                 waiting.insert(number, failures + 1);
             }
-            Some(_) if !is_done => drop(aside.insert(number)),
+            Some(_) if !is_done => drop(dead_letters.insert(number)),
             _ => {}
         }
     }
 
     async fn compare(&mut self, logs: &Logs, step: &str) {
         let is_open = |number: &u64| {
-            self.groups.iter().any(|group| group.waiting.contains_key(number) || group.aside.contains(number))
+            self.groups
+                .iter()
+                .any(|group| group.waiting.contains_key(number) || group.dead_letters.contains(number))
         };
         self.entries.retain(|number, _| !self.settings.is_kept_until_read || is_open(number));
         let stored: BTreeMap<u64, String> =
@@ -80,7 +82,7 @@ impl Model {
         for (info, group) in info.groups.iter().zip(&self.groups) {
             assert_eq!(
                 (info.behind, info.aside, info.missed),
-                (group.waiting.len() as u64, group.aside.len() as u64, group.missed),
+                (group.waiting.len() as u64, group.dead_letters.len() as u64, group.missed),
                 "{step}"
             );
         }
@@ -113,11 +115,13 @@ async fn step(model: &mut Model, logs: &Logs, session: &mut Session, random: &mu
             model.settle(index, number, is_done);
         }
         17 => {
-            group.waiting.extend(std::mem::take(&mut group.aside).into_iter().map(|number| (number, 0)));
+            group
+                .waiting
+                .extend(std::mem::take(&mut group.dead_letters).into_iter().map(|number| (number, 0)));
             change(logs, Change::Retry { log, group: GROUPS[index].to_owned(), number: None }).await;
         }
         18 => {
-            group.aside.clear();
+            group.dead_letters.clear();
             change(logs, Change::Dismiss { log, group: GROUPS[index].to_owned(), number: None }).await;
         }
         19 => {

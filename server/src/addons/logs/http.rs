@@ -42,8 +42,8 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(get, put, delete))
         .routes(routes!(socket::open))
         .routes(routes!(groups::delete))
-        .routes(routes!(groups::aside, groups::dismiss))
-        .routes(routes!(groups::retry))
+        .merge(groups::with_former_path(routes!(groups::dead_letters, groups::dismiss)))
+        .merge(groups::with_former_path(routes!(groups::retry)))
         .routes(routes!(mailboxes::list))
         .routes(routes!(mailboxes::delete));
     // Entries wait for no request about the registry.
@@ -150,7 +150,7 @@ impl From<Refusal> for Problem {
             Refusal::TooLong { .. } => ProblemCode::TooLarge,
             Refusal::NoLog(_) => ProblemCode::UnknownLog,
             Refusal::NoGroup(_) => ProblemCode::UnknownGroup,
-            Refusal::NotAside(_) => ProblemCode::NotAside,
+            Refusal::NotAside(_) => ProblemCode::NotDeadLetter,
             Refusal::Replaced | Refusal::BeyondEnd { .. } | Refusal::Conflict { .. } => {
                 ProblemCode::OtherNumber
             }

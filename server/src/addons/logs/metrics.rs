@@ -19,7 +19,8 @@ pub(crate) fn register(registry: &mut Registry, metrics: &Metrics) {
         ),
         ("logs_quota_bytes", "Limit for the entries and kept messages of one cluster", quota),
         ("logs_most_behind", "Entries that the slowest group is behind", totals.most_behind),
-        ("logs_aside", "Entries that groups have set aside", totals.aside),
+        ("logs_dead_letters", "Dead letters of all groups", totals.dead_letters),
+        ("logs_aside", "Deprecated: the former name of logs_dead_letters", totals.dead_letters),
         ("kept_messages", "Messages that are kept for members", totals.kept),
     ];
     for (name, help, value) in gauges {

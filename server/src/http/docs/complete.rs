@@ -258,9 +258,11 @@ fn of_logs(id: &str) -> &'static [ProblemCode] {
         "append_entry" => &[P::OtherNumber, P::LogFull, P::ForeignCluster],
         "read_entries" => &[P::UnknownLog, P::OtherNumber, P::ForeignCluster, P::Storage],
         "open_log_socket" => &[P::BadQuery, P::Invalid, P::UpgradeRequired, P::LogFull, P::ForeignCluster],
-        "delete_group" | "list_aside" => &[P::Invalid, P::UnknownLog, P::UnknownGroup, P::ForeignCluster],
-        "retry_aside" | "dismiss_aside" => {
-            &[P::BadQuery, P::Invalid, P::UnknownLog, P::UnknownGroup, P::NotAside, P::ForeignCluster]
+        "delete_group" | "list_dead_letters" | "list_aside" => {
+            &[P::Invalid, P::UnknownLog, P::UnknownGroup, P::ForeignCluster]
+        }
+        "retry_dead_letters" | "retry_aside" | "dismiss_dead_letters" | "dismiss_aside" => {
+            &[P::BadQuery, P::Invalid, P::UnknownLog, P::UnknownGroup, P::NotDeadLetter, P::ForeignCluster]
         }
         "delete_mailboxes" => &[P::Invalid, P::ForeignCluster],
         _ => of_relay(id),

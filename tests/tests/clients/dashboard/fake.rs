@@ -104,7 +104,9 @@ impl Cluster {
             ["clusters", "default", "pending"] => page(&self.pending),
             ["clusters", "default", "logs"] => page(&logs()),
             ["clusters", "default", "logs", "orders"] => logs()[0].clone(),
-            ["clusters", "default", "logs", "orders", "groups", "billing", "aside"] => page(&aside()),
+            ["clusters", "default", "logs", "orders", "groups", "billing", "dead-letters"] => {
+                page(&dead_letters())
+            }
             ["clusters", "default", "mailboxes"] => page(&mailboxes()),
             ["audit"] => audit(after),
             ["clusters", "default", "join-tokens"] => page(&tokens()),
@@ -314,7 +316,7 @@ fn logs() -> [Value; 2] {
     ]
 }
 
-fn aside() -> Vec<Value> {
+fn dead_letters() -> Vec<Value> {
     (17..)
         .zip(HOSTILE)
         .map(|(number, reason)| json!({ "number": number, "failures": 5, "reason": reason }))

@@ -1,4 +1,4 @@
-//! Logs at the dashboard of a real server: their state, the entries that a group has set aside, and deleting.
+//! Logs at the dashboard of a real server: their state, a group's dead letters, and deleting.
 
 use meetpoint::Node;
 use meetpoint::logs::GroupSettings;
@@ -34,15 +34,15 @@ fn an_admin_decides_on_failed_entries() {
     assert_eq!(status, 200);
     admin.page.until(r"/[1-9]\/s/.test(document.querySelector('section[aria-label=Logs] tbody').innerText)");
 
-    admin.click("3 set aside by billing of orders");
+    admin.click("3 dead letters of billing in orders");
     admin.sees("section[aria-label=Entries]", "2 1 <b>no price</b>");
     admin.click("Dismiss: entry 2");
     admin.confirm("counts entry 2 as done", "log dismiss orders billing 2", "Dismiss");
     admin.is_told("Dismissed entry 2.", &["log.dismiss default/orders"]);
     admin.click("Retry all");
     admin.confirm("after 1 failure", "log retry orders billing --all", "Retry");
-    admin.is_told("billing gets all entries", &["log.retry default/orders"]);
-    admin.sees("main", "No entry is set aside.");
+    admin.is_told("billing gets all dead letters", &["log.retry default/orders"]);
+    admin.sees("main", "The group has no dead letters.");
 
     admin.click("Logs");
     admin.sees("section[aria-label=Groups]", "orders / billing 3 none 0 0 0");

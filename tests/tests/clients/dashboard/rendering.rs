@@ -55,7 +55,7 @@ fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
         ("node", &*node),
         ("members", "members"),
         ("logs", "logs"),
-        ("aside", "logs/orders/billing"),
+        ("dead-letters", "logs/orders/billing"),
         ("paths", "paths"),
         ("pair", &*pair),
         ("latency", "latency"),

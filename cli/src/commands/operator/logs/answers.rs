@@ -41,12 +41,13 @@ pub(super) struct Group {
     pub(super) readers: u32,
     pub(super) held: u32,
     pub(super) held_longest_ms: i64,
-    pub(super) aside: u64,
+    #[serde(rename = "aside")]
+    pub(super) dead_letters: u64,
     pub(super) missed: u64,
 }
 
 #[derive(Deserialize)]
-pub(super) struct AsideEntry {
+pub(super) struct DeadLetter {
     pub(super) number: u64,
     pub(super) failures: u32,
     pub(super) reason: String,

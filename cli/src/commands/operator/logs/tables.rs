@@ -2,12 +2,12 @@
 
 use meetpoint_server::date;
 
-use super::answers::{AsideEntry, Group, Log, Mailbox, Settings};
+use super::answers::{DeadLetter, Group, Log, Mailbox, Settings};
 use crate::commands::operator::{or_dash, size};
 use crate::output::table::Table;
 
 pub(super) fn logs(logs: Vec<Log>) -> String {
-    let mut table = Table::new(&["NAME", "ENTRIES", "LAST", "SIZE", "GROUPS", "BEHIND", "ASIDE"]);
+    let mut table = Table::new(&["NAME", "ENTRIES", "LAST", "SIZE", "GROUPS", "BEHIND", "DEAD LETTERS"]);
     for log in logs {
         table.row([
             log.name,
@@ -16,7 +16,7 @@ pub(super) fn logs(logs: Vec<Log>) -> String {
             size(log.bytes),
             log.groups.len().to_string(),
             or_dash(log.groups.iter().map(|group| group.behind).max()),
-            or_dash(log.groups.iter().map(|group| group.aside).reduce(u64::saturating_add)),
+            or_dash(log.groups.iter().map(|group| group.dead_letters).reduce(u64::saturating_add)),
         ]);
     }
     table.to_string()
@@ -41,14 +41,15 @@ pub(super) fn log(log: Log) -> String {
 }
 
 fn groups(groups: Vec<Group>) -> String {
-    let mut table = Table::new(&["GROUP", "BEHIND", "READERS", "HELD", "ASIDE", "MISSED", "LONGEST HELD"]);
+    let mut table =
+        Table::new(&["GROUP", "BEHIND", "READERS", "HELD", "DEAD LETTERS", "MISSED", "LONGEST HELD"]);
     for group in groups {
         table.row([
             group.name,
             group.behind.to_string(),
             group.readers.to_string(),
             group.held.to_string(),
-            group.aside.to_string(),
+            group.dead_letters.to_string(),
             group.missed.to_string(),
             or_dash((group.held != 0).then(|| date::span(group.held_longest_ms / 1000))),
         ]);
@@ -68,7 +69,7 @@ fn retention(settings: &Settings) -> String {
     if rules.is_empty() { "all entries".to_owned() } else { rules.join("; ") }
 }
 
-pub(super) fn aside(entries: Vec<AsideEntry>) -> String {
+pub(super) fn dead_letters(entries: Vec<DeadLetter>) -> String {
     let mut table = Table::new(&["NUMBER", "FAILURES", "LAST REASON"]);
     for entry in entries {
         table.row([entry.number.to_string(), entry.failures.to_string(), entry.reason]);

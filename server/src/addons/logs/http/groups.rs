@@ -1,16 +1,19 @@
-//! REST: deletes a group, and handles the entries that it has set aside.
+//! REST: deletes a group, and handles its dead letters.
 
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use meetpoint_proto::logs::{Aside, Change};
+use meetpoint_proto::logs::{Change, DeadLetter};
 use serde::Serialize;
 use utoipa::ToSchema;
+use utoipa::openapi::Deprecated;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use super::operate;
-use super::query::AsideQuery;
+use super::query::DeadLetterQuery;
 use crate::http::App;
 use crate::http::extract::{Admin, PageQuery, Path, Query};
+use crate::http::path_item::operations;
 use crate::http::problem::Problem;
 
 /// Deletes a group.
@@ -30,7 +33,7 @@ pub(super) async fn delete(
 
 /// An entry on which a group has failed too often.
 #[derive(Serialize, ToSchema)]
-pub(super) struct AsideView {
+pub(super) struct DeadLetterView {
     /// The entry's number.
     number: u64,
     /// How often the group has failed on it.
@@ -39,64 +42,86 @@ pub(super) struct AsideView {
     reason: String,
 }
 
-/// A page of entries that are set aside.
+/// A page of dead letters.
 #[derive(Serialize, ToSchema)]
-pub(super) struct AsidePage {
+pub(super) struct DeadLetterPage {
     /// Ordered by number.
-    items: Vec<AsideView>,
+    items: Vec<DeadLetterView>,
     /// Give it as `after` for the next page. `null` if no further one can follow.
     next: Option<String>,
 }
 
-/// Lists the entries that a group has set aside.
+/// Lists a group's dead letters.
 #[utoipa::path(
-    get, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/aside", tag = "logs", operation_id = "list_aside", security(("admin" = [])),
+    get, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters", tag = "logs", operation_id = "list_dead_letters", security(("admin" = [])),
     params(PageQuery<u64>),
-    responses((status = OK, body = AsidePage, description = "A page of entries"))
+    responses((status = OK, body = DeadLetterPage, description = "A page of entries"))
 )]
-pub(super) async fn aside(
+pub(super) async fn dead_letters(
     _: Admin,
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,
     Query(page): Query<PageQuery<u64>>,
-) -> Result<Json<AsidePage>, Problem> {
+) -> Result<Json<DeadLetterPage>, Problem> {
     let (after, limit) = page.parse::<u64>()?;
     let cluster = app.service.log_operator(&cluster)?.cluster;
-    let aside = app.logs().aside(cluster, &log, &group, after.unwrap_or(0), limit as usize).await?;
-    let next = aside.last().filter(|_| aside.len() == limit as usize).map(|last| last.number.to_string());
-    let items =
-        aside.into_iter().map(|Aside { number, failures, reason }| AsideView { number, failures, reason });
-    Ok(Json(AsidePage { items: items.collect(), next }))
+    let dead_letters =
+        app.logs().dead_letters(cluster, &log, &group, after.unwrap_or(0), limit as usize).await?;
+    let next = dead_letters
+        .last()
+        .filter(|_| dead_letters.len() == limit as usize)
+        .map(|last| last.number.to_string());
+    let items = dead_letters.into_iter().map(|DeadLetter { number, failures, reason }| DeadLetterView {
+        number,
+        failures,
+        reason,
+    });
+    Ok(Json(DeadLetterPage { items: items.collect(), next }))
 }
 
-/// Retries entries that are set aside.
+/// Retries dead letters.
 ///
 /// The group's readers get them again.
 #[utoipa::path(
-    post, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/aside/retry", tag = "logs", operation_id = "retry_aside",
-    security(("admin" = [])), params(AsideQuery),
+    post, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters/retry", tag = "logs", operation_id = "retry_dead_letters",
+    security(("admin" = [])), params(DeadLetterQuery),
     responses((status = NO_CONTENT, description = "The entries wait for a reader"))
 )]
 pub(super) async fn retry(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,
-    Query(AsideQuery { number }): Query<AsideQuery>,
+    Query(DeadLetterQuery { number }): Query<DeadLetterQuery>,
 ) -> Result<StatusCode, Problem> {
     operate(&app, actor, &cluster, Change::Retry { log, group, number }).await
 }
 
-/// Counts entries that are set aside as done.
+/// Counts dead letters as done.
 #[utoipa::path(
-    delete, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/aside", tag = "logs", operation_id = "dismiss_aside",
-    security(("admin" = [])), params(AsideQuery),
+    delete, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters", tag = "logs", operation_id = "dismiss_dead_letters",
+    security(("admin" = [])), params(DeadLetterQuery),
     responses((status = NO_CONTENT, description = "The entries count as done"))
 )]
 pub(super) async fn dismiss(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,
-    Query(AsideQuery { number }): Query<AsideQuery>,
+    Query(DeadLetterQuery { number }): Query<DeadLetterQuery>,
 ) -> Result<StatusCode, Problem> {
     operate(&app, actor, &cluster, Change::Dismiss { log, group, number }).await
+}
+
+/// Adds to each route of dead letters a deprecated alias, with the former name `aside` in its path and its operation ids.
+pub(super) fn with_former_path(routes: UtoipaMethodRouter<App>) -> OpenApiRouter<App> {
+    let mut alias = routes.clone();
+    for (path, mut item) in std::mem::take(&mut alias.1.paths) {
+        for (_, operation) in operations(&mut item) {
+            operation.operation_id =
+                operation.operation_id.take().map(|id| id.replace("dead_letters", "aside"));
+            operation.description = Some(format!("Use `{path}` instead."));
+            operation.deprecated = Some(Deprecated::True);
+        }
+        alias.1.paths.insert(path.replace("dead-letters", "aside"), item);
+    }
+    OpenApiRouter::new().routes(routes).routes(alias)
 }

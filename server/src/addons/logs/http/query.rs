@@ -28,12 +28,12 @@ pub(super) struct TrimQuery {
     pub(super) before: u64,
 }
 
-/// Selects entries that are set aside.
+/// Selects dead letters.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(super) struct AsideQuery {
-    /// The entry's number. Default: all entries that are set aside.
+pub(super) struct DeadLetterQuery {
+    /// The entry's number. Default: all dead letters.
     #[param(maximum = 1099511627775_u64)]
     pub(super) number: Option<u64>,
 }

@@ -97,9 +97,9 @@ impl From<LogInfo> for LogView {
 pub(super) struct GroupView {
     /// The group's name.
     name: String,
-    /// The entries that are neither done nor set aside.
+    /// The entries that are neither done nor dead letters.
     behind: u64,
-    /// The entries that are set aside because the group has failed on them too often.
+    /// The dead letters: entries on which the group has failed too often.
     aside: u64,
     /// The entries that retention has removed before the group had finished with them.
     missed: u64,
@@ -109,7 +109,7 @@ pub(super) struct GroupView {
     held: u32,
     /// For how long the oldest of those has been held.
     held_longest_ms: u64,
-    /// After so many failures an entry is set aside.
+    /// After so many failures an entry becomes a dead letter.
     max_failures: u32,
     /// The delay after an entry's first failure. It doubles with each further one.
     retry_delay_ms: u64,
