@@ -77,6 +77,10 @@ export function asking(store, notes, ask, everyMs = POLL_MS) {
   return () => { clearInterval(timer); stop.abort(); };
 }
 
+/** For `catch` on the routes of an add-on: if the server does not know the path, adds the missing feature to the error. */
+export const needsAddOn = (feature) => (error) => Promise.reject(error.problem?.code === 'not_found' ? Object.assign(error, { feature }) : error);
+
 export function problem(error) {
+  if (error.feature) return h('p', { class: 'empty no-add-on' }, 'This server was built without the add-on ', h('code', {}, error.feature), '.');
   return h('div', { class: 'note bad' }, h('b', {}, 'No answer'), h('p', {}, error.message, error.problem?.hint && ` – ${error.problem.hint}`));
 }

@@ -4,7 +4,7 @@ import { deleteGroup, deleteKept, deleteLog, dismiss, groupPath, retry } from '.
 import { all, get, seg } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, bytes, card, count, h, plural, sentence, set, span, state } from '../dom.js';
-import { actionColumn, asking, atHomeOnly, figure, filter, head, some, withActions } from '../parts.js';
+import { actionColumn, asking, atHomeOnly, figure, filter, head, needsAddOn, some, withActions } from '../parts.js';
 import { table } from '../table.js';
 
 /** The rows of a list that are read. All of them are read at each poll, and requests count against the token's limit. */
@@ -42,7 +42,7 @@ export function logs(store) {
     keptList.show(mailboxes.filter((one) => search.fits(one.member, one.name)));
   }
   const end = asking(store, notes, async (signal) => {
-    const [newest, kept] = await Promise.all(['logs', 'mailboxes'].map((path) => all(`${store.base()}/${path}`, signal, MAX_ROWS)));
+    const [newest, kept] = await Promise.all(['logs', 'mailboxes'].map((path) => all(`${store.base()}/${path}`, signal, MAX_ROWS))).catch(needsAddOn('logs'));
     [found, mailboxes] = [withRates(newest, performance.now()), kept];
     show();
   });
@@ -133,7 +133,7 @@ export function deadLetters(store, [log, name]) {
   ], 'The group has no dead letters.');
   offer(false);
   const end = asking(store, notes, async (signal) => {
-    const [{ groups }, entries] = await Promise.all([get(`${store.base()}/logs/${seg(log)}`, signal), all(`${groupPath(store, log, name)}/dead-letters`, signal, MAX_ROWS)]);
+    const [{ groups }, entries] = await Promise.all([get(`${store.base()}/logs/${seg(log)}`, signal), all(`${groupPath(store, log, name)}/dead-letters`, signal, MAX_ROWS)]).catch(needsAddOn('logs'));
     group = groups.find((one) => one.name.toLowerCase() === name.toLowerCase()) ?? group;
     total.textContent = plural(entries.length, 'entry', 'entries');
     set(troubles, cutOff(entries, 'entries', 'log dead-letters'));

@@ -4,7 +4,7 @@ import { allowAnother, changePublisher, denyPublisher, publisherName, release } 
 import { get } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, card, count, date, h, sentence, set, state } from '../dom.js';
-import { actionColumn, asking, atHomeOnly, head, nodeLink, withActions } from '../parts.js';
+import { actionColumn, asking, atHomeOnly, head, needsAddOn, nodeLink, withActions } from '../parts.js';
 import { table } from '../table.js';
 
 /** Who may visit an address. The server does not know that of a sealed offer, or while the machine is away. */
@@ -39,7 +39,7 @@ export function published(store) {
       () => ask(store, allowed.find(({ publisher }) => publisher === one.publisher)), { about: publisherName(one), key: one.publisher }))),
   ], 'Nobody may publish.');
   const end = asking(store, notes, async (signal) => {
-    const [found, rights] = await Promise.all(['publications', 'publishers'].map((list) => get(`${store.base()}/${list}`, signal)));
+    const [found, rights] = await Promise.all(['publications', 'publishers'].map((list) => get(`${store.base()}/${list}`, signal))).catch(needsAddOn('publish'));
     allowed = rights.items;
     set(door, sentence(describeDoor(found)));
     set(troubles, found.items.filter((one) => one.certificate_error).map((one) => h('div', { class: 'note bad' }, h('b', {}, 'Certificate'), h('p', {}, `${one.address}: `, sentence(one.certificate_error)))));

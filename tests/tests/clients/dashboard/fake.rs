@@ -43,6 +43,11 @@ pub(super) struct Cluster {
     sessions: Vec<Value>,
     refusals: Vec<Value>,
     pending: Vec<Value>,
+    has_addons: bool,
+}
+
+fn not_found() -> (u16, Value) {
+    (404, json!({ "status": 404, "code": "not_found", "detail": "there is nothing at this path" }))
 }
 
 /// A node's id: it only has to look like one.
@@ -79,7 +84,22 @@ impl Cluster {
         let refusals = if count > 9 { away.chain([stranger]).collect() } else { Vec::new() };
         let waiting = json!({ "id": id(count + 1), "name": HOSTILE[0], "source": "20.0.0.9", "token_label": HOSTILE[2], "last_unix_ms": NOW_MS });
         let pending = if count == 14 { vec![waiting] } else { Vec::new() };
-        Self { nodes, paths, members, blocks: blocks(&here), seeds: seeds(), sessions, refusals, pending }
+        Self {
+            nodes,
+            paths,
+            members,
+            blocks: blocks(&here),
+            seeds: seeds(),
+            sessions,
+            refusals,
+            pending,
+            has_addons: true,
+        }
+    }
+
+    /// Answers as a server that was built without add-ons.
+    pub(super) fn without_addons(self) -> Self {
+        Self { has_addons: false, ..self }
     }
 
     fn answer(&self, path: &str, query: &str) -> (u16, Value) {
@@ -95,6 +115,11 @@ impl Cluster {
             json!({ "code": "open_join", "message": "nodes join without a token, because of --open-join" });
         let words: Vec<&str> = path.trim_start_matches("/v1/").split('/').collect();
         let found = match words[..] {
+            ["clusters", _, "blocks" | "logs" | "mailboxes" | "publications" | "publishers", ..]
+                if !self.has_addons =>
+            {
+                return not_found();
+            }
             ["status"] => {
                 json!({ "version": "0.1.0", "effective": "PUBLIC", "warnings": [warning], "now_unix_ms": NOW_MS + 60_000 })
             }
@@ -123,12 +148,7 @@ impl Cluster {
             ["relay", "sessions"] => page(&self.sessions),
             ["clusters", "default", "nodes", id] => self.node(id).clone(),
             ["clusters", "default", "paths", a, b] => self.between(a, b),
-            _ => {
-                return (
-                    404,
-                    json!({ "status": 404, "code": "not_found", "detail": "there is nothing at this path" }),
-                );
-            }
+            _ => return not_found(),
         };
         (200, found)
     }

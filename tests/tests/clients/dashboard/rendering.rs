@@ -149,6 +149,23 @@ fn compare(grids: &str) {
     }
 }
 
+#[test]
+fn pages_name_the_addon_that_the_server_lacks() {
+    if !has_browser("pages_name_the_addon_that_the_server_lacks") {
+        return;
+    }
+    let (server, _dir) = server();
+    let mut page = open(serve(Cluster::of(14).without_addons(), server.http));
+    for (route, feature) in [("logs", "logs"), ("published", "publish"), ("logs/orders/billing", "logs")] {
+        show(&mut page, route);
+        page.until(&format!(
+            "document.querySelector('main').innerText.includes('built without the add-on {feature}.')"
+        ));
+        let has_more = "[...document.querySelectorAll('main :is(table, button, .note)')].some((one) => one.checkVisibility())";
+        assert_eq!(page.eval(has_more), json!(false), "{route}");
+    }
+}
+
 /// Takes a screenshot of a card, and runs the checks that apply to every page.
 fn check_card(page: &mut Page, card: &str, what: &str) {
     page.eval(&format!("document.querySelector('section[aria-label={card}]').scrollIntoView(); 0"));
