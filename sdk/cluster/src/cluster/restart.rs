@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::sleep;
 
 use super::Cluster;
@@ -155,7 +155,8 @@ impl RollingRestart {
         let mut members: Vec<Member> = self.cluster.alive().into_iter().filter(is_wanted).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let is_own_wanted = members.extract_if(.., |member| member.id == own).count() > 0;
-        let (mut waiting, mut away) = (VecDeque::from(members), JoinSet::new());
+        let mut waiting = VecDeque::from(members);
+        let mut away = JoinSet::new();
         loop {
             while away.len() < self.max_unavailable
                 && let Some(member) = waiting.pop_front()
@@ -167,11 +168,8 @@ impl RollingRestart {
                 tell(RestartStep::Asked(member.name.clone()));
                 away.spawn(is_back(self.cluster.clone(), member, self.patience));
             }
-            // A task that has panicked reports no step, and the restart continues.
-            let Some(back) = away.join_next().await else { break };
-            if let Ok(back) = back {
-                tell(back?);
-            }
+            let Some(back) = next_result(&mut away).await else { break };
+            tell(back?);
             sleep(self.delay).await;
         }
         if is_own_wanted {
@@ -198,6 +196,18 @@ impl RollingRestart {
         let ending = Message::encode(ENDING, &Ending::Restart).map_err(|error| refused(error.into()))?;
         self.cluster.messenger().request(member.id, ending, REQUEST_TIMEOUT).await.map(drop).map_err(refused)
     }
+}
+
+/// The result of the next waiter that ends. Its panic is passed on: the member may still be away, so no further one may be asked.
+async fn next_result<T: 'static>(waiters: &mut JoinSet<T>) -> Option<T> {
+    let joined = waiters.join_next().await?;
+    match joined.map_err(JoinError::try_into_panic) {
+        Ok(result) => return Some(result),
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        Err(Err(_)) => {}
+    }
+    // Only the runtime's shutdown cancels a waiter.
+    std::future::pending().await
 }
 
 fn has_tag(member: &Member, tag: &str) -> bool {
@@ -235,5 +245,18 @@ async fn is_back(cluster: Cluster, before: Member, patience: Duration) -> Result
             }
             _ => sleep(POLL_INTERVAL).await,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    #[should_panic(expected = "the waiter fails")]
+    async fn panic_of_a_waiter_is_passed_on() {
+        let mut waiters = JoinSet::<()>::new();
+        waiters.spawn(async { panic!("the waiter fails") });
+        next_result(&mut waiters).await;
     }
 }
