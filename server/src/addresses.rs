@@ -225,7 +225,7 @@ async fn find_relay_ips(config: &ServeConfig) -> Vec<IpAddr> {
         None => Vec::new(),
     };
     let mut ips = uplink_ips(&public);
-    // Without a public IPv4 address, nothing outside leads to a private one.
+    // A private address can't be reached from outside unless there is a public IPv4 address.
     if public.first().is_some_and(IpAddr::is_ipv6) && ips.iter().any(IpAddr::is_ipv6) {
         ips.retain(|ip| addr::classify(*ip) == AddressClass::Public);
     }

@@ -1,4 +1,5 @@
-//! The task that runs the broker. Only this task has access to the machine; all others use bounded channels.
+//! Runs the broker, the state machine that handles the joins and introductions of nodes. One task owns it;
+//! all others use bounded channels.
 //!
 //! The loop never waits for the registry, a socket or a slow node: joins run in tasks of their own ([`registry`]), and each node has
 //! its own bounded queue of messages. A node whose queue is full is disconnected. Changes of the registry arrive in the same queue as
@@ -65,7 +66,7 @@ struct Outbound {
 pub(crate) struct StunEnds {
     /// This server's own.
     pub(crate) channels: StunChannels,
-    /// Those of its seeds.
+    /// The STUN servers of the seeds.
     pub(crate) sites: Arc<Sites>,
     /// The home servers that use this server's own one too.
     pub(crate) homes: Arc<HomeTable>,
@@ -236,7 +237,8 @@ impl BrokerTask {
                 self.repeat_after_join(cluster, *node, |cluster, node| Input::Renamed { cluster, node });
             }
             Input::Cluster(config) => {
-                // Members get the seeds together with the change. A new cluster takes them only afterwards.
+                // Refresh the seeds before the change, so that members get both together, and again after it,
+                // because a new cluster exists only then.
                 let name = config.name.clone();
                 self.refresh_seeds(&name);
                 self.broker.handle(Instant::now(), input);
@@ -291,7 +293,7 @@ impl BrokerTask {
                 }
                 Output::Mint { conn, presence } => self.mint(conn, presence),
                 Output::Search { conn, request, cluster, peer } => self.search(conn, request, cluster, peer),
-                // A single server has no link that listens.
+                // Sending fails on a single server, where no control link subscribes.
                 Output::Awaited { node } => drop(self.awaited.send(node)),
                 Output::Lease(change) => self.change_lease(change),
                 Output::DialBack { conn, to, nonce } => {
@@ -311,7 +313,7 @@ impl BrokerTask {
         }
     }
 
-    /// Adds what the broker does not know to its message.
+    /// Fills in the parts of an outgoing message that the broker does not know.
     fn complete(&mut self, conn: ConnId, message: &mut ServerMessage) {
         self.authorize(conn, message);
         match message {

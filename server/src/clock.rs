@@ -1,4 +1,4 @@
-//! The wall clock, and timers for the timeouts of the pure machines.
+//! The wall clock, and timers for the timeouts of the state machines.
 
 use std::time::{Duration, Instant};
 

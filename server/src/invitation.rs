@@ -82,7 +82,7 @@ impl Lines {
     #[must_use]
     pub fn install(&self, shell: Shell) -> Line {
         let quoted = if shell == Shell::Sh { word } else { powershell_word };
-        // With -k no authority is asked, and curl still refuses another key.
+        // `-k` skips the check of the certificate chain, but curl still enforces the pinned key.
         let pin =
             self.server.pin.map(|pin| format!("--pinnedpubkey sha256//{}", BASE64.encode(pin.as_bytes())));
         let insecure = if pin.is_some() { "k" } else { "" };

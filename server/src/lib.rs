@@ -1,4 +1,8 @@
-//! The Meetpoint rendezvous service: STUN, control channel, REST, registry.
+//! The Meetpoint rendezvous server: admits nodes to clusters, introduces them to each other, and serves STUN,
+//! TURN and REST.
+//!
+//! A join arrives in `http/control.rs`, passes through the broker (`broker_task.rs`), and is checked against
+//! the registry in `service/admit.rs`. Packets are relayed in the crate `meetpoint-relay`.
 //!
 //! [`ServeArgs`] are the flags, [`ServeArgs::validate`] makes a [`ServeConfig`] of them,
 //! [`Server::bind`] takes the sockets and the data directory, [`Server::run`] serves.

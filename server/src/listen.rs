@@ -61,7 +61,7 @@ pub(crate) fn bind_metrics(config: &ServeConfig) -> Result<Option<TcpListener>, 
 pub(crate) fn bind_http(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
     if addr.is_ipv6() && addr.ip().is_unspecified() {
-        // Both families, whatever the system's default is.
+        // Accept both IPv4 and IPv6, regardless of the system's default.
         socket.set_only_v6(false)?;
     }
     // Otherwise a restarted server could not bind while old connections are in TIME-WAIT. Windows allows that anyway, and there

@@ -1,4 +1,5 @@
-//! `meetpoint seed`: STUN, the relay and a way in, on a public machine, for a cluster whose home server is elsewhere.
+//! `meetpoint seed`: serves STUN and TURN on a public machine, and forwards clients to the cluster's home
+//! server.
 //!
 //! The process has a key and a certificate of its own. It has no registry and no secret of the home server, and decides nothing about
 //! nodes. [`home`] keeps the link, and [`listener`] passes clients on.

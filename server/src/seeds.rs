@@ -154,7 +154,8 @@ fn check_declaration(
     };
     let contradiction = match own {
         Some(_) => rules::seed_check(Some(declared), found).err(),
-        // Without a seed of its own, only a machine without any address but loopback contradicts PUBLIC.
+        // If this server is not a seed, PUBLIC is refused only if the machine has nothing but loopback
+        // addresses.
         None if declared == NetworkType::Public && found == AddressClass::Loopback => {
             Some(Code::DeclaredPublicButPrivate)
         }
@@ -180,7 +181,7 @@ fn own_seed<'a>(seeds: &'a [Resolved], here: &Here<'_>) -> Option<&'a Resolved> 
     };
     let external = |resolved: &&Resolved| here.external_ip.is_some_and(|ip| resolved.ips.contains(&ip));
     let same_port = |resolved: &&Resolved| external(resolved) && resolved.seed.port == here.http.port();
-    // A forwarded port may have another number outside, so the address alone counts last.
+    // A match of the address alone is the last resort: a forwarded port may have another number outside.
     let mut by_rank = [seeds.iter().find(listens), seeds.iter().find(same_port), seeds.iter().find(external)];
     by_rank.iter_mut().find_map(Option::take)
 }

@@ -66,7 +66,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    /// Binds the sockets, or takes over those that one of several servers keeps open.
+    /// Binds the sockets, or takes over those that a replicated server keeps open.
     pub(crate) fn open(config: &ServeConfig, bound: Option<&Self>) -> Result<Self, ConfigError> {
         Ok(Self {
             #[cfg(feature = "publish")]
@@ -130,7 +130,7 @@ impl Addons {
     }
 }
 
-/// The parts of the add-ons that one of several servers keeps whether it leads or not.
+/// The parts of the add-ons that a replicated server keeps across changes of leader.
 #[derive(Clone, Default)]
 pub(crate) struct Replicated {
     /// The directory of blocks, for the other servers to follow.

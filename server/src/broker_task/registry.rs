@@ -149,7 +149,8 @@ impl BrokerTask {
         let input = match result {
             Ok(Admission { not_after_unix_s, credential, session_token, given_name }) => {
                 if ephemeral && !self.connections.contains_key(&conn) {
-                    // The node disconnected while its join was stored, so no end of a presence will remove it.
+                    // The node disconnected while its join was being stored. It has no presence whose end
+                    // would remove it, so remove it here.
                     self.forget(&cluster, node);
                 }
                 Input::Admitted {

@@ -19,7 +19,7 @@ pub(super) fn secrets(mut error: Error, command: &Command, argv: &[OsString]) ->
         ContextValue::String(shown.into_owned())
     };
     if let Some(value) = value {
-        // An empty value is missing, which the error says.
+        // An empty value stays as it is, so that the error reports it as missing.
         let is_secret = !value.is_empty() && flag.as_deref().is_some_and(|flag| is_secret(command, flag));
         error.insert(ContextKind::InvalidValue, shown(&value, is_secret));
     } else if let Some(word) = flag.filter(|word| argv.iter().any(|given| given == &**word)) {

@@ -269,7 +269,7 @@ fn variable_addition(arg: &Arg, long: &str, name: &str, value: &OsStr) -> Result
     }
     let args = if !matches!(arg.get_action(), ArgAction::SetTrue) {
         match value.to_str().map(|text| file::normalize(arg, text)) {
-            // `${FIRST},${SECOND}`, both empty.
+            // The list is empty, for example from `${FIRST},${SECOND}` with both variables empty.
             Some(text) if text.is_empty() => Vec::new(),
             Some(text) => vec![format!("--{long}={text}").into()],
             None => {

@@ -93,7 +93,8 @@ impl ServeArgs {
         let port = port.or(NonZeroU16::new(self.listen.http.unwrap_or(DEFAULT_HTTP).port()));
         let port =
             port.ok_or_else(|| wrong("nodes need a port that stays; give --http another one than 0"))?;
-        // The other server's own seed has the usual name.
+        // With `--register-with`, the seed is named after the host: the other server's seed has the default
+        // name.
         let name = match self.cluster.register_with {
             Some(_) => name_like(&host.to_string()),
             None => SEED_NAME.parse().ok(),

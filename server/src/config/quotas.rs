@@ -121,7 +121,7 @@ pub(crate) fn bytes(text: &str) -> Result<NonZeroU64, String> {
     let value = is_good.then(|| {
         let fraction: u64 = format!("{fraction:0<9}").parse().ok()?;
         let whole: u64 = whole.parse().ok()?;
-        // At most 10^18.
+        // `fraction * unit` is at most 10^18, so it can't overflow.
         whole.checked_mul(unit)?.checked_add(fraction * unit / 1_000_000_000)
     });
     let value = value.flatten().and_then(NonZeroU64::new);

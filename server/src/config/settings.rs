@@ -211,8 +211,8 @@ impl ProgramSources {
         }
     }
 
-    /// Hands out this process's own file too, unless the flag says `off`. Only `meetpoint` itself may call this: a program that embeds
-    /// the server would be given away.
+    /// Also offers this process's executable for download, unless the flag is `off`. Only `meetpoint` itself
+    /// may call this: a program that embeds the server would publish its own executable.
     pub fn add_own(&mut self) {
         // On Linux this name stays valid while a package replaces the file.
         let own = if cfg!(target_os = "linux") {

@@ -63,7 +63,7 @@ fn give_inner(dir: &File, owner: &Metadata, is_ours: &dyn Fn(&str) -> bool) -> i
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = match rustix::fs::openat(dir, name, flags, Mode::empty()) {
             Ok(file) => File::from(file),
-            // SQLite removes files of its own.
+            // SQLite may have deleted one of its files since the directory was listed.
             Err(error) if io::Error::from(error).kind() == io::ErrorKind::NotFound => continue,
             Err(error) => return Err(error.into()),
         };
@@ -71,7 +71,7 @@ fn give_inner(dir: &File, owner: &Metadata, is_ours: &dyn Fn(&str) -> bool) -> i
         if meta.is_dir() {
             give_inner(&file, owner, &|_| true)?;
         }
-        // A file with a second name may be one that only root should have.
+        // Skip files with several hard links: they may be files that only root should own.
         if meta.uid() == 0 && (meta.is_dir() || meta.nlink() == 1) {
             fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
         }

@@ -1,5 +1,5 @@
-//! Ownership of the files in a data directory on Windows. Nothing has to be given away: files inherit the directory's access list, and
-//! private ones get theirs when they are created.
+//! Ownership of the files in a data directory on Windows. No file needs a change of owner: files inherit the
+//! directory's access list, and private ones get theirs when they are created.
 
 use std::fs::File;
 use std::io;

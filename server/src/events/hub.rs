@@ -1,4 +1,4 @@
-//! The ring of events, and its readers.
+//! The ring buffer of events, and its readers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write;
@@ -98,7 +98,7 @@ impl Frame {
             sender: &sender,
             cluster: cluster.map(ClusterName::as_str),
         };
-        // Without line breaks: JSON escapes those inside strings, and this form has no others.
+        // The JSON is a single line: the compact form adds no line breaks, and those in strings are escaped.
         #[allow(clippy::expect_used, reason = "plain fields and no failing serializer")]
         let json = serde_json::to_string(&envelope).expect("events always serialise");
         let mut text = String::with_capacity(json.len() + 80);

@@ -1,4 +1,4 @@
-//! Sends all writes until a flush as one, for control connections.
+//! Buffers the writes of a control connection, and sends them together at each flush.
 //!
 //! A WebSocket's own buffer never shrinks, so it is small: there are thousands of them. A welcome with its directory would then take seven
 //! system calls, TLS records and wake-ups of the node. This buffer exists only until the flush.

@@ -120,7 +120,7 @@ impl Cursor for String {
     const PATTERN: Option<&str> = None;
 }
 
-/// 256 bits in base32: the last character has one of them.
+/// 256 bits in base32: the last character encodes a single bit.
 impl Cursor for NodeId {
     const PATTERN: Option<&str> = Some("^[a-z2-7]{51}[aq]$");
 }

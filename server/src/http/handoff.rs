@@ -37,7 +37,7 @@ impl<T> Handoff<T> {
             if let Some(listener) = listener.filter(|listener| !listener.is_closed()) {
                 return listener;
             }
-            // The sender is here, so this does not fail.
+            // The wait can't fail, because the channel's sender outlives it.
             let _ = listeners.changed().await;
         }
     }

@@ -12,7 +12,7 @@ pub(super) fn has_relay(app: &App, cluster: &ClusterName) -> bool {
     app.stun.is_relaying || seeds.iter().any(|seed| !seed.site.relay.ips.is_empty())
 }
 
-/// One warning for each such cluster.
+/// Returns a warning for each cluster that admits relayed nodes but has no relay.
 pub(super) fn warnings(app: &App) -> Vec<Warning> {
     let clusters = app.service.cache().clusters();
     let lacking =

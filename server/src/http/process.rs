@@ -1,5 +1,5 @@
-//! The endpoints about its own process that each of several servers answers, whether it leads or not: `/healthz`, `/readyz` and
-//! `/metrics`.
+//! The endpoints that every replicated server answers for its own process, leader or not: `/healthz`,
+//! `/readyz` and `/metrics`.
 //!
 //! The leader answers them as part of its REST interface. A follower forwards its clients to the leader, which asks that follower in
 //! turn ([`super::servers::ask_forwarding_server`]). While no server leads, each one answers these endpoints itself, and no others.

@@ -1,4 +1,4 @@
-//! The right by which a long-lived connection was opened. Every such connection ends with its right.
+//! The authorization of a long-lived connection. The connection is closed when its authorization ends.
 //!
 //! Handlers run their connection under [`Right::limit`] or [`Right::limit_body`]. The others are ended by the part that
 //! admits them: the broker, the relay, publishing, and the links of seeds. `tests/it/rights.rs` lists all routes.

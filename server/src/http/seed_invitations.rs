@@ -113,7 +113,8 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, Json(created)))
 }
 
-/// The image's health check has to know another port, and its user can't bind a low one on the host's network.
+/// The `docker run` command for a seed. A non-default port is passed to the image's health check, and a port
+/// below 1024 needs root on the host's network.
 fn docker_line(invitation: &str, port: Option<u16>) -> String {
     let other = port.filter(|port| *port != default_port());
     let health =

@@ -25,7 +25,7 @@ use crate::seed_link::transport::{Transport, path_at_home, path_at_seed, switchi
 use crate::seeds::linker::{AcceptClient, Linker};
 use crate::service::{Foreign, ServiceError};
 
-/// Both ends of links that a server can be.
+/// This server's links in both roles: as a home server, and as a seed.
 pub(crate) struct Links {
     /// The links to this server's seeds.
     pub(crate) linker: Arc<Linker>,

@@ -1,4 +1,4 @@
-//! Ends the TLS of clients, at the leader and at the servers that pass clients on to it.
+//! Terminates the TLS of clients, at the leader and at the servers that forward clients to it.
 
 use std::io;
 use std::sync::Arc;

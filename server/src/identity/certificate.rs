@@ -13,7 +13,7 @@ use crate::warning::CertificateWarning;
 
 /// The warning about a certificate's expiry begins at most this long before it. Renewal tools renew earlier.
 const MAX_NOTICE_S: u64 = 21 * 24 * 3600;
-/// For a short-lived certificate, the warning begins its lifetime divided by this before the expiry.
+/// The expiry warning for a short-lived certificate begins when `lifetime / NOTICE_DIVISOR` remains.
 const NOTICE_DIVISOR: u64 = 4;
 
 /// The object identifier id-ad-caIssuers in DER (RFC 5280, section 4.2.2.1).

@@ -1,4 +1,4 @@
-//! Certificates that need the operator.
+//! Certificates that need the operator's attention.
 
 use super::Identity;
 use crate::clock::UnixMs;

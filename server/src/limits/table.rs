@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use super::{Block, Key, Policy};
 
-/// With [`ENTRIES_PER_BUCKET`] room for 8192 keys, in some 600 KB.
+/// The number of buckets. With [`ENTRIES_PER_BUCKET`] entries each, the table holds 8192 keys in about 600
+/// KB.
 const BUCKETS: usize = 2048;
 /// A bucket is read at each event, so it is small enough for a few cache lines.
 const ENTRIES_PER_BUCKET: usize = 4;
@@ -84,7 +85,7 @@ impl Limiter {
         Verdict::Refuse { wait: entry.until - now }
     }
 
-    /// The key's entry, a fresh one if it has none or its time is over.
+    /// Returns the key's entry, or a fresh one if it is missing or has expired.
     fn entry(&mut self, now: Instant, key: Key) -> &mut Entry {
         let fresh =
             Entry { key, passed: 0, refused: 0, blocked: false, until: now + self.policy.quota.window };

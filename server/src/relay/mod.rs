@@ -1,4 +1,5 @@
-//! Starts and runs the STUN and TURN server of `meetpoint_relay`: makes its configuration from the flags, and its errors into the server's.
+//! Starts and runs the STUN and TURN server of `meetpoint_relay`: builds its configuration from the flags,
+//! and converts its errors.
 //!
 //! Each of several servers runs its own all the time, so relayed traffic continues when the leader changes.
 

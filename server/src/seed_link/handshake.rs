@@ -29,7 +29,7 @@ pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Serialize, Deserialize)]
 struct HomeHello {
-    /// By the cluster's key.
+    /// The signature by the cluster's key.
     signature: Signature,
     /// The address at which the home server sees the seed.
     seed_ip: IpAddr,
@@ -39,7 +39,7 @@ struct HomeHello {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SeedHello {
     pub(crate) key: PublicKey,
-    /// By that key.
+    /// The signature by `key`.
     pub(crate) signature: Signature,
     /// The secret from which the passwords for this seed are derived.
     pub(crate) secret: String,
@@ -54,7 +54,7 @@ pub(crate) struct SeedHello {
 pub(crate) struct Enrolment {
     /// The invitation's token.
     pub(crate) token: TokenId,
-    /// By that token's key.
+    /// The signature by the token's key.
     pub(crate) signature: Signature,
     /// The port at which the seed takes clients.
     pub(crate) port: u16,

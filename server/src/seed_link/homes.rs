@@ -1,7 +1,8 @@
 //! The seed's end of links: lends this machine's STUN server and relay to home servers.
 //!
-//! A foreign server has nodes of its own, and may serve several clusters. So each home server claims its presences, and hears of no
-//! others. A node may be quicker than its claim, so the latest unclaimed observations are kept.
+//! A foreign server has nodes of its own, and may serve several clusters. So each home server claims its
+//! presences, and receives only their observations. An observation may precede its claim, so the latest
+//! unclaimed ones are kept.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -107,7 +108,8 @@ impl Homes {
         let messages = async {
             let (reader, mut writer) = tokio::io::split(opener.open().await?);
             let mut addresses = self.addresses.subscribe();
-            // The home server sees a stream with its first bytes, and this one has to be the first.
+            // Write at once: the home server sees a stream only when its first bytes arrive, and must see
+            // this stream first.
             send(&mut writer, &self.site(seen_at)).await?;
             let (queue, queued) = mpsc::channel(MAX_QUEUED);
             self.table.insert(Link { home, queue, opener: opener.clone(), claims: BTreeSet::new() });

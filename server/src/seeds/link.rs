@@ -191,7 +191,8 @@ impl OpenLink<'_> {
     async fn pass_on(&self, mut client: Stream) {
         let Ok(claimed) = receive::<SocketAddr>(&mut client).await else { return };
         let Some(source) = client_source(claimed, self.ip, &self.linker.proxies) else { return };
-        // The multiplexer allows the seed only a few streams that were never written to.
+        // Write a byte to acknowledge the stream: the multiplexer allows the seed only a few unacknowledged
+        // ones.
         if client.write_u8(0).await.is_ok() {
             (self.linker.accept_client)(client, source).await;
         }

@@ -19,7 +19,7 @@ pub(crate) struct LinkTable(Mutex<BTreeMap<ClusterName, Vec<Link>>>);
 
 /// One link. Dropping it ends the link.
 pub(super) struct Link {
-    /// Without STUN servers until the seed has named a public one.
+    /// The seed. It lists no STUN servers until it has reported a public one.
     pub(super) seed: LinkedSeed,
     pub(super) secrets: Secrets,
     pub(super) queue: mpsc::Sender<ToSeed>,

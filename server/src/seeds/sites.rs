@@ -171,8 +171,8 @@ impl Sites {
             .find(|seed| seed.addr.port == at.port() && self.public_ips(seed).any(|ip| ip == at.ip()))
     }
 
-    /// The seeds that a member at `source` is told. An effectively PUBLIC cluster admits nobody by loopback, so such a member gets
-    /// another address of this machine instead.
+    /// The seeds to send to a member at `source`. An effectively PUBLIC cluster refuses joins over loopback,
+    /// so a member on loopback gets another address of this machine instead.
     pub(crate) fn names_for(&self, cluster: &Cluster, source: IpAddr) -> Vec<String> {
         if cluster.effective == EffectiveNetwork::Private || !source.is_loopback() {
             return cluster.seeds_for(source);

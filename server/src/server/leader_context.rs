@@ -1,4 +1,4 @@
-//! The parts of one of several servers that stay the same whether it leads or not.
+//! The resources that a replicated server keeps across changes of leader.
 
 use std::net::TcpListener;
 use std::sync::Arc;

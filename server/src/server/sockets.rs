@@ -34,7 +34,7 @@ pub(crate) enum Turn {
 }
 
 impl Sockets {
-    /// Binds the sockets, or takes over those that one of several servers keeps open whether or not it leads.
+    /// Binds the sockets, or takes over those that a replicated server keeps open across changes of leader.
     pub(super) async fn open(
         config: &ServeConfig,
         leader_context: Option<&LeaderContext>,

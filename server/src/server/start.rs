@@ -56,8 +56,8 @@ pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
     Ok(store::check_at_start(&data.join(files::REGISTRY), DAMAGE_ADVICE).await?)
 }
 
-/// The cluster's type, and its effective type by the seeds. If there is a registry already, its type holds, and a flag
-/// that says otherwise is an error.
+/// Decides the cluster's type, and derives its effective type from the seeds. The type in an existing
+/// registry takes precedence, and a conflicting flag is an error.
 pub(super) async fn decide(config: &ServeConfig, sockets: &Sockets) -> Result<NetworkDecision, StartError> {
     let stored = stored_kind(config).await?;
     let kind = match (config.cluster_network_type, stored) {

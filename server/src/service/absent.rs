@@ -36,7 +36,7 @@ impl Service {
             }
             Err(_) => Ok(Vec::new()),
         };
-        // Without the other names the message is still right.
+        // If the lookup failed, the message only lacks a suggestion.
         let known = known.unwrap_or_default();
         match nearest(name.as_str(), known.iter().map(String::as_str)) {
             Some(nearest) => format!("no node is called {name}; did you mean {nearest}?"),

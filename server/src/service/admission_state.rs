@@ -25,7 +25,7 @@ pub(super) enum Right {
     Key,
     /// A join token that the node has proven to hold.
     Token(TokenId),
-    /// Such a token, and the operator's approval.
+    /// A proven join token, together with the operator's approval.
     Approved(TokenId),
     /// A cluster secret that the node has proven to hold.
     Secret,
@@ -175,7 +175,8 @@ impl AdmissionState {
     /// Checks the token that a node has proven to hold. Returns the token to record for the node: the last one that was valid
     /// for it.
     ///
-    /// For a registered node it does not matter that the token has ended. Another name has to be one that the token allows.
+    /// A registered node is accepted even if the token has ended. It may change its name only to one that the
+    /// token allows.
     fn check_token(
         &self,
         id: TokenId,

@@ -53,7 +53,8 @@ impl Service {
         let credential = self.credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
         let request = Arc::new(request);
         if request.is_resumed {
-            // The check has its turn among the writes, so that it sees each removal that was acknowledged before.
+            // The check goes through the write queue, so that it sees every removal that was already
+            // acknowledged.
             self.store_join(id, now, &request, Right::Key, [0; 32]).await?;
             if request.ephemeral {
                 self.note_resumed(now, &request.cluster, request.node);

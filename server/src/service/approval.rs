@@ -115,7 +115,7 @@ pub(super) async fn ask(
     now: UnixMs,
     candidate: Candidate,
 ) -> Result<bool, ServiceError> {
-    // An approval is for what the operator has seen, apart from the address, which may change.
+    // An approval covers only the details that the operator saw. The source address may change.
     let is_same =
         |row: &PendingRow| row.candidate == Candidate { source: row.candidate.source, ..candidate.clone() };
     let since_ms = match pending::find(tx, cluster, &candidate.id, now.0).await?.filter(is_same) {

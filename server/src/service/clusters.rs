@@ -242,7 +242,7 @@ impl Service {
         name: &str,
     ) -> Result<(), ServiceError> {
         let name = self.cluster_name(name)?;
-        // A foreign one may have taken the place of an own one.
+        // Check the foreign clusters first: one may have replaced a local cluster of the same name.
         if self.cache.foreign().contains_key(&name) {
             return self.remove_foreign(now, actor, name).await;
         }

@@ -31,7 +31,8 @@ pub(crate) struct Invitation {
 pub(crate) enum LoginOutcome {
     /// The machine's token is registered.
     Granted,
-    /// The token that was shown is not one that is exchanged. Whether it is valid only a join tells, where guesses are limited.
+    /// The presented token is not of a kind that is exchanged. Only a join reveals whether it is valid,
+    /// because guesses are rate-limited there.
     NoExchange,
 }
 

@@ -1,4 +1,5 @@
-//! The use cases. Each takes the time as an argument, decides, and calls the store for the SQL.
+//! The server's use cases, such as admitting a node (`admit`) or changing seeds and tokens. Each takes the
+//! time as an argument, decides, and calls the store for the SQL.
 //!
 //! A use case that changes the registry is one transaction. One task ([`publisher`]) publishes the changes after the commit, so they
 //! take effect even if the client has disconnected.

@@ -1,4 +1,4 @@
-//! Audits the acts by which one node changes what all nodes of its cluster rely on.
+//! Audits the actions by which a node changes state that its whole cluster relies on.
 //!
 //! The audit log is kept for ever, so each node has a budget for each action. The server's log has every act.
 

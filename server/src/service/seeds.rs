@@ -144,7 +144,8 @@ impl Service {
         let cluster = self.cluster(cluster)?;
         let (id, kind) = (cluster.id, cluster.kind);
         self.check_signatures(&cluster, now, &signed).await?;
-        // Only after the signatures are checked: an unauthenticated client must not make this server send DNS queries.
+        // Resolve only after the signatures are checked: an unauthenticated client must not make this server
+        // send DNS queries.
         let ips = lookup(&signed.registration.seed).await;
         let Registration { seed, public_key, .. } = &signed.registration;
         let actor = Actor::seed(*public_key, source);

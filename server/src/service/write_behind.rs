@@ -133,7 +133,8 @@ impl Service {
         self.note_node(cluster, id, Timing::AtOnce, |note| note.seen_ms = Some(now.0));
     }
 
-    /// Notes that an ephemeral node is there, without a join. It would else be forgotten as a node of an earlier run.
+    /// Records that an ephemeral node has resumed without a join. Otherwise it would be removed as a leftover
+    /// of an earlier run.
     pub(super) fn note_resumed(&self, now: UnixMs, cluster: &ClusterName, id: NodeId) {
         self.note_node(cluster, id, Timing::Paced, |note| note.seen_ms = Some(now.0));
     }

@@ -112,7 +112,8 @@ impl Opened {
         .transpose()
     }
 
-    /// The newest applied migration, or as the inner error one that this program does not have.
+    /// Returns the version of the newest applied migration. The inner error is the version of a migration
+    /// that this program does not know.
     pub(crate) async fn schema(&mut self) -> Result<Result<i64, i64>, StoreError> {
         let rows =
             sqlx::query("SELECT version, checksum FROM _sqlx_migrations WHERE success ORDER BY version");

@@ -21,7 +21,8 @@ use super::{Store, StoreError};
 const LOCAL_TABLES: [&str; 3] = ["_sqlx_migrations", "probe", STATE_TABLE];
 /// The table with the position of the last applied changeset.
 const STATE_TABLE: &str = "replica_state";
-/// Entries of the audit log can be removed only after this table says so.
+/// The table that is written first, because audit entries can be deleted only after it records that they were
+/// dropped.
 const TABLE_WRITTEN_FIRST: &str = "audit_dropped";
 /// SQLite takes at most 32,766 values in one statement.
 const MAX_ROWS_PER_STATEMENT: usize = 256;
@@ -35,8 +36,8 @@ pub(super) struct Table {
     columns: Vec<String>,
     /// The columns of the primary key.
     keys: Vec<String>,
-    /// Rows may have swapped what is unique besides the key, so all of them are removed before they are written. That also takes few
-    /// statements. It is not done where a trigger would insert other rows a second time.
+    /// Whether all changed rows are deleted before they are written. That lets rows swap values of a unique
+    /// column, and takes few statements. False if a trigger would insert other rows a second time.
     is_replaced: bool,
 }
 
@@ -348,7 +349,7 @@ fn quoted(names: &[String]) -> String {
     names.iter().map(|name| format!("\"{name}\"")).collect::<Vec<_>>().join(", ")
 }
 
-/// `(?, ?), (?, ?)` for so many columns and rows.
+/// Builds SQL placeholders such as `(?, ?), (?, ?)` for the given numbers of columns and rows.
 fn marks(columns: usize, rows: usize) -> String {
     let row = format!("({})", vec!["?"; columns].join(", "));
     vec![row; rows].join(", ")

@@ -29,7 +29,7 @@ pub(crate) async fn check_at_start(path: &Path, remedy: &'static str) -> Result<
     }
     let mut conn = open(path).await?;
     let is_backup = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'backup_files')";
-    // A server that has already run on a backup has made a key.
+    // Refuse a backup in place of the registry, unless a seed key shows that a server has already run on it.
     if !path.with_file_name(files::SEED_KEY).exists()
         && sqlx::query_scalar::<_, bool>(is_backup).fetch_one(&mut conn).await.unwrap_or(false)
     {

@@ -213,7 +213,8 @@ impl Store {
             .disable_statement_logging();
         let mut conn = options.connect().await?;
         check_version(&mut conn).await?;
-        // With `run` the compiler can't tell that a program may start the server in a task of its own.
+        // With `run` instead of `run_direct`, the compiler can't prove that this future is `Send`, which
+        // spawning the server needs.
         MIGRATIONS.run_direct(None, &mut conn, false).await?;
         space::shrink(&mut conn).await;
         let reads = SqlitePoolOptions::new()

@@ -36,7 +36,7 @@ pub(crate) struct OlderSchema {
 impl OlderSchema {
     /// The schema up to this migration.
     pub(crate) async fn new(number: i64) -> Result<Self, OpenError> {
-        // By a pool, because the compiler does not see that a future with migrations on a connection is `Send`.
+        // Use a pool: the compiler can't prove that a future with migrations on a plain connection is `Send`.
         let pool = SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await?;
         MIGRATIONS.run_to(number, &pool).await?;
         let mut conn = pool.acquire().await?;

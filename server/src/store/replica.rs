@@ -28,7 +28,7 @@ pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
         .pragma("journal_size_limit", space::WAL_LIMIT_BYTES)
         .busy_timeout(BUSY_TIMEOUT)
         .disable_statement_logging();
-    // By a pool, because the compiler does not see that a future with migrations on a connection is `Send`.
+    // Use a pool: the compiler can't prove that a future with migrations on a plain connection is `Send`.
     let pool = SqlitePoolOptions::new().max_connections(1).connect_with(options.clone()).await?;
     MIGRATIONS.run(&pool).await?;
     pool.close().await;

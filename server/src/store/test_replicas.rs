@@ -58,7 +58,7 @@ impl CheckedReplicas {
         let second = Follower::new(replica::open(&copy).await.expect("the copy")).await;
         let schema = OlderSchema::new(FIRST_SCHEMA).await.expect("a schema");
         schema.copy(&copy, &older).await.expect("an older copy");
-        // Without the migrations that this program would add.
+        // Connect directly, so that this release's migrations are not applied.
         let older = SqliteConnectOptions::new().filename(&older).foreign_keys(false).connect().await;
         let older = Follower::new(older.expect("the older copy")).await;
         let first = SqliteConnectOptions::new().filename(registry).read_only(true).connect().await;

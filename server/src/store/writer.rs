@@ -293,14 +293,14 @@ impl Loop {
             (Some(replicas), Some(capture)) => agree(tx, &**replicas, capture).await?,
             _ => None,
         };
-        // Releases what is left of the savepoints too.
+        // `COMMIT` also releases the remaining savepoints.
         let begun = Instant::now();
         let committed = execute(tx, "COMMIT").await;
         self.times.note(SqliteOp::Commit, begun.elapsed());
         let Some(Agreed { committed: told, .. }) = agreed else { return committed };
-        // Nobody listens if this server is ending.
+        // The receiver is gone if this server is shutting down.
         let _ = told.send(committed.is_ok());
-        // The others have the change in any case.
+        // The other servers have the change even if the local commit failed.
         committed.map_err(|_| StoreError::NotLeading)
     }
 

@@ -119,7 +119,7 @@ pub struct NotifySettings {
     pub(crate) rules: NotifyRules,
 }
 
-/// The settings that decide what is told.
+/// The settings that decide which notifications are sent.
 #[derive(Debug, Clone)]
 pub(crate) struct NotifyRules {
     pub(crate) kinds: Vec<NotifyKind>,

@@ -1,7 +1,8 @@
 //! Notifications to the operator: about nodes that are offline, back, new or refused, and about certificates and the disk.
 //!
-//! Two pure machines decide: [`watch`] what is told, and [`outbox`] when it is sent. This module is their shell. It takes a [`survey`]
-//! every few seconds, and has one loop for each [`channel`]. No node waits for any of it.
+//! Two pure state machines decide: [`watch`] what is reported, and [`outbox`] when it is sent. This module
+//! does their I/O. It takes a [`survey`] every few seconds, and has one loop for each [`channel`]. No node
+//! waits for any of it.
 //!
 //! A delivery is stored as begun before the receiver gets it. So a server that has lost the lead sends nothing, and its successor knows
 //! what has been sent. The one exception is a full disk, which has to be reported although nothing can be stored.
@@ -53,7 +54,7 @@ pub(crate) struct Notifier {
 }
 
 impl Notifier {
-    /// Reads what has been told, and what is still to be delivered.
+    /// Loads the marks of earlier reports, and the pending deliveries.
     pub(crate) async fn open(
         service: Arc<Service>,
         now: UnixMs,

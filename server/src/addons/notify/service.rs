@@ -8,7 +8,7 @@ use crate::store::StoreError;
 const UPDATES_PER_WRITE: usize = 500;
 
 impl Service {
-    /// The marks of what has been told, with their subjects.
+    /// The marks of earlier reports, with their subjects.
     pub(crate) async fn notification_marks(&self) -> Result<Vec<(String, Mark)>, StoreError> {
         self.store().timed(store::marks(self.store().reads())).await
     }

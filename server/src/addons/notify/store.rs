@@ -1,14 +1,14 @@
-//! The state of notifications: marks of what has been told, and deliveries.
+//! The stored state of notifications: the marks of earlier reports, and deliveries.
 
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use crate::clock::UnixMs;
 use crate::store::StoreError;
 
-/// What has been told about a subject.
+/// The record that a subject was reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// How much has been told. The meaning depends on the kind of subject.
+    /// The stage that was last reported. Its meaning depends on the kind of subject.
     pub(crate) stage: i64,
     pub(crate) at: UnixMs,
 }

@@ -7,7 +7,7 @@ use axum::http::HeaderMap;
 use crate::http::forwarded::by_forwarded_for;
 use crate::trusted_proxies::TrustedProxies;
 
-/// Visitors of published names may send any `Forwarded`, so only X-Forwarded-For counts for them.
+/// Only X-Forwarded-For is trusted for visitors of published names, because they can forge `Forwarded`.
 impl meetpoint_ingress::Proxies for TrustedProxies {
     fn is_trusted(&self, ip: IpAddr) -> bool {
         self.has(ip)

@@ -20,7 +20,8 @@ pub(crate) struct IngressSockets {
 }
 
 impl IngressSockets {
-    /// Binds the listeners, or takes over those of one of several servers, and reads `--public-cert`.
+    /// Binds the listeners, or takes over those that a replicated server keeps open. Also reads
+    /// `--public-cert`.
     pub(crate) fn open(config: &ServeConfig, bound: Option<&PublicSockets>) -> Result<Self, ConfigError> {
         let sockets = bound.cloned().map_or_else(|| PublicSockets::bind(config.public.as_ref()), Ok)?;
         let files = config.public.as_ref().and_then(|public| public.certificate.as_ref());

@@ -1,4 +1,5 @@
-//! The control link: one connection that carries the messages of all control connections which a server holds, to the leader's broker.
+//! The control link: multiplexes all control connections that a server holds over one connection to the
+//! leader's broker.
 //!
 //! The holding server does TLS, HTTP and the WebSocket, and does not read the messages. The connections outlast the link: on the next one
 //! it has them resumed, by the records that the broker has sent. If the holding server leads itself, its link stays inside the process.

@@ -68,7 +68,7 @@ pub(super) async fn check(
     binding: Option<ChannelBinding>,
     proofs: &str,
 ) -> Result<Verdict, ServiceError> {
-    // Without a binding the node's TLS ends before the servers, or is older than 1.3.
+    // There is no channel binding if the node's TLS terminates at a proxy, or is older than 1.3.
     if let Some(binding) = binding
         && let Some((proof, cluster)) = app.service.prove_secret(&binding, proofs).await?
     {

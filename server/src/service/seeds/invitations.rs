@@ -106,7 +106,7 @@ impl Service {
                 let actor = Actor::seed(request.key, request.ip);
                 if invited.is_some() && !cluster.limits.admit_relayed && is_first_public(&cluster.seeds, &row)
                 {
-                    // The seed brings a relay, so it does what `--public` does.
+                    // The seed provides a relay, so admit relayed nodes, as `--public` does.
                     let limits = ClusterLimits { admit_relayed: true, ..cluster.limits };
                     store_limits(tx, now, &actor, &cluster, limits).await?;
                 }
@@ -172,7 +172,8 @@ async fn redeem(
     Ok(name)
 }
 
-/// Lists an invited seed. A public one that is replaced keeps its key and counts meanwhile, so that the cluster stays PUBLIC.
+/// Adds an invited seed to the list. If it replaces a public seed, the old key and public status remain for
+/// now, so that the cluster stays PUBLIC.
 fn list(
     kind: ClusterNetwork,
     seeds: &mut Seeds,

@@ -1,4 +1,4 @@
-//! Joins the changesets of a crowd of nodes into one, in which each row has its last content.
+//! Merges the changesets from a burst of joins into one, which has the last content of each row.
 //!
 //! Applied one by one, they would write the same pages of the file again and again, and a row once more if its class is measured.
 

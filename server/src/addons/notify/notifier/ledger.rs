@@ -1,4 +1,4 @@
-//! The two pure machines, and their copy in the registry.
+//! Holds the notifier's two state machines, and persists them in the registry.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A notification, and the words of each kind.
+//! A notification, and the text for each kind.
 
 use std::fmt::Write as _;
 

@@ -2,8 +2,8 @@
 //!
 //! Each channel delivers in order, so that "is back" never overtakes "is offline", and waits only for its own receiver.
 //!
-//! If the receiver may have got a notification and has not confirmed it, only channels whose receivers recognise a repetition send it
-//! again. The others give it up, so that nobody is told twice.
+//! A notification that may have arrived but was not confirmed is retried only on channels whose receivers
+//! detect duplicates. The other channels drop it, so that it never arrives twice.
 
 use std::time::Duration;
 
@@ -147,7 +147,8 @@ impl Outbox {
         }
     }
 
-    /// Gives up the deliveries of other channels than these, and makes the rest due: the new settings may be what they were waiting for.
+    /// Abandons the deliveries of channels that are not in `channels`, and makes the rest due at once: they
+    /// may succeed with the new settings.
     pub(super) fn set_channels(&mut self, now: UnixMs, channels: &[ChannelKind]) {
         for number in self.numbers(|delivery| delivery.state == DeliveryState::Waiting) {
             match self.deliveries.get_mut(&number) {

@@ -136,7 +136,8 @@ fn refusals(broker: &Broker, cluster: &ClusterName, limit: usize) -> Vec<Refusal
     broker.refused_after(cluster, None).filter(|refused| matters(refused)).take(limit).map(refusal).collect()
 }
 
-/// Whether a refusal needs a person. After the others the node comes back by itself, or the operator has caused them.
+/// Whether a refusal needs the operator's attention. It does not if the node recovers by itself, or if the
+/// operator caused it.
 fn matters(refused: &RefusedView) -> bool {
     use Code::{
         ClusterChanged, HandshakeTimeout, RateLimited, Renamed, Replaced, SessionRevoked, Shutdown, TooSlow,

@@ -1,10 +1,12 @@
-//! Decides what the operator is told. Pure: it takes the time and a [`Survey`], and returns [`Report`]s.
+//! Decides what is reported to the operator. Pure: it takes the time and a [`Survey`], and returns
+//! [`Report`]s.
 //!
 //! The machine compares states and not events, so nothing that it misses leaves it wrong for long. Its [`Mark`]s say what has been told,
 //! and are stored. How long a node has been absent is not stored: after a restart, a change of leader, a sleep or a jump of the clock,
 //! each node gets the whole time to come back.
 //!
-//! After a report, its kind pauses. What comes up meanwhile stays unmarked, and is reported together when the pause has ended.
+//! Each report starts a pause for its kind. Conditions that arise meanwhile stay unmarked, and are reported
+//! together after the pause.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,7 +58,7 @@ const KNOWN: i64 = 0;
 const WATCHED: i64 = 1;
 const OFFLINE: i64 = 2;
 
-/// Something to tell.
+/// A condition to report to the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Report {
     /// Nodes, each with the time since which it is absent.
@@ -121,7 +123,7 @@ impl Watch {
         }
     }
 
-    /// Compares a survey with the marks. The reports count as told.
+    /// Compares a survey with the marks, and marks the returned conditions as reported.
     pub(super) fn handle(&mut self, now: UnixMs, rules: &NotifyRules, survey: Survey) -> Vec<Report> {
         let last = self.last_survey.replace(now);
         if !last.is_some_and(|last| is_within(now, last, MAX_SURVEY_GAP)) {
@@ -235,7 +237,7 @@ impl Watch {
             let subject = format!("{REFUSAL}{cluster}/{}/{code}", name.as_str().to_ascii_lowercase());
             !self.is_told(now, &subject, 0) && subjects.insert(subject)
         });
-        // The stage counts the reports that have followed each other.
+        // The stage counts consecutive reports.
         let last = self.marks.get(PAUSE).copied().unwrap_or(Mark { stage: 0, at: UnixMs(i64::MIN) });
         let factor = FLOOD_FACTOR.saturating_pow(last.stage.try_into().unwrap_or(u32::MAX));
         let pause = first_pause.saturating_mul(factor).min(DAY);
@@ -276,7 +278,8 @@ impl Watch {
         is_new.then_some(Report::Disk { free_bytes })
     }
 
-    /// Marks a condition as told, unless it has been at this stage or a later one. Returns whether it did.
+    /// Marks a condition as reported at `stage`. Returns false if it was already reported at this stage or a
+    /// later one.
     fn escalate(&mut self, now: UnixMs, subject: String, stage: i64) -> bool {
         let is_new = !self.is_told(now, &subject, stage);
         if is_new {
@@ -285,7 +288,8 @@ impl Watch {
         is_new
     }
 
-    /// Whether a condition that still holds has been told at this stage or a later one. Keeps its mark from expiring.
+    /// Whether a condition that still holds was reported at this stage or a later one. Keeps its mark from
+    /// expiring.
     fn is_told(&mut self, now: UnixMs, subject: &str, stage: i64) -> bool {
         let Some(mark) = self.marks.get(subject).copied() else { return false };
         if !is_within(now, mark.at, RENEW_INTERVAL) {

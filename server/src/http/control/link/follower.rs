@@ -1,6 +1,8 @@
-//! The holding server's end of control links: the connections that it holds, across one link after the other.
+//! The holding server's end of a control link. It keeps the nodes' connections open when the link is
+//! replaced.
 //!
-//! While a connection has no link its node's messages are dropped. The node says them again when it is resumed.
+//! A node's messages are dropped while its connection has no link. The node resends them after the
+//! resumption.
 //!
 //! A new leader is busy with the nodes of the lost one, which have no server. So idle connections are resumed slowly meanwhile. One that is
 //! needed goes first: its node has sent something, or a peer asks for it.
@@ -127,7 +129,7 @@ impl HeldConnections {
     /// Closes all connections whenever there has been no link for [`HOLD_TIMEOUT`]. Never returns.
     pub(crate) async fn close_when_unlinked(&self) {
         let mut links = self.link.subscribe();
-        // The sender is here, so the waits do not fail.
+        // The waits can't fail, because the channel's sender outlives them.
         while links.wait_for(Option::is_none).await.is_ok() {
             if timeout(HOLD_TIMEOUT, links.wait_for(Option::is_some)).await.is_err() {
                 self.close_all();
@@ -138,7 +140,7 @@ impl HeldConnections {
     async fn resume_all(&self, link: &mpsc::Sender<Up>) {
         let window = Arc::new(Semaphore::new(MAX_IDLE_RESUMPTIONS));
         let ids: Vec<u64> = self.state.lock().held.keys().copied().collect();
-        // With so many connections a crowd is to be expected before the leader can tell.
+        // With many connections, start slowly: a burst of joins is likely before the leader can report it.
         let head_start = if ids.len() > MAX_IDLE_RESUMPTIONS { NEEDED_HEAD_START } else { Duration::ZERO };
         let slow_until = Instant::now() + head_start;
         for id in ids {
@@ -226,7 +228,7 @@ impl HeldConnections {
             if let Some(link) = links.borrow_and_update().clone() {
                 return link;
             }
-            // The sender is here, so this does not fail.
+            // The wait can't fail, because the channel's sender outlives it.
             let _ = links.changed().await;
         }
     }

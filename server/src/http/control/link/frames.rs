@@ -107,7 +107,7 @@ pub(super) enum Up {
 /// A message of the leader.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Down {
-    /// Answers [`Up::Prove`]; or tells why the proofs can't be checked now.
+    /// The answer to [`Up::Prove`]: a verdict, or the reason why the proofs can't be checked now.
     Verdict {
         id: u64,
         verdict: Result<Verdict, String>,

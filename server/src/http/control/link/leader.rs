@@ -42,7 +42,8 @@ pub(crate) async fn accept(app: App) {
         let (app, older, end) = (app.clone(), running.remove(&server), shutdown.child_token());
         let (tasks, ends) = (app.lifecycle.tasks.clone(), end.clone());
         let task = tasks.spawn(async move {
-            // A resumption replaces no presence, so those of the server's older link have to end first.
+            // End the server's older link and its presences first, because a resumption does not replace a
+            // presence.
             if let Some((end, task)) = older {
                 end.cancel();
                 let _ = task.await;
@@ -189,13 +190,14 @@ impl Link {
                 node = awaited.recv() => batch.extend(node.map(|node| Down::Awaited { node })),
                 () = sleep(HEARTBEAT_INTERVAL) => {}
             }
-            // The frame takes along what waits in the other queues.
+            // Add the messages that wait in the other queues to the same frame.
             outputs.extend(from_fn(|| queued.try_recv().ok()).take(MAX_BATCH - outputs.len()));
             batch.extend(from_fn(|| checked.try_recv().ok()).take(MAX_BATCH));
             batch.extend(
                 from_fn(|| awaited.try_recv().ok()).take(MAX_BATCH).map(|node| Down::Awaited { node }),
             );
-            // At a shutdown the broker closes all connections. Those of a link are not told.
+            // The broker closes all connections at shutdown. These closes are not forwarded: the connections
+            // outlast the link.
             if self.app.lifecycle.shutdown.is_cancelled() {
                 return Ok(());
             }

@@ -44,7 +44,7 @@ struct Unacknowledged {
 }
 
 impl Unacknowledged {
-    /// Forgets the messages before number `received`. False if the node can't have so many.
+    /// Drops the messages before number `received`. Returns false if the node can't have received that many.
     fn acknowledge(&mut self, received: u64) -> bool {
         let count = usize::try_from(received.saturating_sub(self.first)).unwrap_or(usize::MAX);
         let is_possible = count <= self.messages.len();

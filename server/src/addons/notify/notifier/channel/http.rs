@@ -96,7 +96,7 @@ fn request(now: UnixMs, url: &Url, format: &HttpFormat, notification: &Notificat
     let post = Request::new(Method::POST, host, &url[Position::BeforePath..Position::AfterQuery]);
     let message = format!("{title}\n{text}");
     match format {
-        // In a code block, the names that nodes claim are no markup and no links.
+        // A code block keeps Discord from rendering the names of nodes as markup or links.
         HttpFormat::Webhook { .. } | HttpFormat::Slack if is_discord(url) => {
             let text = message[..message.floor_char_boundary(MAX_DISCORD_BYTES)].replace('`', "'");
             let body = json!({ "content": format!("```\n{text}\n```"), "allowed_mentions": { "parse": [] } });
