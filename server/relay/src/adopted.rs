@@ -1,4 +1,4 @@
-//! Connections of STUN and TURN clients that another listener has accepted: that of HTTP.
+//! STUN and TURN connections that the HTTP listener has accepted and handed over.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use crate::sockets::StreamKind;
 /// A client's connection, after its handshakes.
 pub(crate) struct Adopted {
     pub(crate) stream: Box<dyn ByteStream>,
-    /// The port is 0 if a reverse proxy has not told it.
+    /// The client's address. The port is 0 if a reverse proxy did not pass it on.
     pub(crate) source: SocketAddr,
     pub(crate) kind: StreamKind,
 }

@@ -1,4 +1,5 @@
-//! The sockets, threads and connections of the STUN and TURN server: the shell of [`meetpoint_turn`], which makes the decisions.
+//! Relays packets and answers STUN: the sockets, threads and connections around the state machine of
+//! [`meetpoint_turn`], which makes the decisions.
 //!
 //! 1. [`Sockets::bind`] binds the listeners.
 //! 2. [`RelayServer::new`] makes a server of them and a [`Config`], and returns the [`StunChannels`] for the broker.

@@ -130,7 +130,7 @@ impl RelayServer {
         let context = ListenerContext { inboxes: shards.inboxes(), tasks, stop: stop_streams };
         tokio::select! {
             () = shards.run(&stop) => if stop.is_cancelled() { Ok(()) } else { Err(RunError::Shard) },
-            // If the listeners are only told to stop, the shards go on.
+            // The shards keep running if the listeners stop without an error.
             Err(error) = streams.run(context) => Err(RunError::Listener(error)),
             never = forward_addresses(addresses, &listeners, &inboxes) => match never {},
         }

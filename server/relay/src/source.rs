@@ -1,4 +1,4 @@
-//! The unit in which clients are counted by their address.
+//! Groups client addresses into the sources to which limits apply.
 
 use std::net::IpAddr;
 

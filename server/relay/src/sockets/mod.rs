@@ -36,7 +36,8 @@ pub struct BindConfig<'a> {
 /// The addresses of one transport.
 #[derive(Debug, Clone, Copy)]
 pub struct ListenerAddrs<'a> {
-    /// At most two of each family. For TCP and TLS, none switches the transport off.
+    /// The addresses to bind, at most two of each family. For TCP and TLS, an empty list disables the
+    /// transport.
     pub addrs: &'a [SocketAddr],
     /// Whether an address that can't be bound is skipped instead of being an error.
     pub is_optional: bool,

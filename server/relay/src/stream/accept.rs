@@ -232,7 +232,7 @@ impl Shared {
     where
         S: tokio::io::AsyncRead + tokio::io::AsyncWrite,
     {
-        // Without a shard the server is ending.
+        // An inbox is missing only while the server shuts down.
         let Some(inbox) = self.inboxes.of(info.source) else { return };
         let end = connection::serve(stream, info, inbox, &self.tasks, &self.stop).await;
         trace!(source = %info.source, reason = %end, "a connection ended");

@@ -137,7 +137,7 @@ impl Shard {
 
 impl RunningShard {
     fn run(mut self) {
-        // Before the first datagram, because credentials can't be checked without the time.
+        // Set the wall time before the first datagram: checking credentials needs it.
         self.sync_wall_time(Instant::now());
         apply_keys(&mut self.keys, &mut self.machine, Instant::now());
         let mut ready = Vec::new();
@@ -214,7 +214,7 @@ impl RunningShard {
         let Some(listener) = sockets.listeners.get(usize::from(id.0)) else { return };
         let out = &mut sockets.out;
         let received = receiver.receive(&listener.socket, listener.kind, |local, source, payload| {
-            // After receiving, so that a client that already knows of a changed key can use it.
+            // Apply key changes after receiving, so that a client that already has a new key can use it.
             apply_changed_keys(keys, machine, now);
             if let Some(relay) = machine.datagram(now, id, local, source, payload) {
                 out.relay(&relay);

@@ -114,7 +114,8 @@ pub(super) fn socket_addr(address: &SockaddrStorage) -> Option<SocketAddr> {
 /// The machine's address that a datagram was sent to.
 fn local_address(message: &RecvMsg<'_, '_, SockaddrStorage>) -> Option<IpAddr> {
     message.cmsgs().ok()?.find_map(|control| match control {
-        // For a broadcast this is the address to respond from, and not that of the header.
+        // `ipi_spec_dst` is the address to respond from. For a broadcast it differs from the header's
+        // destination.
         ControlMessageOwned::Ipv4PacketInfo(info) => {
             Some(Ipv4Addr::from(info.ipi_spec_dst.s_addr.to_ne_bytes()).into())
         }

@@ -162,7 +162,7 @@ impl Sender {
         let sent = with_control(local, segment, |control| {
             Ok(sendmmsg(socket, headers, &iovecs, &addresses, control, MsgFlags::MSG_DONTWAIT)?.count())
         })?;
-        // At least one, or there would have been an error.
+        // A successful `sendmmsg` has sent at least one message.
         Ok(sent.max(1))
     }
 
