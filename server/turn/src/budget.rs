@@ -70,7 +70,7 @@ impl Rate {
 /// A [`Rate`] as parameters of the generic cell rate algorithm, so that checking it takes no division.
 #[derive(Clone, Copy)]
 struct Gcra {
-    /// By how much a response moves the time at which the bucket is empty.
+    /// The emission interval: each response postpones the time at which the bucket is empty by this much.
     interval_ns: u64,
     /// How far ahead that time may be before a response is refused.
     tolerance_ns: u64,

@@ -162,7 +162,7 @@ pub enum ConfigError {
     /// A family has alternate listeners without a primary one.
     #[error("there are {0} listeners but none of them is the primary address with the main port")]
     NoPrimary(&'static str),
-    /// The roles say that two listeners have the same address, or different ones, and their addresses say otherwise.
+    /// The listeners' addresses contradict their roles: two differ that should be equal, or the reverse.
     #[error("the {0} listeners do not form two addresses with two ports each")]
     NotASquare(&'static str),
     /// The realm is empty, too long, or not plain printable text.

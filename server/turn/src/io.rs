@@ -100,7 +100,7 @@ pub enum Input<'a> {
         a: PresenceId,
         /// The presence of the other.
         b: PresenceId,
-        /// Until then, or until one of the two presences ends.
+        /// When the introduction expires. It ends earlier if either presence ends.
         until: Instant,
     },
     /// A node's presence has ended, and with it all its introductions.

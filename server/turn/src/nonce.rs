@@ -132,7 +132,7 @@ pub(crate) fn write(features: Features, mac: [u8; MAC_LEN]) -> [u8; NONCE_LEN] {
     nonce
 }
 
-/// As much of a MAC as fits a nonce, with the bit that says which epoch it is of.
+/// Truncates a MAC to fit a nonce, and stores the epoch's parity in its lowest bit.
 pub(crate) fn cut(whole: &[u8], epoch: u64) -> [u8; MAC_LEN] {
     let mut mac = [0; MAC_LEN];
     mac.iter_mut().zip(whole).for_each(|(to, from)| *to = *from);

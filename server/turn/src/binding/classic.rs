@@ -61,7 +61,7 @@ impl StunServer {
             None => Some(listener),
             Some(change) => self.listeners.changed(&listener, change).copied(),
         };
-        // Without that address there is no response, as the client expects.
+        // If the server lacks the requested address, it sends no response, as the client expects.
         let Some(from) = from else { return };
         let is_redirected = from.id != listener.id;
         if is_redirected && !request.is_exempt && !self.budgets.take_redirected(now) {

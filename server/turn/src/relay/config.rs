@@ -28,8 +28,8 @@ pub struct Addresses {
     /// The addresses by which clients know the listeners, those for datagrams first, in the order of their ids. Their ports and
     /// families stay the same.
     pub listeners: Vec<SocketAddr>,
-    /// The IP addresses for new allocations, IPv4 first. A family that the relay was not set up with has none, whatever this
-    /// says, and one without a new address keeps its own.
+    /// The IP addresses for new allocations, IPv4 first. An entry is ignored if the relay was not set up with
+    /// its family. `None` keeps the current address.
     pub relays: [Option<RelayIp>; 2],
     /// See [`RelayConfig::own_ips`].
     pub own_ips: Vec<IpAddr>,

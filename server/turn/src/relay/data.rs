@@ -206,7 +206,7 @@ impl AllocationTable {
         counters.to_client.count(payload.len());
         let (channel, transport) = (allocation.channel_of(now, peer), allocation.transport);
         let FiveTuple { listener, local, client } = allocation.tuple;
-        // Before the header is built, which would else be copied around this call.
+        // Sample before building the header, which would otherwise be copied around this call.
         if self.offloads.is_enabled() && allocation.is_sampled() {
             self.sample(now, key, Sample { peer, sender, len: payload.len() });
         }

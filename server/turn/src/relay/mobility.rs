@@ -1,4 +1,4 @@
-//! An allocation follows its client to another address (RFC 8016).
+//! TURN mobility (RFC 8016): an allocation follows its client to another address.
 //!
 //! A client asks for this by an empty MOBILITY-TICKET in its Allocate, and gets a ticket. When its NAT gives it another port,
 //! or it changes networks, it sends a Refresh with the ticket from the new address, and has its allocation there. Relayed
@@ -252,7 +252,8 @@ impl AllocationTable {
         Ok(TicketLocation::Here(key))
     }
 
-    /// The allocation of a ticket, if it may follow this user to this 5-tuple. It then counts for the new source.
+    /// Returns the ticket's allocation if this user may move it to this 5-tuple, and charges it to the new
+    /// source's quota.
     fn leaving(
         &mut self,
         now: Instant,

@@ -88,7 +88,7 @@ pub(crate) const CHANNEL_LIFETIME: Duration = Duration::from_secs(600);
 /// The part of an [`AllocationId`] that numbers the allocations of a shard. There are fewer than 2^17 relay ports; the
 /// rest is for allocations that wait for theirs.
 const INDEX_BITS: u32 = 24;
-/// The most allocations, whatever the limits say.
+/// The hard cap on allocations, regardless of the configured limits.
 const MAX_ALLOCATIONS: u32 = 1 << INDEX_BITS;
 
 /// The relay state that all shards share.

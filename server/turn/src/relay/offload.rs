@@ -25,7 +25,8 @@ const ALLOWANCE_LIFETIME: Duration = Duration::from_millis(500);
 const INTERVALS_PER_ALLOWANCE: u64 = 4;
 /// The recent peak loses this part in each interval, which halves it in half a second.
 const PEAK_DECAY_DIVISOR: u64 = 32;
-/// One in so many packets of an allocation is sampled. A prime, so that channels that take turns are all sampled.
+/// The sampling interval, in packets of an allocation. It is prime, so that alternating channels are all
+/// sampled.
 pub(super) const PACKETS_PER_SAMPLE: u64 = 17;
 /// A channel is offloaded if two samples of its allocation are less apart. Renewals cost more than relaying slower ones.
 const MAX_SAMPLE_GAP_NS: u64 = 2_000_000_000;
@@ -73,16 +74,16 @@ pub struct InsidePair {
     pub sender: Option<Holder>,
 }
 
-/// What the shell may relay for an offload.
+/// The time and byte limits within which the shell may relay for an offload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Allowance {
-    /// Nothing from this time on.
+    /// When the allowance expires.
     pub until: Instant,
     /// Payload bytes of both directions, counted from the start of the offload.
     pub max_bytes: u64,
 }
 
-/// What the shell has relayed since the start of an offload.
+/// The traffic that the shell has relayed since the start of an offload.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct OffloadTraffic {
     /// From the client to the peer.
@@ -113,7 +114,7 @@ struct Entry {
 pub(super) struct Offloads {
     max: usize,
     entries: Slab<Entry>,
-    /// Those that are not stopped, by allocation and peer.
+    /// The offloads that are not stopped, by allocation and peer.
     by_peer: BTreeMap<(Key, SocketAddr), OffloadId>,
 }
 
@@ -191,7 +192,8 @@ impl AllocationTable {
         let (relayed, inside) = if self.rules.is_relayed(peer) && self.rules.is_seen(peer.ip()) {
             (lease.seen(), Some(InsidePair { own: allocation.holder, sender }))
         } else if self.rules.is_relay_ip(peer.ip()) || self.rules.is_here(peer.ip()) {
-            // Whether a port of this machine may be a peer changes with each allocation.
+            // Peers on this machine are not offloaded: each allocation changes which of its ports are
+            // allowed.
             return None;
         } else {
             (lease.bind(), None)

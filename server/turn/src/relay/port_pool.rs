@@ -1,4 +1,4 @@
-//! Which relay ports are free, and which shard has which of the others.
+//! Tracks the free relay ports, and the shard that owns each port in use.
 //!
 //! All shards take ports from here without a lock, so that a small range can be used completely, however the clients are
 //! spread. Free ports are bits in a table of 64-bit words: a free port is found by looking at 1,024 words at most, also

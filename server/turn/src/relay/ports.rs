@@ -20,14 +20,15 @@ pub(crate) struct Port {
     pub(crate) is_open: bool,
 }
 
-/// Not an index of the slab, which has fewer than twice 65,536 slots.
+/// Marks a port that this shard does not own. It is never a valid index: the slab has fewer than twice 65,536
+/// slots.
 const NOT_HERE: u32 = u32::MAX;
 
 /// The relay ports of a shard.
 pub(crate) struct Ports {
     shard: ShardId,
     pool: Arc<PortPool>,
-    /// For each address family the index in the slab of each port of the range.
+    /// Maps each port of the range to its slab index, for each address family.
     by_port: [Box<[u32]>; 2],
     slab: Slab<Port>,
 }

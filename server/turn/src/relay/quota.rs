@@ -324,7 +324,7 @@ impl Total {
 }
 
 impl QuotaShare {
-    /// Counts for another source from now on, unless that one's quota is used up.
+    /// Moves this share to another source, unless that source's quota is used up.
     pub(crate) fn move_to(&mut self, source: SocketAddr, limits: &RelayLimits) -> Result<(), Quota> {
         let name = source_key(source);
         if self.source.name == name {

@@ -112,8 +112,8 @@ impl Account {
 pub(crate) struct Prepaid(u64);
 
 impl Prepaid {
-    /// Makes sure that `bytes` are there. If not, `purchase` bytes are bought for the next packets too, or only what is
-    /// missing if the rate does not allow so many.
+    /// Ensures that the prepaid balance covers `bytes`. If it is short, buys `purchase` bytes to cover the
+    /// next packets too, or only the shortfall if the rate limit refuses that many.
     #[inline]
     pub(crate) fn cover<E>(
         &mut self,

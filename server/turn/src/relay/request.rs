@@ -192,7 +192,7 @@ impl AllocationTable {
             self.reschedule(key);
             return Ok(granted);
         }
-        // One of two address families can end alone.
+        // A dual-stack allocation can release one address family and keep the other.
         match socket.filter(|_| allocation.sockets.iter().all(Option::is_some)) {
             Some(socket) => {
                 allocation.sockets = allocation.sockets.map(|id| id.filter(|id| *id != socket));

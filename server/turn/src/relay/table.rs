@@ -83,7 +83,7 @@ pub(crate) struct AllocationTable {
     /// Number of the last indication, from which its transaction id is made. Indications get no response, so their ids only
     /// have to differ.
     pub(super) indications: u64,
-    /// By 5-tuple. The allocations have the 5-tuples.
+    /// The allocations' keys, hashed by 5-tuple. The 5-tuples themselves are stored only in the allocations.
     by_client: HashTable<Key>,
     hasher: ClientHasher,
     timers: BTreeSet<(Instant, Timer)>,
@@ -124,7 +124,7 @@ impl AllocationTable {
     pub(crate) fn set_policy(&mut self, policy: RelayPolicy) {
         let RelayPolicy { mut limits, allow, deny, is_draining } = policy;
         if is_draining {
-            // No configuration has this value: see `Quota::Draining`.
+            // A limit of 0 means draining, and can't be configured: see `Quota::Draining`.
             limits.allocations = 0;
         }
         self.limits = limits;
