@@ -108,7 +108,7 @@ pub struct CertificateStatus {
 pub struct Certificates {
     settings: CertificateSettings,
     vault: Box<dyn Vault>,
-    /// In PEM.
+    /// The ACME account key, in PEM.
     account_key: OnceCell<String>,
     plan: Mutex<Plan>,
     keys: Mutex<HashMap<HostName, Arc<CertifiedKey>>>,
@@ -190,7 +190,7 @@ impl Certificates {
         let mut changes = self.changes();
         let ordered = async {
             while self.find(name).is_none() && self.plan.lock().is_first_order(name) {
-                // The sender is here, so this does not fail.
+                // The wait can't fail, because the channel's sender outlives it.
                 let _ = changes.changed().await;
             }
         };

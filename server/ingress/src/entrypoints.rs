@@ -1,4 +1,4 @@
-//! Takes the connections of visitors, and leads each to its route.
+//! Accepts the connections of visitors, and dispatches each to its route.
 
 use std::io;
 use std::num::NonZeroU16;
@@ -88,7 +88,8 @@ impl Ingress {
         let handshake = StartHandshake::from_parts(hello.accepted, wire).into_stream(Arc::clone(&self.tls));
         let mut tls = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
         match tls.get_ref().1.alpn_protocol() {
-            // The certificate was the answer (RFC 8737, section 3).
+            // The handshake's certificate has already answered the TLS-ALPN-01 challenge (RFC 8737, section
+            // 3).
             Some(ACME_PROTOCOL) => tls.shutdown().await,
             Some(HTTP2) => web::serve_http2(self, tls, ends).await,
             _ => web::serve_http1(self, tls, Peer::Visitor(ends)).await,

@@ -1,4 +1,4 @@
-//! The ways to an ingress: its listeners, and the proxies before them.
+//! The entry points of an ingress: its listeners, and the reverse proxies in front of them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;

@@ -27,7 +27,7 @@ pub(crate) struct Hello {
 }
 
 impl Hello {
-    /// Reads a ClientHello, and tells a client that sends something else.
+    /// Reads a ClientHello. A client that sends something else gets an error response.
     pub(crate) async fn read(wire: &mut Wire) -> io::Result<Self> {
         let (mut acceptor, mut bytes) = (Acceptor::default(), Vec::with_capacity(READ_BYTES));
         loop {

@@ -70,7 +70,8 @@ impl Ingress {
         }))
     }
 
-    /// The connections of a source that may have so many requests: more, so that it learns of its limit by HTTP.
+    /// The connection limit for a source with this request limit. It is higher, so that the source reaches
+    /// the request limit first and gets an HTTP error.
     #[must_use]
     pub fn max_connections_per_source(max_requests: usize) -> usize {
         max_requests.saturating_mul(2)

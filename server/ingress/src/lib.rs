@@ -1,4 +1,4 @@
-//! Public addresses for the services of nodes.
+//! The ingress: accepts visitors at public addresses, and tunnels their connections to the services of nodes.
 //!
 //! A node that publishes an offer keeps a [`Tunnel`] to its server. The server's [`Ingress`] accepts visitors, finds the [`Route`] of the name
 //! or port that they ask for, and opens a stream of the tunnel for them. At the node, [`TunnelClient`] connects that stream to the service.

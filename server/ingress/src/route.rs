@@ -17,7 +17,7 @@ use crate::wire::{Wire, boxed};
 
 /// The requests and connections of one address at a time, unless its owner says otherwise.
 const DEFAULT_MAX_CONNECTIONS: u32 = 2_048;
-/// Visitors wait for so long when a tunnel has lost its link. After that the node counts as away.
+/// How long visitors wait after a tunnel has lost its link. After that the node is considered away.
 const AWAY_AFTER: Duration = Duration::from_secs(3);
 
 /// The place where a route's connections end.

@@ -55,7 +55,7 @@ struct State {
     mux: Mux,
     /// Counts the links. Only the newest may use the session.
     generation: u64,
-    /// Since when there is no link.
+    /// When the tunnel was left without a link.
     unlinked_at: Option<Instant>,
 }
 
@@ -104,7 +104,7 @@ impl Tunnel {
             }
         };
         let greeted = greet(&mut stream, tunnel.id, received).await;
-        // The link exists even after an error, so that its drop is noted.
+        // Create the link even after an error, so that dropping it marks the session as unlinked.
         let link = Link::new(tunnel, generation, stream);
         greeted.map(|()| link)
     }

@@ -74,7 +74,8 @@ pub(crate) async fn serve_http2(
     let mut builder = http2::Builder::new(ingress.tasks.clone());
     builder.max_concurrent_streams(MAX_HTTP2_STREAMS).max_header_list_size(MAX_HEAD_BYTES as u32);
     builder.initial_stream_window_size(HTTP2_STREAM_WINDOW_BYTES);
-    // With less, stalled uploads would hold up the other requests. The limits on requests bound the memory.
+    // With a smaller connection window, stalled uploads would block the other requests. The limits on
+    // requests bound the memory.
     builder.initial_connection_window_size(MAX_HTTP2_STREAMS * HTTP2_STREAM_WINDOW_BYTES);
     builder.max_send_buf_size(HTTP2_SEND_BUFFER_BYTES);
     let connection = builder.serve_connection(TokioIo::new(tls), service);

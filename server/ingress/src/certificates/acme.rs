@@ -44,9 +44,9 @@ impl From<String> for OrderError {
 /// A certificate from an authority.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Issued {
-    /// In PEM.
+    /// The certificate chain, in PEM.
     pub(super) chain: String,
-    /// In PEM; `None` for a key that is kept elsewhere.
+    /// The private key, in PEM; `None` if it is kept elsewhere.
     pub(super) key: Option<String>,
     pub(super) directory: String,
     pub(super) not_before_s: u64,
@@ -81,7 +81,7 @@ pub(super) enum Challenge {
 
 pub(super) struct Order<'a> {
     pub(super) directory: &'a str,
-    /// In PEM. The authority finds the account by it, or makes one.
+    /// The account key, in PEM. The authority finds or creates the account by it.
     pub(super) account_key: &'a str,
     pub(super) name: &'a HostName,
     pub(super) fixed_key: Option<&'a str>,

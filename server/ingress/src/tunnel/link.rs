@@ -15,7 +15,7 @@ use crate::wire::ByteStream;
 
 /// The time between two keepalives of each side.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
-/// A link is dead after so many intervals in which nothing has arrived.
+/// A link is dead after this many intervals without incoming data.
 const MAX_SILENT_INTERVALS: u32 = 3;
 /// The least room for one read: the largest TLS record, with a frame's header.
 const MIN_READ_BYTES: usize = 20 * 1024;

@@ -20,7 +20,8 @@ const MAX_ACCEPTED_STREAMS: usize = 2 * MAX_STREAMS;
 const CHUNK_BYTES: usize = 48 * 1024;
 /// Received bytes after which the peer gets an acknowledgement.
 const ACK_INTERVAL_BYTES: u64 = 256 * 1024;
-/// Streams wait while so many bytes are not acknowledged. At twice as many, the peer has stopped acknowledging.
+/// Streams pause while this many bytes are unacknowledged. Twice as many mean that the peer has stopped
+/// acknowledging.
 const MAX_UNACKNOWLEDGED_BYTES: u64 = 16 << 20;
 
 /// The end of a tunnel. Only the ingress opens streams.
@@ -84,7 +85,8 @@ impl Mux {
         self.received
     }
 
-    /// Prepares for a new link to a peer that has received so many bytes. False if the session can't continue there.
+    /// Prepares for a new link to a peer that has received `peer_received` bytes. Returns false if the
+    /// session can't resume at that offset.
     pub(super) fn resume(&mut self, peer_received: u64) -> bool {
         !self.is_closed && self.replay.rewind(peer_received)
     }

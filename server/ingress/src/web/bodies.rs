@@ -31,7 +31,8 @@ type Polled = Poll<Option<hyper::Result<Frame<Bytes>>>>;
 pub(super) struct RequestBody {
     /// `None` at the end.
     rest: Option<Incoming>,
-    /// The visitor has `Expect: 100-continue`, and was not told to go on. The first read does that.
+    /// Whether the visitor sent `Expect: 100-continue` and still waits for `100 Continue`, which the first
+    /// read sends.
     is_held_back: bool,
     consent: Option<BoxFuture<'static, ()>>,
     /// The owner of the task that discards the rest.

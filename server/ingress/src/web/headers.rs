@@ -73,7 +73,7 @@ pub(super) fn join_cookies(headers: &mut HeaderMap) {
     }
 }
 
-/// Makes a visitor's request that of the service. `host` replaces the public authority in `Host`.
+/// Rewrites a visitor's request for the service. `host` replaces the public authority in `Host`.
 pub(super) fn for_service(head: &mut request::Parts, visitor: IpAddr, authority: &str, host: Option<&str>) {
     let headers = &mut head.headers;
     let wants_upgrade =
@@ -104,7 +104,7 @@ pub(super) fn for_service(head: &mut request::Parts, visitor: IpAddr, authority:
     set(headers, FORWARDED, ["for=", node, ";host=\"", authority, "\";proto=https"].concat().as_bytes());
 }
 
-/// Makes a service's response that of the visitor.
+/// Rewrites a service's response for the visitor.
 pub(super) fn for_visitor(head: &mut response::Parts) {
     let has_upgrade = matches!(head.status, StatusCode::SWITCHING_PROTOCOLS | StatusCode::UPGRADE_REQUIRED);
     let upgrade = head.headers.get(UPGRADE).filter(|_| has_upgrade).cloned();

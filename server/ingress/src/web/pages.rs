@@ -109,7 +109,7 @@ impl Page {
             ),
             false => ("text/plain", format!("{text}\n")),
         };
-        // Only a target that is no header value can fail here.
+        // Building the response fails only if a redirect's target is not a valid header value.
         head.header(CONTENT_TYPE, kind)
             .body(ResponseBody::text(body))
             .unwrap_or_else(|_| Self::NoHost.response(as_html))
