@@ -21,7 +21,7 @@ use std::net::{IpAddr, SocketAddr};
 
 pub use system::{KernelChannels, start};
 
-/// What the relay in the kernel has to know of its server.
+/// The server's settings that the in-kernel relay needs.
 pub struct Config {
     /// The bound address of each UDP listener, at the index of its id.
     pub listeners: Vec<SocketAddr>,

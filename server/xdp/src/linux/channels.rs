@@ -59,7 +59,7 @@ impl KernelChannels {
         slot.bytes.iter().chain(&slot.packets).for_each(|counter| counter.store(0, Relaxed));
         slot.is_seen.iter().for_each(|flag| flag.store(0, Relaxed));
         for rule in self.rules(id, offload).into_iter().flatten() {
-            // Without its rule, a direction stays with the server.
+            // If the rule can't be queued, this direction is still relayed in user space.
             let _ = self.installer.try_send(rule);
         }
     }

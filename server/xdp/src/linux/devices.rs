@@ -88,7 +88,8 @@ impl Devices {
         Device { link, attachment }
     }
 
-    /// Only in the driver: the generic mode is no faster than sockets, and sees several datagrams as one.
+    /// Attaches the program in driver mode only: generic mode is no faster than sockets, and sees several
+    /// datagrams as one.
     fn attach(&mut self, index: u32) -> Result<XdpLink, AnyError> {
         let program = program(&mut self.ebpf)?;
         let id = program.attach_to_if_index(index, XdpMode::Driver)?;

@@ -15,7 +15,7 @@ use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 
 use super::AnyError;
 
-/// The addresses of a datagram: the key of a rule, and what a rule makes of it.
+/// The addresses of a datagram. They serve as a rule's key, and as the result of its rewrite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(C)]
 pub(super) struct Flow {
@@ -68,7 +68,7 @@ pub(super) struct NextHop {
 pub(super) const TO_PEER: usize = 0;
 pub(super) const TO_CLIENT: usize = 1;
 
-/// What becomes of the packets of one flow.
+/// The forwarding rule for the packets of one flow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(C)]
 pub(super) struct Rule {

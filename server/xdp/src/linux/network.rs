@@ -79,7 +79,7 @@ impl Network {
         let response = self.routing.request(libc::RTM_GETROUTE, &route_request(source.ip(), 0), &question)?;
         let found = route_attributes(response, libc::RTN_UNICAST)
             .filter(|found| attribute(found, RTA_ENCAP).is_none())?;
-        // A gateway of the other address family follows the number of that family.
+        // `RTA_VIA` holds a gateway of the other address family, after a two-byte family number.
         let gateway = attribute(found, libc::RTA_GATEWAY).or_else(|| attribute(found, RTA_VIA)?.get(2..));
         Some(Route {
             device: attribute_u32(found, libc::RTA_OIF)?,
