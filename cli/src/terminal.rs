@@ -1,4 +1,4 @@
-//! The terminal and the standard streams, as far as systems differ.
+//! Platform-specific access to the terminal and the standard streams.
 
 #[cfg_attr(unix, path = "terminal/unix.rs")]
 #[cfg_attr(windows, path = "terminal/windows.rs")]

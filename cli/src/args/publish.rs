@@ -84,7 +84,8 @@ impl FromStr for Published {
     fn from_str(text: &str) -> Result<Self, String> {
         let (offer, address) =
             text.split_once('=').map_or((text, None), |(offer, address)| (offer, Some(address)));
-        // Taken for a name, the option would leave the offer open to all.
+        // Refuse an option in place of the address: read as a host name, it would leave the offer
+        // unprotected.
         if let Some(option) = address.filter(|_| text.parse::<PublishedWith>().is_ok()) {
             return Err(format!("{option} is an option: write --publish {offer} --publish-with {text}"));
         }

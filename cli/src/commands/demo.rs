@@ -1,4 +1,4 @@
-//! `meetpoint demo`: a private cluster becomes public by a seed, on this one machine.
+//! `meetpoint demo`: shows on one machine how registering a seed makes a private cluster public.
 //!
 //! As root on Linux, it creates a small internet of network namespaces, with an office and a home behind port-restricted NATs.
 //! Elsewhere everything runs on loopback, and the demo says what that does not show. Server and nodes are separate

@@ -71,7 +71,8 @@ pub(crate) async fn upgrade(args: UpgradeArgs) -> Result<(), Failure> {
     if !is_wanted(&version) {
         return stays(version);
     }
-    // First, because this may need an administrator: a second attempt would find nothing newer.
+    // Replace the service's copy first. That may fail without administrator rights, and a retry would find
+    // nothing newer if this program were already replaced.
     if let Some(copy) =
         service::own_copy().filter(|copy| !same_file::is_same_file(copy, &target).unwrap_or(false))
     {

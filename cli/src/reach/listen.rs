@@ -73,7 +73,8 @@ pub(super) enum Destination {
     Offer(Target),
     /// The offer that each connection requests.
     Proxy,
-    /// As `Proxy`, and any other host through this exit. A variant of its own, which an earlier `up` refuses instead of ignoring the exit.
+    /// Like `Proxy`, but other hosts are reached through this exit. It is a separate variant so that an older
+    /// `up` refuses it instead of ignoring the exit.
     ProxyVia(String),
 }
 

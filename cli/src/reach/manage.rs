@@ -78,7 +78,7 @@ pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
     let change = Change { removed: remove, added: texts(&offers), allowed: texts(&allowed) };
     let mut changed: Result<Changed, String> =
         client.ask(Question::Change(change)).await.map_err(Failure::failed)?;
-    // A question of its own, which an older `up` refuses instead of skipping its members.
+    // Publishing is a separate request, so that an older `up` refuses it instead of ignoring unknown fields.
     let publishes = !published.is_empty() || !published_with.is_empty();
     if changed.is_ok() && (publishes || !unpublish.is_empty()) {
         let publishing = Publishing {

@@ -306,7 +306,7 @@ impl OfferTable {
                 uses.len()
             )));
         }
-        // One page may open a hundred connections.
+        // Report only a node's first use of an offer: one web page may open a hundred connections.
         if !uses.contains(&of) {
             tracing::info!(node = of.1, offer = of.0, "in use");
             self.changed.notify_one();

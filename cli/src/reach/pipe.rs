@@ -40,7 +40,8 @@ async fn join(access: &Access, target: &Target) -> Result<(), Failure> {
         stream.is_asked = true;
         let ended = splice(tokio::io::stdin(), StandardOutput(tokio::io::stdout()), stream, side).await;
         match (ended, verdict) {
-            // To the command, a stream that breaks off at the shared node ends like any other.
+            // A stream that is aborted at the shared node looks like a regular end here, so wait for that
+            // node's verdict.
             (Ok(Ended::Regularly), Some(verdict)) => verdict.wait().await.map(|()| Ended::Regularly),
             (ended, _) => ended,
         }

@@ -267,7 +267,7 @@ async fn tell(node: &Node, table: &OfferTable) -> Infallible {
     }
 }
 
-/// Never returns: the events of a node that ends tell the reason.
+/// Serves each connection in its own task. Never returns: if the node ends, its events report the reason.
 async fn serve<F>(protocol: &Protocol, serve_user: impl Fn(Connection) -> F) -> Result<(), Failure>
 where
     F: Future<Output = ()> + Send + 'static,

@@ -63,7 +63,7 @@ pub(crate) fn ask(prompt: impl FnOnce() -> io::Result<()>, timeout: Duration) ->
         });
         Mutex::new(lines)
     });
-    /// Time for that thread to read what was typed before it began.
+    /// Time for the reader thread to consume input that was typed before it started.
     const TYPEAHEAD_TIMEOUT: Duration = Duration::from_millis(100);
 
     let lines = TYPED.lock();

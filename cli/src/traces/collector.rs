@@ -27,7 +27,7 @@ pub(super) struct Collector {
     endpoint: Endpoint,
     tls: Option<Arc<ClientConfig>>,
     is_gzip: bool,
-    /// Without its body. Its `Debug` leaves out the headers, which hold keys.
+    /// The export request without its body. Its `Debug` omits the headers, which hold keys.
     request: Request,
     timeout: Duration,
 }

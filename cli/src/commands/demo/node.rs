@@ -29,7 +29,7 @@ impl Node {
         let url = format!("https://{server_ip}:{}", server.http.port());
         let mut command = own_command(host)?;
         command.args(["node", "--json", "--rendezvous", &url, "--name", name]).args(flags);
-        // In the environment, because other users can see command lines.
+        // Pass the token in the environment, because other users can see command lines.
         command.env("MEETPOINT_JOIN_TOKEN", server.join_token()?);
         let process = Process::spawn(name, &mut command).map_err(Failure::failed)?;
         Ok(Self { name, process, skipped: Vec::new() })

@@ -1,4 +1,4 @@
-//! `meetpoint notifications`: what the server has told its operator, and whether the channels work.
+//! `meetpoint notifications`: lists the notifications to the operator, and tests their channels.
 
 use meetpoint_io::http::Method;
 use meetpoint_server::date;

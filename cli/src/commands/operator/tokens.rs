@@ -55,7 +55,7 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
                 "expires_in_s": expires_in,
                 "max_uses": max_uses,
             });
-            // A server of an earlier release refuses the member.
+            // Send the field only if it is set, because older servers refuse it.
             if approval {
                 body["approval"] = true.into();
             }

@@ -25,7 +25,7 @@ pub(super) fn start(args: &AnnounceArgs, info: &Info) -> JoinSet<()> {
     for by in &args.announce {
         let (announcer, by) = (announcer.clone(), *by);
         tasks.spawn(async move {
-            // Both return only errors.
+            // Both announcers run until they fail.
             let Err(error) = match by {
                 AnnounceBy::Mdns => announcer.mdns().await,
                 AnnounceBy::Multicast => announcer.multicast().await,

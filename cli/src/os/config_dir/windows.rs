@@ -1,4 +1,5 @@
-//! The user's folders on Windows. No file has to be given away: private files get their access list when they are created.
+//! The user's folders on Windows. No file needs a change of owner: private files get their access list when
+//! they are created.
 
 use std::io;
 use std::path::{Path, PathBuf};

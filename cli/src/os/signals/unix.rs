@@ -60,7 +60,7 @@ impl Hangups {
         if self.signal.recv().await.is_none() {
             pending::<()>().await;
         }
-        // After the terminal is closed, stdin is no longer one.
+        // Stdin stops being a terminal once the terminal is closed.
         let is_closed = self.has_terminal && !std::io::stdin().is_terminal();
         if is_closed { Hangup::TerminalClosed } else { Hangup::Reload }
     }

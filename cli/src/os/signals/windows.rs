@@ -1,4 +1,5 @@
-//! Events of the console, and the service manager's request to stop. Nothing stands for SIGHUP: `POST /v1/reload` reloads a server.
+//! Console events, and the service manager's stop request. Windows has no equivalent of SIGHUP:
+//! `POST /v1/reload` reloads a server.
 
 use std::future::pending;
 use std::io;

@@ -256,7 +256,7 @@ impl Inbox {
             set_mode(&file, with_execution(mode(&file.metadata()?)) & allowed);
         }
         if let Some(modified_s) = entry.modified_s {
-            // Not all file systems have such times, and the file is right all the same.
+            // Some file systems can't store this time. The file's content is correct regardless.
             let _ = file.set_modified(UNIX_EPOCH + Duration::from_secs(modified_s));
         }
         self.publish(&part, place).map_err(|error| match error.kind() {

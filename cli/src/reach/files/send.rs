@@ -190,7 +190,8 @@ fn list(paths: &[PathBuf]) -> List {
     let mut list = List::default();
     for path in paths.iter().flat_map(|path| system::expand(path)) {
         let found = path.canonicalize().and_then(|whole| {
-            // `.` and `..` have a name too, and a link has its own.
+            // Prefer the name as given, so that a link keeps its own. `.` and `..` get the name of the
+            // resolved path.
             let name = path.file_name().or(whole.file_name()).map(OsStr::to_owned);
             Ok((name.ok_or_else(|| io::Error::other("it has no name"))?, whole))
         });

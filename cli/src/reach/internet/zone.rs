@@ -1,4 +1,4 @@
-//! Tells the internet from the networks of an exit. Pure.
+//! Classifies an address as part of the internet or of the exit's own networks. Does no I/O.
 //!
 //! The address ranges alone don't: a home's devices have global IPv6 addresses, and many routers show their settings to a machine of the LAN
 //! that connects to their public address.

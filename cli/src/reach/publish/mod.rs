@@ -254,7 +254,7 @@ impl Publisher {
                     () = self.take_outcomes(&tunnel) => {}
                 }
             }
-            // The sender is here, so this does not fail.
+            // The wait can't fail, because the channel's sender outlives it.
             let _ = tunnels.changed().await;
         }
     }

@@ -88,7 +88,8 @@ impl Manager for Launchd {
         Settings { folder: self.folder.clone(), log: self.log_file(), words }.write(&self.settings_file())?;
         let (file, text) = (self.plist_file(), plist(program, &self.settings_file()));
         if self.is_running() && std::fs::read_to_string(&file).is_ok_and(|former| former == text) {
-            // One step, which launchd completes even if it cuts the user's SSH session.
+            // Restart with a single command, which launchd completes even if the restart cuts the user's SSH
+            // session.
             return launchctl(&["kickstart", "-k", &self.job()]);
         }
         write(&file, &text)?;

@@ -162,7 +162,7 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     let token_file = Some(&*right.join_token_file).filter(|file| file.is_absolute() || file.exists());
     add("join-token-file", &mut token_file.map(path).transpose()?.into_iter());
     add("fingerprint", &mut right.fingerprints.iter().map(ToString::to_string));
-    // In the order of their names, as `meetpoint up` keeps them.
+    // Sort the offers by name, as `meetpoint up` does.
     let mut offers: Vec<String> = args.offers.iter().map(ToString::to_string).collect();
     offers.sort_unstable();
     let mut allowed: Vec<String> = args.allowed.iter().map(ToString::to_string).collect();

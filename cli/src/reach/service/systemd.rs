@@ -1,4 +1,4 @@
-//! The service with systemd: one of the system for root, else one of the user.
+//! The service with systemd: a system unit for root, otherwise a user unit.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -52,7 +52,7 @@ impl Manager for Systemd {
 
     fn install(&self, program: &Path, words: Vec<String>) -> Result<(), Failure> {
         write(&self.unit_file(), &unit(&self.unit, program, &words, folder_of(&self.folder), self.is_root))?;
-        // First, because this starts the service manager of a user who is not logged in.
+        // Enable lingering first, because that starts the service manager of a user who is not logged in.
         if !self.is_root
             && let Err(failure) = run(in_session("loginctl").arg("enable-linger"))
         {

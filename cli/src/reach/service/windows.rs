@@ -152,7 +152,8 @@ fn start(manager: &ServiceManager) -> Result<(), Error> {
     restart(&service)
 }
 
-/// A service that runs is told to fail, and not stopped. Windows then starts it again, even if its end cuts this command's SSH session.
+/// Restarts the service. A running one is asked to exit with a failure, so that Windows restarts it even if
+/// the exit cuts this command's SSH session.
 fn restart(service: &Service) -> Result<(), Error> {
     let former = service.query_status()?;
     if former.current_state == ServiceState::Running {

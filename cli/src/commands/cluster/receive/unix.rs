@@ -1,4 +1,4 @@
-//! The pipes of a handling program on Unix.
+//! The output pipes of a handler program on Unix.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,4 +1,4 @@
-//! The pipes of a handling program on Windows.
+//! The output pipes of a handler program on Windows.
 
 use std::io;
 use std::process::{ChildStdin, ChildStdout};

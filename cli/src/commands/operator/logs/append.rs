@@ -24,7 +24,7 @@ use crate::input::payload;
 use crate::os::signals::Stop;
 use crate::output;
 
-/// No further line is read while so many await their answers, or so many bytes of their frames.
+/// Reading pauses while this many lines await their answers, or their frames reach the byte limit.
 const MAX_OPEN_LINES: usize = 512;
 const MAX_OPEN_BYTES: usize = 8 << 20;
 
@@ -207,7 +207,7 @@ impl Writer<'_> {
 #[derive(Default, Clone, Copy)]
 struct Tally {
     entries: u64,
-    /// Those of them that an earlier attempt had stored.
+    /// The number of entries that an earlier attempt had already stored.
     repeated: u64,
     first: Option<u64>,
     last: Option<u64>,

@@ -1,4 +1,4 @@
-//! The pauses between attempts while the server is away or busy.
+//! Backoff between attempts while the server is unreachable or busy.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ impl Retries {
         Self { timeout: Duration::MAX, outage: None }
     }
 
-    /// The server has done what was asked.
+    /// Resets the backoff after a successful request.
     pub(super) fn reset(&mut self) {
         self.outage = None;
     }

@@ -1,4 +1,5 @@
-//! Names and permissions of files on Windows. Of a mode, only this counts: a file that nobody but its owner may read is private.
+//! Names and permissions of files on Windows. A Unix mode only decides whether a file is private, that is,
+//! readable by its owner alone.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};

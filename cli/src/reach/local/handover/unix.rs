@@ -1,4 +1,4 @@
-//! A request with the descriptor of a socket, between two processes of one user (`SCM_RIGHTS`, see unix(7)).
+//! Passes a socket's descriptor with a request between two processes of one user (`SCM_RIGHTS`, see unix(7)).
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -43,7 +43,7 @@ pub(super) async fn send_with_stream(control: &mut Stream, request: Request) -> 
 
 /// Waits until a read would return, and reads nothing.
 async fn has_input(stream: &Stream) {
-    // The caller's read reports an error again, or the end.
+    // The result is ignored: the caller's read reports the error or the end of the stream.
     let _ = stream
         .async_io(Interest::READABLE, || Ok(rustix::net::recv(stream, &mut [0], RecvFlags::PEEK)?))
         .await;
