@@ -193,7 +193,7 @@ pub struct Held {
     pub held: bool,
 }
 
-/// Changes that a node reports together. A batch that is sent twice counts once.
+/// Changes that a node reports together. A batch that is sent twice is applied once.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Batch {

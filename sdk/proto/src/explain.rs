@@ -154,7 +154,8 @@ pub fn prospect(a: &Party<'_>, b: &Party<'_>) -> Prospect {
     }
 }
 
-/// By the filtering of the NAT with an endpoint-independent mapping, towards a symmetric one.
+/// The prospect between a NAT with endpoint-independent mapping (`stable`) and a symmetric NAT. It depends on
+/// the filtering of `stable`.
 fn by_filter(stable: NatBehavior) -> Prospect {
     match stable.filtering {
         Some(Filtering::EndpointIndependent | Filtering::AddressDependent) => Prospect::Direct,

@@ -126,7 +126,7 @@ byte_id!(
     InstanceId, 16, true
 );
 byte_id!(
-    /// A ticket, which one introduction makes and which counts once.
+    /// Identifies the single-use ticket of one introduction.
     TicketId, 16, true
 );
 byte_id!(

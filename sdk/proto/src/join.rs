@@ -10,7 +10,8 @@
 //! * A side of revision 0 writes the hello anew from the members that it knows. So a node signs for such a server only
 //!   what that server knows, and a hello without a revision is covered as far as this side has understood it.
 //!
-//! If somebody removes both revisions on the way, both sides use the second form, and later members have no effect.
+//! If an attacker strips both revisions in transit, both sides use the second form, and fields of later
+//! revisions have no effect.
 
 use ed25519_dalek::{Signer, SigningKey};
 use hmac::Mac as _;
@@ -68,7 +69,8 @@ pub struct Transcript {
 }
 
 impl Transcript {
-    /// From hello and challenge: on each side its own as it sent it, and the other as it came.
+    /// Builds the transcript. Each side passes its own message as it was sent, and the other side's as it was
+    /// received.
     #[must_use]
     pub fn new(hello: &Hello, challenge: &Challenge) -> Self {
         let (form, body) = if hello.revision.min(challenge.revision) == 0 {

@@ -1,4 +1,4 @@
-//! Logs and kept messages: what nodes ask of their server, and what it answers.
+//! The requests and responses for logs and kept messages, between a node and its server.
 //!
 //! A *log* is a numbered sequence of entries on the servers' disks. A *mailbox* is a log of the messages of one name that are kept for one
 //! member. A node uses both through one *session*, a WebSocket at [`session_path`] that carries [`frames`].
@@ -180,7 +180,7 @@ pub struct Response {
 /// The content of a successful answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// There is nothing more to say.
+    /// The request succeeded, and has no result.
     Done,
     /// A majority of the servers has the change on disk.
     Changed(Outcome),

@@ -75,7 +75,7 @@ pub enum GuestMessage {
     },
     /// Withdraws a [`GuestMessage::Connect`].
     Cancel {
-        /// As in connect.
+        /// The number of the connect request.
         request: u32,
     },
     /// The guest's half, for the other end of the ticket.
@@ -95,7 +95,7 @@ pub enum IntroducerMessage {
     Half(Box<Half>),
     /// Refuses a connect request.
     Refused {
-        /// As in connect.
+        /// The number of the connect request.
         request: u32,
         /// The reason.
         refusal: Refusal,
@@ -117,7 +117,7 @@ pub struct Meeting {
     pub certificate: CertificateText,
     /// The source address of this guest's path, as the introducer sees it.
     pub observed: SocketAddr,
-    /// Both have the same public address, so they may be on one link.
+    /// Whether both nodes have the same public address, and so may be on the same link.
     #[serde(default)]
     pub near: bool,
 }

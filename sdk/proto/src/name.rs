@@ -52,8 +52,8 @@ pub fn folded_name(text: &str) -> String {
     without_final_dot(text).to_ascii_lowercase()
 }
 
-/// Whether somebody who writes this text means the node with this id and name. A text that is an id never is a name: otherwise a node
-/// could take the id of another one for its name, and be taken for it.
+/// Whether `text` refers to the node with this id and name. Text that parses as an id never matches a name,
+/// so that a node can't impersonate another by taking its id as a name.
 #[must_use]
 pub fn means_node(text: &str, id: &NodeId, name: &str) -> bool {
     text.parse::<NodeId>().map_or_else(|_| is_same_name(text, name), |meant| meant == *id)
@@ -165,7 +165,8 @@ impl NamePattern {
         let (pattern, name) = (folded_name(&self.0), folded_name(&name.0));
         let (pattern, name) = (pattern.as_bytes(), name.as_bytes());
         let (mut p, mut n) = (0, 0);
-        // The newest star, and how much of the name it has taken: only that one is ever tried again.
+        // The position of the last `*`, and the end of its match in the name. Backtracking retries only that
+        // `*`.
         let mut star: Option<(usize, usize)> = None;
         while n < name.len() {
             if pattern.get(p) == Some(&b'*') {

@@ -260,7 +260,7 @@ pub struct NatBehavior {
     /// the first few is on the internet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<NatDepth>,
-    /// The server is reached, but by no UDP. Everything else is unknown then.
+    /// Whether the server is reachable, but not over UDP. All other properties are then unknown.
     #[serde(default, skip_serializing_if = "is_false")]
     pub udp_blocked: bool,
 }

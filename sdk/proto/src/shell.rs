@@ -1,4 +1,4 @@
-//! Words of command lines that are printed for a shell.
+//! Quotes the words of command lines that are printed for a shell.
 
 use std::path::Path;
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// Shown in place of a secret.
 pub const HIDDEN: &str = "(hidden)";
-/// Shorter texts are no secret that Meetpoint takes.
+/// The length of the shortest secret that Meetpoint accepts.
 const MIN_SECRET_LEN: usize = 16;
 
 /// The name of a file that holds a secret, unless it looks like the secret itself.

@@ -1,5 +1,5 @@
-//! Deadlines in their order, at most one for each key. The next one is found without a scan, so every pure machine has
-//! this behind its `poll_timeout`.
+//! An ordered timer queue with at most one deadline for each key. The state machines use it to implement
+//! `poll_timeout` without a scan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

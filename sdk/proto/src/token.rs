@@ -23,8 +23,8 @@ const CHECKSUM_LEN: usize = 3;
 const MINTED_LEN: usize = SECRET_LEN + Fingerprint::LEN + CHECKSUM_LEN;
 /// Characters of a minted token, which has 8 bits in each byte and 5 in each character.
 pub const MINTED_TEXT_LEN: usize = PREFIX.len() + (MINTED_LEN * 8).div_ceil(5);
-/// Bytes of a short token that tell the right server. Only a holder of the secret can tell which certificates fit, so an attacker
-/// has one guess each time that somebody uses the token.
+/// Length of the mark that identifies the server in a short token. Only a holder of the secret can check
+/// which certificates match, so an attacker gets one guess for each use of the token.
 const MARK_LEN: usize = 4;
 /// The shortest token that an operator may choose; shorter ones could be guessed.
 pub const MIN_GIVEN_LEN: usize = 16;

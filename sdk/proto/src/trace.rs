@@ -1,6 +1,6 @@
 //! The context of a trace as messages carry it: the value of `traceparent` (W3C Trace Context, section 3.2).
 //!
-//! Only sampled traces travel. A value that can't be read is ignored, and never fails its message.
+//! Only sampled traces are propagated. An invalid value is ignored, and its message is still accepted.
 
 use opentelemetry::Context;
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt as _, TraceFlags, TraceId, TraceState};

@@ -120,7 +120,7 @@ impl LinkKey {
 pub struct Registration {
     /// The cluster's name.
     pub cluster: String,
-    /// The seed key of the server that is asked, so that the message says nothing to another one.
+    /// The recipient's seed key, so that the message can't be replayed to another server.
     pub audience: PublicKey,
     /// The name that the seed wants, and its address.
     pub seed: SeedAddr,

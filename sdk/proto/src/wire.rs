@@ -40,8 +40,8 @@ pub type LeaseAsk = LeaseOperation;
 
 /// This protocol. A server refuses any other with [`Code::ProtocolVersion`].
 pub const PROTOCOL_VERSION: u16 = 1;
-/// The revision of the protocol that this software has. Hello tells the node's, the challenge the server's, so each side
-/// knows what the other one understands. Older software tells none and has revision 0.
+/// The protocol revision of this software. The hello carries the node's and the challenge the server's, so
+/// each side knows what the other understands. Older software sends none, which means revision 0.
 ///
 /// Since revision 1 a server ignores messages of types that it does not know, and the transcript covers hello and
 /// challenge as they were sent ([`crate::join`]), so both may have members that the other side does not know. A node takes
@@ -78,7 +78,7 @@ pub const MAX_OTHER_SITES: usize = 16;
 pub const MAX_TEXT_LEN: usize = 64;
 /// Cluster secrets that a node can hold at once: the one in use, the next, and some that were forgotten.
 pub const MAX_SECRETS: usize = 8;
-/// Things that a node can say it can do.
+/// The maximum number of capabilities that a node may declare.
 pub const MAX_CAPABILITIES: usize = 16;
 /// Entries of a node's metadata.
 pub const MAX_METADATA: usize = 16;
@@ -106,8 +106,8 @@ pub enum ClientMessage {
         /// The node's addresses on the server's relay. At most [`MAX_RELAY_CANDIDATES`].
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         relay: Vec<SocketAddr>,
-        /// Addresses that a router says it leads to the main socket (UPnP, NAT-PMP, PCP): claims, of which those count
-        /// whose IP the server observes. At most [`MAX_MAPPED_CANDIDATES`].
+        /// Addresses that a router claims to forward to the main socket (UPnP, NAT-PMP, PCP). The server
+        /// accepts only those whose IP address it has observed. At most [`MAX_MAPPED_CANDIDATES`].
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         mapped: Vec<SocketAddr>,
     },
@@ -141,7 +141,7 @@ pub enum ClientMessage {
     },
     /// No longer interested in [`ClientMessage::Connect`].
     CancelConnect {
-        /// As in connect.
+        /// The number of the connect request.
         request: u32,
     },
     /// How a ticket ended.
@@ -173,7 +173,7 @@ pub enum ClientMessage {
     },
     /// Answers the server's ping.
     Pong {
-        /// As in ping.
+        /// The ping's sequence number.
         seq: u64,
     },
     /// Asks for a fresh membership certificate, without joining anew. The home server answers
@@ -289,7 +289,7 @@ pub enum ServerMessage {
     },
     /// A connect request ended without introduction.
     ConnectFailed {
-        /// As in connect.
+        /// The number of the connect request.
         request: u32,
         /// The reason.
         refusal: Refusal,
@@ -315,7 +315,7 @@ pub enum ServerMessage {
     },
     /// Answers the node's ping.
     Pong {
-        /// As in ping.
+        /// The ping's sequence number.
         seq: u64,
     },
     /// A fresh membership certificate.
@@ -352,7 +352,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// With the code's own hint.
+    /// Creates a refusal with the code's default hint.
     #[must_use]
     pub fn new(code: Code) -> Self {
         Self { code, hint: code.hint().to_owned(), detail: None, retry_after_ms: None }
@@ -391,7 +391,7 @@ pub struct RevocationText {
     pub id: NodeId,
     /// When the node's last certificate has expired, in seconds since 1970.
     pub until_unix_s: u64,
-    /// By the cluster's key.
+    /// The signature by the cluster's key.
     pub signature: Signature,
 }
 
@@ -411,7 +411,7 @@ pub struct CertificateText {
     /// The member's capabilities, as it reports them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub capabilities: Vec<String>,
-    /// By the cluster's key.
+    /// The signature by the cluster's key.
     pub signature: Signature,
 }
 
@@ -503,7 +503,7 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    /// The refusal that the other side is told.
+    /// The refusal to send to the other side.
     #[must_use]
     pub fn refusal(&self) -> Refusal {
         match self {

@@ -39,8 +39,8 @@ pub struct Changes {
     pub rare: Vec<RareBlock>,
 }
 
-/// The changes from the list `told` to the list `rare`. If that list is not whole, blocks behind its end count as neither rare nor
-/// well: they are reported again when they are in the list.
+/// Compares the last reported list, `told`, with the current list, `rare`. If `rare` is truncated, blocks
+/// beyond its end are reported as neither rare nor recovered until they are listed again.
 #[must_use]
 pub fn changes(told: &[RareBlock], rare: &[RareBlock], is_whole: bool) -> Changes {
     let listed: BTreeSet<&BlockId> = rare.iter().map(|block| &block.block_id).collect();

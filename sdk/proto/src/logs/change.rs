@@ -106,7 +106,7 @@ pub struct Append {
     pub payload: Bytes,
     /// What the entry is about. A compacted log keeps only the newest entry of each key.
     pub key: Option<String>,
-    /// Of all appends with this id only the first counts.
+    /// The deduplication id: only the first append with this id is stored.
     pub id: Option<String>,
     /// The append is refused unless the entry gets this number.
     pub expected: Option<u64>,
@@ -121,7 +121,7 @@ pub struct Keep {
     pub name: String,
     /// The content.
     pub payload: Bytes,
-    /// Of all messages with this member, name and id only the first counts.
+    /// The deduplication id: only the first message with this member, name and id is stored.
     pub id: Option<String>,
     /// How long the message is kept.
     pub keep_ms: u64,

@@ -1,4 +1,4 @@
-//! The address from which a node's class comes.
+//! Decides which address determines a node's class.
 
 use std::net::IpAddr;
 
@@ -43,7 +43,7 @@ pub struct AddressRow {
     pub outcome: AddressOutcome,
 }
 
-/// The address that counts. The last row matches everything else.
+/// The rules for which address determines a node's class. The last row matches everything else.
 pub const ADDRESS: &[AddressRow] = &[
     AddressRow {
         name: "address/named-elsewhere",
@@ -78,7 +78,7 @@ pub fn address(named: Named, seen: AddressClass, own: bool) -> &'static AddressR
     row.unwrap_or(&ADDRESS[ADDRESS.len() - 1])
 }
 
-/// The class of the address that counts for a node.
+/// Classifies the address that determines a node's class.
 ///
 /// `seen` is the address the server sees, `local` the one the node says it uses towards the server,
 /// `declared` its `--node-addr`.

@@ -21,8 +21,8 @@ pub enum StunOutcome {
     Answered,
     /// A dial-back arrived.
     Proven,
-    /// Besides, the node and a peer say that the peer's check arrived from an address to which the node had sent nothing
-    /// for [`super::UNSOLICITED_MS`].
+    /// A dial-back arrived. In addition, the node and a peer report that the peer's check arrived from an
+    /// address to which the node had sent nothing for [`super::UNSOLICITED_MS`].
     Unsolicited,
 }
 

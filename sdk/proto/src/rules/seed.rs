@@ -1,4 +1,4 @@
-//! A seed's class: the user's declaration counts unless the seed's address contradicts it.
+//! Decides a seed's class: the user's declaration applies unless the seed's address contradicts it.
 
 use super::{SeedFacts, fits};
 use crate::addr::AddressClass;

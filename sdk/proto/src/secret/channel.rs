@@ -12,7 +12,7 @@
 //!   connects to. An impostor that answers in place of the server can then test guesses of the secret without asking anybody. That
 //!   is of no use against 256 random bits, but it is against a secret that a person has thought up.
 //!
-//! Only channels of TLS 1.3 count: in older versions two channels can have the same keys.
+//! Only TLS 1.3 is accepted: in older versions two channels can have the same keys.
 
 use super::SecretKey;
 use crate::id::Mac;
@@ -100,7 +100,7 @@ impl ChannelBinding {
         proof.is_ok_and(|proof| keys.iter().any(|key| self.verify(Side::Server, key, &proof)))
     }
 
-    /// In constant time.
+    /// Verifies one side's proof in constant time.
     fn verify(&self, side: Side, key: &SecretKey, proof: &Mac) -> bool {
         hmac::Mac::verify_slice(key.hmac(&self.message(side)), proof.as_bytes()).is_ok()
     }

@@ -101,7 +101,7 @@ pub enum ProfileError {
         "capabilities: at most {MAX_CAPABILITIES} different names of 1 to {MAX_NAME_LEN} letters, digits, '.', '_' or '-'"
     )]
     Capabilities,
-    /// Not a name.
+    /// The named field does not hold a valid name.
     #[error("{0}: 1 to {MAX_NAME_LEN} letters, digits, '.', '_' or '-', starting with a letter or digit")]
     Place(&'static str),
     /// Too many entries, too long, a key that is no name, or a control character.

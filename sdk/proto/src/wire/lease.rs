@@ -1,5 +1,6 @@
-//! Leases: names that at most one node of a cluster holds at a time. Decisions, which are asked for in the same way: values that the nodes
-//! agree on, since the first one that is written under a name stays.
+//! The messages for leases and decisions. A lease is a name that at most one node of a cluster holds at a
+//! time. A decision is a write-once value: the first one written under a name stays. Both are requested in
+//! the same way.
 //!
 //! A node sends [`LeaseRequest`] and gets a [`LeaseAnswer`] with the same number. A lease ends unless it is renewed within its
 //! TTL, which the server counts from the last renewal that it has stored.
@@ -19,7 +20,7 @@ pub const LEASE_TTL_MS: RangeInclusive<u64> = 1_000..=60 * 60 * 1_000;
 pub const MAX_DECISION_BYTES: usize = 255;
 /// Decisions that one request can ask for.
 pub const MAX_DECISIONS_AT_ONCE: usize = 64;
-/// Decisions that one request can have forgotten.
+/// The maximum number of decisions that one request can ask the server to forget.
 pub const MAX_FORGOTTEN: usize = 64;
 /// Decisions are remembered for this long, in milliseconds.
 pub const DECISION_LIFE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
