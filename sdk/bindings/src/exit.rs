@@ -1,4 +1,5 @@
-//! The exit of a process that still has nodes. The kernel sends the rest of a TCP socket's data then; a node has to do so itself.
+//! Handles the exit of a process that still has nodes. The kernel flushes a TCP socket at exit, but a node
+//! has to send its remaining data itself.
 
 use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
 

@@ -114,7 +114,7 @@ async fn send(mut orders: mpsc::UnboundedReceiver<Order>, given_up: Cancellation
                     () = given_up.cancelled() => Err(WriteError::ClosedStream),
                 };
                 drop(stream);
-                // Nobody may wait for it any more.
+                // The caller may have stopped waiting for the result.
                 let _ = done.send(written);
             }
             Operation::Call(call) => call(&mut stream),

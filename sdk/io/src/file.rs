@@ -199,7 +199,7 @@ struct TemporaryPath {
 impl Drop for TemporaryPath {
     fn drop(&mut self) {
         if self.exists {
-            // A leftover does no harm, and nobody can be told of it here.
+            // A leftover file is harmless, and the error can't be reported from here.
             let _ = fs::remove_file(&self.path);
         }
     }

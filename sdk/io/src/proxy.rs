@@ -38,7 +38,8 @@ impl Variables {
         STORED.get().filter(|_| set.is_empty()).cloned().unwrap_or(Self(set))
     }
 
-    /// Gives these variables to a process that has none, such as a service. The first call counts.
+    /// Sets these variables as the default for a process that has none, such as a service. Only the first
+    /// call has an effect.
     pub fn use_by_default(self) {
         let _ = STORED.set(self);
     }

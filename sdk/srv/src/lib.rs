@@ -116,7 +116,7 @@ impl Resolver {
             Some(Target { rank, host, port: srv.port })
         };
         let targets: Vec<Target> = found.iter().filter_map(target).take(MAX_RECORDS).collect();
-        // Without randomness equals are tried in the order in which the name server gave them.
+        // If no randomness is available, targets of equal priority are tried in the name server's order.
         let random = || getrandom::u64().unwrap_or_default();
         let mut ordered = srv::order(targets, |target| target.rank, random);
         ordered.truncate(MAX_TARGETS);

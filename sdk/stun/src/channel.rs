@@ -2,7 +2,7 @@
 
 /// The length of a ChannelData header (RFC 8656, section 12.4).
 pub const CHANNEL_HEADER_LEN: usize = 4;
-/// More than this behind ChannelData is no padding (RFC 8656, section 12.5).
+/// The maximum padding after ChannelData (RFC 8656, section 12.5).
 const MAX_CHANNEL_PADDING: usize = 3;
 
 /// True for the first byte of ChannelData (RFC 8656, section 12; RFC 5766, section 11 for the upper part).

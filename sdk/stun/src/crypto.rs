@@ -132,7 +132,7 @@ pub(crate) fn fingerprint(before: &[u8]) -> [u8; FINGERPRINT_LEN] {
 #[inline]
 fn head_with_length(before: &[u8], value_len: usize) -> [u8; 4] {
     let body_len = before.len() - HEADER_LEN + ATTRIBUTE_HEADER_LEN + value_len;
-    // A datagram is shorter than 64 KiB, and so is what it says of itself.
+    // The length fits 16 bits, because a datagram is shorter than 64 KiB.
     let [high, low] = (body_len as u16).to_be_bytes();
     [before[0], before[1], high, low]
 }

@@ -61,7 +61,7 @@ impl Address {
 }
 
 async fn expect(stream: &mut Stream, secret: u128) -> io::Result<()> {
-    // One comparison of numbers, whose time does not depend on them.
+    // Compare the secrets as integers, in constant time.
     let difference = timeout(HANDSHAKE_TIMEOUT, stream.read_u128()).await?? ^ secret;
     if difference == 0 { Ok(()) } else { Err(ErrorKind::ConnectionRefused.into()) }
 }
