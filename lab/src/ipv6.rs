@@ -50,7 +50,8 @@ impl Lab {
     ///
     /// # Errors
     ///
-    /// See [`LabError`]; the lab stays usable. Without [`Lab::enable_ipv6`] nobody is there to test the link with.
+    /// See [`LabError`]; the lab stays usable. Call [`Lab::enable_ipv6`] first: the test of the link needs an
+    /// IPv6 peer.
     pub fn ipv6_host(&mut self) -> Result<Host, LabError> {
         let site = self.next_site()?;
         let name = self.add_namespace(&format!("six{site}"))?;

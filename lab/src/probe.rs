@@ -47,7 +47,7 @@ pub enum Dependence {
 pub enum Allocator {
     /// The host's own port, for every destination.
     Preserving,
-    /// One other port for every destination.
+    /// The NAT rewrites the port, and uses the same one for all destinations.
     Rewriting,
     /// Each destination gets the port after the one before.
     Sequential,
@@ -235,7 +235,7 @@ impl PublicSockets {
     }
 }
 
-/// Sends from one socket to another and tells where the receiver saw it come from.
+/// Sends from one socket to another, and returns the source address that the receiver saw.
 pub(super) fn sighting(near: &UdpSocket, far: &UdpSocket) -> Result<SocketAddrV4, ProbeError> {
     near.send_to(b"sighting", far.local_addr()?)?;
     expect(far, b"sighting", "a packet towards the public network")
@@ -293,7 +293,7 @@ fn classify_ports(local: u16, mut ports: Vec<u16>) -> Allocator {
     if ports.len() == 1 {
         return Allocator::Rewriting;
     }
-    // One step of many may break a sequence, where its pool starts over.
+    // A sequential allocator may have one gap, where its port pool wraps around.
     let breaks = ports.windows(2).filter(|pair| pair[0].checked_add(1) != Some(pair[1])).count();
     let lowest = ports.iter().min().copied().unwrap_or_default();
     let highest = ports.iter().max().copied().unwrap_or_default();

@@ -304,8 +304,8 @@ impl Process {
         kill(Pid::from_raw(pid), Signal::SIGTERM).map_err(|errno| io(errno.into()))
     }
 
-    /// Gives the reader of standard error the moment it needs to take in what an ended child left in the pipe. A
-    /// grandchild may hold the pipe open for ever, so it gets no more than that.
+    /// Waits briefly for the reader thread to drain the standard error of a child that has exited. The wait
+    /// is bounded, because a grandchild may keep the pipe open.
     fn finish_stderr(&self) {
         let deadline = Instant::now() + STDERR_TIMEOUT;
         while self.stderr_reader.as_ref().is_some_and(|reader| !reader.is_finished())

@@ -10,8 +10,8 @@ use std::net::{SocketAddrV4, UdpSocket};
 use super::Host;
 use super::probe::{ProbeError, bind, expect, sighting, sources_until};
 
-/// Rounds in which both send. After the first, each has heard what it can hear; after the second, each has answered
-/// that; the third shows that nothing changes any more.
+/// Rounds in which both hosts send. The first delivers the packets that can pass, the second their replies,
+/// and the third confirms that the result is stable.
 const ROUNDS: usize = 3;
 
 const PUNCH: &[u8] = b"punch";
@@ -20,23 +20,23 @@ const SETTLED: &[u8] = b"settled";
 /// The hosts that send in an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Senders {
-    /// Only the first host, as if the second knew nothing of the attempt.
+    /// Only the first host sends, as if the second knew nothing of the attempt.
     FirstOnly,
-    /// Both, the first host leading.
+    /// Both hosts send, beginning with the first.
     Both,
 }
 
 /// The result of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Outcome {
-    /// Where the first host heard the second from.
+    /// The second host's source address, as the first host saw it.
     pub first_heard: Option<SocketAddrV4>,
-    /// Where the second host heard the first from.
+    /// The first host's source address, as the second host saw it.
     pub second_heard: Option<SocketAddrV4>,
 }
 
 impl Outcome {
-    /// Whether each heard the other, which is a direct path.
+    /// Whether each host received a packet from the other, so that they have a direct path.
     #[must_use]
     pub const fn is_direct(&self) -> bool {
         self.first_heard.is_some() && self.second_heard.is_some()
