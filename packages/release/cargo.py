@@ -44,7 +44,7 @@ def clippy(system: System) -> None:
     """Lints the program and all of our crates below it. This links nothing, so it needs no SDK of Apple's."""
     command = ["cargo", "clippy"] if system.os == "windows" else ["cargo-zigbuild", "clippy"]
     env = toolchain(system, system.target)
-    run(*command, "--locked", "--package", "meetpoint-cli", "--target", system.target, "--", "-D", "warnings", env=env)
+    run(*command, "--locked", "--profile=test", "--package", "meetpoint-cli", "--target", system.target, "--", "-D", "warnings", env=env)
 
 
 @functools.cache
@@ -58,7 +58,9 @@ def build(release: Release, system: System, target: str, selection: list[str], d
     triple = target.split(".")[0]
     env = toolchain(system, triple)
     command = ["cargo", "build" if system.os == "windows" else "zigbuild", "--locked", *selection, "--target", target]
-    if not release.is_dev:
+    if release.is_dev:
+        command += ["--profile", "test"]
+    else:
         flags = [f"--remap-path-prefix={path}={name}" for path, name in build_paths().items()]
         flags += ["-Clink-arg=-Wl,--no-insert-timestamp"] if system.os == "windows" else []
         command += ["--release", "--config", f"target.{triple}.rustflags={json.dumps(flags, ensure_ascii=False)}"]

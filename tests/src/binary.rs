@@ -28,7 +28,7 @@ fn build() -> PathBuf {
     // Test executables lie in target/PROFILE/deps, the benchmark and the binary one folder up.
     let own = std::env::current_exe().expect("a test executable");
     let folder = own.ancestors().skip(1).find(|folder| !folder.ends_with("deps")).expect("target/PROFILE");
-    let profile = folder.file_name().filter(|name| *name != "debug").unwrap_or("dev".as_ref());
+    let profile = folder.file_name().filter(|name| *name != "debug").unwrap_or("test".as_ref());
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--quiet", "--package", "meetpoint-cli", "--bin", "meetpoint", "--profile"]);
     assert!(cargo.arg(profile).status().expect("cargo runs").success(), "the binary does not build");

@@ -234,7 +234,14 @@ fn machine(home: &Path) -> Command {
 fn the_readme_runs() {
     // `cargo test` builds the examples, unless it is given a package or a target.
     if !meetpoint().with_file_name("examples/hello").exists() {
-        succeeds(Command::new(env!("CARGO")).args(["build", "--package", "meetpoint", "--example", "hello"]));
+        succeeds(Command::new(env!("CARGO")).args([
+            "build",
+            "--profile=test",
+            "--package",
+            "meetpoint",
+            "--example",
+            "hello",
+        ]));
     }
     check("README.md");
 }
