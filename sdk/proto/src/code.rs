@@ -60,7 +60,7 @@ codes! {
     /// Not a valid name.
     BadName = "bad_name", "the name is not allowed; use 1 to 63 letters, digits, '.', '_' or '-', starting with a letter or digit";
     /// No cluster of that name.
-    UnknownCluster = "unknown_cluster", "the server has no cluster of this name; check it, and its capitals: `meetpoint status` lists the clusters";
+    UnknownCluster = "unknown_cluster", "the server has no cluster of this name; check its spelling: `meetpoint status` lists the clusters";
     /// Another node holds the name.
     NameTaken = "name_taken", "another node has this name; choose another name, use the key of the node that has it, or, if this machine takes its place, have the operator run `meetpoint nodes replace NAME`";
     /// The signature does not fit the challenge.
@@ -122,9 +122,9 @@ codes! {
     /// The cluster has another type than the node insists on.
     ClusterTypeMismatch = "cluster_type_mismatch", "the cluster has another network type than the node insists on; do not insist on one, or join another cluster";
     /// Rules: a public seed in a private cluster.
-    PublicSeedInPrivateCluster = "public_seed_in_private_cluster", "a PRIVATE cluster can't have a public seed; make the cluster DYNAMIC, or leave the seed out";
+    PublicSeedInPrivateCluster = "public_seed_in_private_cluster", "a PRIVATE cluster can't have a public seed; use a DYNAMIC cluster, or leave the seed out";
     /// Rules: a public cluster needs public, reachable seeds only.
-    BadSeedInPublicCluster = "bad_seed_in_public_cluster", "a seed of this PUBLIC cluster is not public and reachable; give its public address, or make the cluster DYNAMIC";
+    BadSeedInPublicCluster = "bad_seed_in_public_cluster", "a seed of this PUBLIC cluster is not public and reachable; give its public address, or use a DYNAMIC cluster";
     /// Rules: a public cluster without any seed.
     NoSeedInPublicCluster = "no_seed_in_public_cluster", "a PUBLIC cluster needs a public seed; give one as NAME@HOST:PORT";
     /// A seed's host has no address.

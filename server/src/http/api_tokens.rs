@@ -87,7 +87,7 @@ pub(super) async fn list(Caller(caller): Caller, State(app): State<App>) -> Json
 /// Replaces a token of the REST interface.
 ///
 /// The present one stays valid for `overlap_s`, so that other programs can be given the new one; an older one does not. Streams that were
-/// opened with a token go on.
+/// opened with a token end with it.
 #[utoipa::path(
     post, path = "/v1/api-tokens/{role}", tag = "api-tokens", operation_id = "replace_api_token", security(("admin" = [])),
     params(("role" = String, Path, description = "`admin` or `viewer`")),
