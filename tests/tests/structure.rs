@@ -120,7 +120,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "sdk/agent/src",
         &[
-            "api counters keepalive requests stun synthetic testing",
+            "api counters keepalive requests small stun synthetic testing",
             "backoff network route",
             "env",
             "control leases nat path",

@@ -176,7 +176,7 @@ impl Agent {
     /// The addresses at which a server has last observed this node, one for each family at most. They outlast the loss of the server.
     #[must_use]
     pub fn observed_addrs(&self) -> Vec<SocketAddr> {
-        self.nat.observed().into_values().collect()
+        self.nat.observed().values().copied().collect()
     }
 
     /// The TLS identity of the relay to which streams are opened, if it is not that of the control channel.

@@ -60,6 +60,7 @@ mod path;
 mod relay;
 mod requests;
 mod route;
+mod small;
 mod stun;
 mod synthetic;
 #[cfg(test)]

@@ -6,6 +6,7 @@ use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::wire::MAX_HOST_CANDIDATES;
 
 use crate::api::Interface;
+use crate::small;
 
 /// Addresses beyond this are ignored: no machine that needs them all has candidates to spare.
 const MAX_INTERFACES: usize = 64;
@@ -110,7 +111,7 @@ impl Network {
         for ip in self.interfaces.iter().map(|interface| interface.ip).filter(|ip| fits(*ip)) {
             addrs.extend(with_port(ip).filter(|addr| !addrs.contains(addr)));
         }
-        addrs.sort_by_key(|addr| addr.ip() != reach.local);
+        small::sort_by_key(&mut addrs, |addr| addr.ip() != reach.local);
         addrs.truncate(MAX_HOST_CANDIDATES);
         addrs
     }

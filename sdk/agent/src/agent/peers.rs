@@ -2,7 +2,7 @@
 //!
 //! Nothing is sent to a peer without a ticket. A ticket counts once, and only with a certificate by the cluster's key.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -18,6 +18,7 @@ use super::{Agent, Timer};
 use crate::api::{Base, CandidatePair, Event, Output, PathKind, Socket};
 use crate::path::{self, Context, Input, Introduced, PathAgent, Reason, TicketKeys};
 use crate::requests::Purpose;
+use crate::small::{SmallMap, SmallSet};
 use crate::stun::{Datagram, Key};
 
 /// Peers with a path or a ticket.
@@ -63,7 +64,7 @@ impl Peer {
 /// The running tickets, and the ids of used ones.
 #[derive(Debug, Default)]
 pub(super) struct Tickets {
-    running: BTreeMap<TicketId, NodeId>,
+    running: SmallMap<TicketId, NodeId>,
     used: BTreeSet<TicketId>,
     order: VecDeque<TicketId>,
 }
@@ -395,7 +396,7 @@ impl Agent {
         }
     }
 
-    fn used_sockets(&self) -> BTreeSet<u16> {
+    fn used_sockets(&self) -> SmallSet<u16> {
         self.peers.values().flat_map(|peer| peer.path.extra_sockets()).collect()
     }
 

@@ -1,6 +1,5 @@
 //! Acts on the results of the node's allocations, and takes the checks that arrive through them.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -10,6 +9,7 @@ use super::{Agent, Peer};
 use crate::api::{CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
 use crate::relay::{self, Demand, News, Relays, Use};
+use crate::small::SmallMap;
 use crate::stun::{Class, Datagram, Method};
 
 impl Agent {
@@ -65,11 +65,11 @@ impl Agent {
 
     /// How paths and requests depend on allocations.
     fn relay_demand(&self) -> Demand {
-        let mut uses = BTreeMap::new();
+        let mut uses = SmallMap::default();
         for id in self.relays.ids() {
             for Peer { path, .. } in self.peers.values().filter(|peer| peer.path.uses(id)) {
                 let used = if path.depends_on(id) { Use::Needed } else { Use::Replaceable };
-                let most = uses.entry(id).or_insert(used);
+                let most = uses.get_or_insert(id, used);
                 *most = used.max(*most);
             }
         }

@@ -23,6 +23,7 @@ use meetpoint_proto::{
 use super::{Agent, Peer, Timer};
 use crate::api::Output;
 use crate::env::millis;
+use crate::small::SmallMap;
 
 /// Introducers at once. More would hardly know other peers, and each costs a connection.
 const MAX_INTRODUCERS: usize = 4;
@@ -82,9 +83,9 @@ pub(super) struct Rendezvous {
     /// This node's class, as the server has said.
     own_class: Option<(NetworkClass, Evidence)>,
     observed: Option<SocketAddr>,
-    given: BTreeMap<TicketId, Given>,
-    by_introducer: BTreeMap<NodeId, FixedWindow>,
-    by_peer: BTreeMap<NodeId, FixedWindow>,
+    given: SmallMap<TicketId, Given>,
+    by_introducer: SmallMap<NodeId, FixedWindow>,
+    by_peer: SmallMap<NodeId, FixedWindow>,
 }
 
 impl Rendezvous {
@@ -117,9 +118,9 @@ impl Rendezvous {
 }
 
 /// Counts a half for `node`. Returns `false` if it has had `max` in its window. Drops the entries whose window has ended.
-fn spend(table: &mut BTreeMap<NodeId, FixedWindow>, now: Instant, node: NodeId, max: u32) -> bool {
+fn spend(table: &mut SmallMap<NodeId, FixedWindow>, now: Instant, node: NodeId, max: u32) -> bool {
     table.retain(|_, window| window.is_open(now));
-    table.entry(node).or_insert(FixedWindow::new(max, RATE_WINDOW)).take(now).is_ok()
+    table.get_or_insert(node, FixedWindow::new(max, RATE_WINDOW)).take(now).is_ok()
 }
 
 impl Agent {
@@ -180,8 +181,8 @@ impl Agent {
         let peers = self.peers.keys().filter(|peer| {
             is_direct(peer) && class(peer) != Some(false) && !self.rendezvous.introducers.contains_key(*peer)
         });
-        let mut peers: Vec<NodeId> = peers.copied().collect();
-        peers.sort_by_key(|peer| (class(peer).is_none(), *peer));
+        let (reachable, unknown): (Vec<NodeId>, Vec<NodeId>) =
+            peers.copied().partition(|peer| class(peer).is_some());
         for (peer, state) in over {
             self.rendezvous.introducers.remove(&peer);
             if !matches!(state, State::Resting { .. }) {
@@ -190,7 +191,7 @@ impl Agent {
         }
         let is_asked = |state: &&State| !matches!(state, State::Resting { .. });
         let asked = self.rendezvous.introducers.values().filter(is_asked).count();
-        for peer in peers.into_iter().take(MAX_INTRODUCERS.saturating_sub(asked)) {
+        for peer in reachable.into_iter().chain(unknown).take(MAX_INTRODUCERS.saturating_sub(asked)) {
             self.rendezvous.introducers.insert(peer, State::Opening);
             self.env.push(Output::OpenIntroducer { peer });
         }

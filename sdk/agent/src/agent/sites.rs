@@ -12,6 +12,7 @@ use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
 use crate::api::UNKNOWN_SERVER_IP;
 use crate::control::Welcomed;
 use crate::network::Network;
+use crate::small;
 use crate::{nat, relay};
 
 /// STUN servers accepted of one site. The protocol has one for each address family.
@@ -48,8 +49,10 @@ impl Sites {
         }
         let rank =
             |server: &StunServer| (!addr::is_public(server.primary.ip()), server.primary.ip() != control);
-        sites.endpoints.sort_by_key(|endpoint| rank(&endpoint.server));
-        sites.relays.sort_by_key(|relay| (relay.stun.is_empty(), relay.stun.iter().map(rank).min()));
+        small::sort_by_key(&mut sites.endpoints, |endpoint| rank(&endpoint.server));
+        small::sort_by_key(&mut sites.relays, |relay| {
+            (relay.stun.is_empty(), relay.stun.iter().map(rank).min())
+        });
         sites
     }
 
@@ -77,7 +80,7 @@ impl Sites {
             (self.is_unreachable(relay), is_private(relay), relay.stun.iter().all(is_other))
         });
         let mut relay = best?.clone();
-        relay.stun.sort_by_key(is_other);
+        small::sort_by_key(&mut relay.stun, is_other);
         Some(relay)
     }
 

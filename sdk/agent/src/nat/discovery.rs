@@ -21,7 +21,6 @@
 //!
 //! Results cover only the tests that the server's addresses allow; the other fields stay `None`.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -33,6 +32,7 @@ use super::allocator;
 use crate::api::{Event, Output};
 use crate::env::{Env, whole_seconds};
 use crate::network::Network;
+use crate::small::SmallMap;
 use crate::stun::{self, Class, Datagram, TransactionId};
 
 /// When copies of a test's request are sent, counted from the first. Silence is an answer here, so
@@ -126,8 +126,8 @@ pub(crate) struct Discovery {
     local_port: Option<u16>,
     /// Further sockets asked for.
     more_sockets: usize,
-    running: BTreeMap<Test, Running>,
-    outcomes: BTreeMap<Test, Outcome>,
+    running: SmallMap<Test, Running>,
+    outcomes: SmallMap<Test, Outcome>,
     rtt: Option<Duration>,
     /// The address under which the internet sees the first socket, if a NAT has given it.
     external: Option<IpAddr>,
@@ -160,8 +160,8 @@ impl Discovery {
             phase: Phase::Done,
             local_port: None,
             more_sockets: 0,
-            running: BTreeMap::new(),
-            outcomes: BTreeMap::new(),
+            running: SmallMap::default(),
+            outcomes: SmallMap::default(),
             rtt: None,
             external: None,
             found: NatBehavior::default(),

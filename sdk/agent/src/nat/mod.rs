@@ -17,7 +17,7 @@ mod failover;
 mod lifetime;
 mod observer;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -29,6 +29,7 @@ use meetpoint_proto::{Mapping, NatBehavior};
 use crate::api::Output;
 use crate::env::{Env, whole_seconds};
 use crate::network::Network;
+use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram};
 use dial_back::DialBacks;
 use discovery::Discovery;
@@ -82,11 +83,11 @@ pub(crate) struct Nat {
     /// None while the node is no member, and in a private cluster: nothing is asked then.
     servers: Option<Servers>,
     /// By family: IPv6 or not.
-    observers: BTreeMap<bool, Failover>,
+    observers: SmallMap<bool, Failover>,
     /// The server that observes the node: by IPv4, unless only IPv6 gets answers.
     current: Option<SocketAddr>,
     /// What earlier observers saw last, by family.
-    formerly_observed: BTreeMap<bool, SocketAddr>,
+    formerly_observed: SmallMap<bool, SocketAddr>,
     dial_backs: DialBacks,
     discovery: Option<Discovery>,
     /// Discoveries started since the network was last another one.
@@ -150,10 +151,10 @@ impl Nat {
     }
 
     /// The last mapping of the main socket that a server has seen, by family.
-    pub(crate) fn observed(&self) -> BTreeMap<bool, SocketAddr> {
+    pub(crate) fn observed(&self) -> SmallMap<bool, SocketAddr> {
         let present =
             self.observers.iter().filter_map(|(ipv6, observer)| Some((*ipv6, observer.current().mapped()?)));
-        self.formerly_observed.clone().into_iter().chain(present).collect()
+        self.formerly_observed.iter().map(|(ipv6, addr)| (*ipv6, *addr)).chain(present).collect()
     }
 
     /// The ports that the router leads to the main socket.
@@ -200,7 +201,7 @@ impl Nat {
             let endpoints = list.iter().filter(|endpoint| endpoint.server.primary.is_ipv6() == ipv6);
             if let Some(failover) = Failover::new(now, endpoints.cloned().collect()) {
                 self.current.get_or_insert(failover.server().primary);
-                self.observers.entry(ipv6).or_insert(failover);
+                self.observers.get_or_insert(ipv6, failover);
             }
         }
         if self.observers.len() > before {
@@ -349,8 +350,8 @@ impl Nat {
 
     /// Observes the mappings whose last observation is older than `since`, with a small tolerance.
     pub(crate) fn suspect_unseen(&mut self, now: Instant, since: Instant) {
-        let mut current = self.observers.values().map(Failover::current);
-        if !current.all(|observer| observer.has_looked_since(since, MAX_OBSERVATION_AGE)) {
+        let current = || self.observers.values().map(Failover::current);
+        if !current().all(|observer| observer.has_looked_since(since, MAX_OBSERVATION_AGE)) {
             self.suspect(now);
         }
     }
@@ -409,8 +410,8 @@ impl Nat {
 
     /// Notes which server observes the node. The way to another one may lead through other NATs, so the discovery begins again.
     fn review_server(&mut self, env: &mut Env, network: &Network, now: Instant) {
-        let mut observers = self.observers.values().map(Failover::current);
-        let Some(server) = observers.find(|observer| !observer.is_silent()).map(Observer::server) else {
+        let observers = || self.observers.values().map(Failover::current);
+        let Some(server) = observers().find(|observer| !observer.is_silent()).map(Observer::server) else {
             return;
         };
         if self.current.replace(server).is_some_and(|former| former != server) {

@@ -1,7 +1,7 @@
 //! The state that the paths of one node share, and the facts about the node that they need. The owner of the paths
 //! passes it in.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use super::sockets::Sockets;
 use crate::api::{AllocationId, Base, CandidatePair};
 use crate::counters::Counters;
 use crate::network::Network;
+use crate::small::{SmallMap, SmallSet};
 use crate::stun::TransactionId;
 
 /// Checks remembered. An answer is worthless after 8,192 newer checks.
@@ -94,9 +95,9 @@ impl SentChecks {
 /// The relayed addresses that this node has, as far as paths use them.
 #[derive(Debug, Default)]
 pub(crate) struct Allocations {
-    pub(crate) granted: BTreeMap<AllocationId, Allocation>,
+    pub(crate) granted: SmallMap<AllocationId, Allocation>,
     /// Pairs with a channel, in which data can go.
-    pub(crate) channels: BTreeSet<CandidatePair>,
+    pub(crate) channels: SmallSet<CandidatePair>,
     /// Where the server relays; none if it does not, or not for this cluster.
     pub(crate) servers: Vec<IpAddr>,
 }

@@ -5,7 +5,6 @@
 //! enough is taken as a **detour**. It is left as soon as it is silent or no longer quicker, which costs nothing: the path's own
 //! pair is kept all the while.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
@@ -13,6 +12,7 @@ use meetpoint_proto::NodeId;
 use super::{Output, PathAgent, Timer};
 use crate::api::{Base, CandidatePair, Path};
 use crate::path::Context;
+use crate::small::SmallMap;
 use crate::synthetic::SyntheticAddr;
 
 /// Carriers that are measured at the same time. Others have their turn when one of these is silent.
@@ -59,7 +59,7 @@ impl Route {
 #[derive(Debug, Default)]
 pub(super) struct Detours {
     /// The routes, by carrier.
-    routes: BTreeMap<NodeId, Route>,
+    routes: SmallMap<NodeId, Route>,
     taken: Option<NodeId>,
     after: Duration,
 }
@@ -87,7 +87,7 @@ impl Detours {
             if self.routes.values().filter(|route| route.is_measured()).count() >= MAX_MEASURED_CARRIERS {
                 break;
             }
-            self.routes.entry(*carrier).or_insert_with(|| Route::new(now));
+            self.routes.get_or_insert(*carrier, Route::new(now));
         }
     }
 

@@ -4,11 +4,12 @@
 //! in its checks and answers; the other side's checks then carry the beginning of their sender's id only. The key identifies the
 //! receiver and authenticates the sender. Nodes that do not know short names get the long form.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use meetpoint_proto::{NodeId, TicketId};
 
+use crate::small::SmallSet;
 use crate::stun::{CheckName, Datagram, Key, TransactionId};
 
 /// Tickets whose keys are kept: both sides may have asked at once, and each side may have seen
@@ -40,7 +41,7 @@ pub(super) struct Keys {
     tickets: VecDeque<TicketKeys>,
     /// The newest ticket under which a check of this node was answered: the peer has it for certain.
     proven: Option<TicketId>,
-    seen: BTreeSet<TransactionId>,
+    seen: SmallSet<TransactionId>,
     seen_order: VecDeque<TransactionId>,
 }
 
@@ -51,7 +52,7 @@ impl Keys {
             takes_short_names: false,
             tickets: VecDeque::new(),
             proven: None,
-            seen: BTreeSet::new(),
+            seen: SmallSet::default(),
             seen_order: VecDeque::new(),
         }
     }

@@ -43,16 +43,17 @@ mod tests;
 mod tickets;
 mod validation;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::wire::{Candidate, PortWindow, TicketOutcome};
-use meetpoint_proto::{NatBehavior, NodeId, TicketId, Timers};
+use meetpoint_proto::{NatBehavior, NodeId, TicketId};
 
 use crate::api::{AllocationId, BackoffConfig, CandidatePair, DataLoss, Path, PathKind};
 use crate::backoff::Backoff;
+use crate::small::{SmallMap, SmallTimers};
 use crate::stun::Datagram;
 use black_hole::Detector;
 pub(crate) use context::{Allocation, Allocations, Budget, Context};
@@ -223,7 +224,7 @@ pub(crate) struct PathAgent {
     peer: NodeId,
     keys: Keys,
     pairs: Pairs,
-    tickets: BTreeMap<TicketId, Punch>,
+    tickets: SmallMap<TicketId, Punch>,
     validation: Option<PathValidation>,
     /// When a new connection may next cause a validation.
     next_reuse_validation: Option<Instant>,
@@ -239,7 +240,7 @@ pub(crate) struct PathAgent {
     settles_for_relay: bool,
     /// The peer's NAT lets in nothing from an address and port that the peer has not sent to, as far as was known then.
     is_strict: bool,
-    timers: Timers<Timer>,
+    timers: SmallTimers<Timer>,
     outputs: VecDeque<Output>,
 }
 
@@ -250,7 +251,7 @@ impl PathAgent {
             peer,
             keys: Keys::new(own, peer),
             pairs: Pairs::new(own < peer),
-            tickets: BTreeMap::new(),
+            tickets: SmallMap::default(),
             validation: None,
             next_reuse_validation: None,
             tried_private: Vec::new(),
@@ -260,7 +261,7 @@ impl PathAgent {
             is_held: false,
             settles_for_relay: false,
             is_strict: false,
-            timers: Timers::new(),
+            timers: SmallTimers::default(),
             outputs: VecDeque::new(),
         }
     }
@@ -426,7 +427,7 @@ impl PathAgent {
         self.report_black_holes(now);
         self.timers.set(Timer::Consent, self.pairs.deadline());
         if self.is_over() {
-            self.timers = Timers::new();
+            self.timers = SmallTimers::default();
             self.validation = None;
             (self.upgrades, self.detours) = (None, Detours::default());
             if self.pairs.forget_heard() {

@@ -9,14 +9,15 @@
 
 mod avoidance;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::{Timers, addr};
+use meetpoint_proto::addr;
 
 use super::detours::is_worth_it;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
+use crate::small::{SmallMap, SmallSet, SmallTimers};
 use crate::stun::Avoidance;
 use avoidance::Penalty;
 
@@ -118,7 +119,7 @@ pub(super) struct Pairs {
     is_lower: bool,
     /// Data was lost over UDP, so only pairs over a stream are good.
     avoids_udp: bool,
-    valid: BTreeMap<CandidatePair, Valid>,
+    valid: SmallMap<CandidatePair, Valid>,
     selected: Option<CandidatePair>,
     reported: Option<Path>,
     elapsed: Duration,
@@ -127,12 +128,12 @@ pub(super) struct Pairs {
     /// Data flows until then, as far as the shell has said.
     busy_until: Option<Instant>,
     /// The peer's own relayed addresses.
-    relays: BTreeSet<SocketAddr>,
+    relays: SmallSet<SocketAddr>,
     /// The peer's own addresses at a relay's IP. It has some if it is behind the same NAT as the relay.
     beside_relay: Vec<SocketAddr>,
     /// The pairs on which keyed checks of the peer came, the newest first.
     heard: VecDeque<CandidatePair>,
-    consent: Timers<CandidatePair>,
+    consent: SmallTimers<CandidatePair>,
 }
 
 impl Pairs {
@@ -246,20 +247,23 @@ impl Pairs {
         let is_double =
             matches!(answer.pair.base, Base::Relay(_)) && self.relays.contains(&answer.pair.remote);
         let drops_long_packets = self.is_suspect(answer.pair);
-        let pair = self.valid.entry(answer.pair).or_insert(Valid {
-            kind,
-            is_double,
-            smoothed: rtt,
-            newest: rtt,
-            seen_at: None,
-            unanswered: 0,
-            quicker_since: None,
-            is_ready: false,
-            is_stream: answer.is_stream,
-            drops_long_packets,
-            own_avoidance: None,
-            peer_avoidance: None,
-        });
+        let pair = self.valid.get_or_insert(
+            answer.pair,
+            Valid {
+                kind,
+                is_double,
+                smoothed: rtt,
+                newest: rtt,
+                seen_at: None,
+                unanswered: 0,
+                quicker_since: None,
+                is_ready: false,
+                is_stream: answer.is_stream,
+                drops_long_packets,
+                own_avoidance: None,
+                peer_avoidance: None,
+            },
+        );
         pair.peer_avoidance = answer.peer_avoidance;
         (pair.kind, pair.is_double) = (kind, is_double);
         pair.is_ready |= answer.is_ready;
@@ -289,9 +293,9 @@ impl Pairs {
 
     /// Selects a pair that has long been a little quicker than the selected one.
     fn compare(&mut self, now: Instant, pair: CandidatePair) {
-        let selected = self.selected.and_then(|selected| self.valid.get_key_value(&selected));
+        let selected = self.selected.and_then(|selected| Some((selected, self.valid.get(&selected)?)));
         let Some((rank, trip, lead)) = selected.map(|(place, valid)| {
-            (valid.rank(), valid.smoothed, handicap(&pair).saturating_sub(handicap(place)))
+            (valid.rank(), valid.smoothed, handicap(&pair).saturating_sub(handicap(&place)))
         }) else {
             return;
         };

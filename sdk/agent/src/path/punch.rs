@@ -8,16 +8,14 @@
 //!
 //! Only the schedule is here. Keys, messages and valid pairs are not.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-
-use meetpoint_proto::Timers;
 
 use super::guesses::{Flow, Guesses};
 use super::plan::Plan;
 use crate::api::{CandidatePair, PathKind};
+use crate::small::{SmallMap, SmallTimers};
 
 /// Intervals between the checks to one target: quick while both sides open their NATs, then as often as a lossy link needs; the
 /// last one repeats until the ticket expires.
@@ -86,8 +84,8 @@ pub(super) struct Punch {
     unnamed: usize,
     /// The addresses that were named for the peer.
     named: Vec<SocketAddr>,
-    targets: BTreeMap<CandidatePair, Target>,
-    due: Timers<CandidatePair>,
+    targets: SmallMap<CandidatePair, Target>,
+    due: SmallTimers<CandidatePair>,
     /// How the two sides reach each other.
     pub(super) plan: Plan,
     /// This node's NAT assigns ports in sequence, so this ticket outdates the last known port.
@@ -119,8 +117,8 @@ impl Punch {
             sent: 0,
             unnamed: 0,
             named: Vec::new(),
-            targets: BTreeMap::new(),
-            due: Timers::new(),
+            targets: SmallMap::default(),
+            due: SmallTimers::default(),
             plan: Plan::Checks,
             counts_on: false,
             guesses: None,
@@ -134,7 +132,7 @@ impl Punch {
     pub(super) fn add_candidates(&mut self, start: Instant, candidates: &[CandidatePair]) {
         let mut at = start;
         for &candidate in candidates.iter().take(MAX_CANDIDATES) {
-            self.targets.entry(candidate).or_default();
+            self.targets.get_or_insert(candidate, Target::default());
             self.due.set(candidate, Some(at));
             at += CANDIDATE_INTERVAL;
         }
@@ -175,7 +173,7 @@ impl Punch {
 
     /// Stops all checks but those that the peer's own checks trigger.
     pub(super) fn fall_silent(&mut self) {
-        self.due = Timers::new();
+        self.due = SmallTimers::default();
         self.is_told_elsewhere = true;
         self.openers.clear();
         self.held.clear();
@@ -234,7 +232,7 @@ impl Punch {
             if self.targets.len() >= 2 * MAX_NAMED_ADDRESSES && !self.targets.contains_key(&pair) {
                 return;
             }
-            if !self.targets.entry(pair).or_default().verified {
+            if !self.targets.get_or_insert(pair, Target::default()).verified {
                 self.due.set(pair, Some(at));
                 at += CANDIDATE_INTERVAL;
             }
@@ -314,14 +312,13 @@ impl Punch {
             }
         }
         let most = if self.guesses.is_some() { MAX_UNNAMED_SOURCES_GUESSED } else { MAX_UNNAMED_SOURCES };
-        let target = match self.targets.entry(pair) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(_) if self.unnamed >= most => return,
-            Entry::Vacant(unknown) => {
-                self.unnamed += 1;
-                unknown.insert(Target::default())
+        if !self.targets.contains_key(&pair) {
+            if self.unnamed >= most {
+                return;
             }
-        };
+            self.unnamed += 1;
+        }
+        let target = self.targets.get_or_insert(pair, Target::default());
         if self.is_unhurried && target.sent > 0 {
             // A check of a moment ago may have got through as well, and if not the schedule goes on.
             return;

@@ -3,10 +3,12 @@
 //! One ticket guesses at a time. So a node's guesses stay within one schedule's pace, and its descriptors within one
 //! plan's number, however many tickets a server mints.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::{NodeId, TicketId};
+
+use crate::small::SmallSet;
 
 /// How long all sockets stay open once the peer was reached: it checks the one that it selects within that time.
 const SOCKET_LINGER_TIME: Duration = Duration::from_secs(7);
@@ -21,7 +23,7 @@ const MAX_FAILED_PEERS: usize = 1_024;
 #[derive(Debug, Default)]
 pub(crate) struct Sockets {
     guessing: Option<(NodeId, TicketId)>,
-    open: BTreeSet<u16>,
+    open: SmallSet<u16>,
     /// Until then the peer may show which socket it selects.
     stay_open: Option<Instant>,
     next: u16,
@@ -87,9 +89,9 @@ impl Sockets {
     }
 
     /// Closes all sockets but the used ones. Returns the sockets that stay open, if that has changed.
-    pub(crate) fn close_others(&mut self, used: &BTreeSet<u16>) -> Option<Vec<u16>> {
+    pub(crate) fn close_others(&mut self, used: &SmallSet<u16>) -> Option<Vec<u16>> {
         self.stay_open = None;
-        if self.open.is_subset(used) {
+        if self.open.iter().all(|number| used.contains(number)) {
             return None;
         }
         self.open.retain(|number| used.contains(number));

@@ -19,7 +19,6 @@
 //! A pair that can only be relayed is not introduced anew because of another mapping: an allocation follows its client
 //! (RFC 8016), and the other side of a relay is let in by its IP address.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::TicketId;
@@ -28,6 +27,7 @@ use super::context::Context;
 use super::pairs::{DOUBTFUL_UNANSWERED, SUSPICIOUS_UNANSWERED};
 use super::{Output, PathAgent, Reason, Timer};
 use crate::api::{Base, CandidatePair, PathKind};
+use crate::small::SmallSet;
 
 /// Checks of each pair while data flows. A good pair survives with 25 % loss each way in 98 of 100 cases, and if not,
 /// it comes back with the peer's next check.
@@ -47,7 +47,7 @@ const MIN_REUSE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct PathValidation {
     /// Pairs that have not answered since.
-    silent: BTreeSet<CandidatePair>,
+    silent: SmallSet<CandidatePair>,
     cause: Cause,
     since: Instant,
     ticket: TicketId,
@@ -143,7 +143,7 @@ impl PathAgent {
             return;
         }
         let Some(ticket) = self.keys.proven() else { return };
-        let mut silent: BTreeSet<CandidatePair> = self.pairs.valid().collect();
+        let mut silent: SmallSet<CandidatePair> = self.pairs.valid().collect();
         let is_busy = self.pairs.is_busy(now);
         if let (Cause::Heard(heard), false) = (cause, is_busy) {
             // If the peer has moved, these are dead; pairs from another base are unaffected, and no data waits for them.
@@ -190,7 +190,7 @@ impl PathAgent {
             let is_asked = |pair: &CandidatePair| {
                 !self.pairs.is_silent(*pair) && self.is_worth_checking(now, *pair, cause)
             };
-            let pairs: Vec<CandidatePair> = silent.into_iter().filter(is_asked).collect();
+            let pairs: Vec<CandidatePair> = silent.iter().copied().filter(is_asked).collect();
             if pairs.is_empty() && matches!(cause, Cause::Moved | Cause::Introduced) {
                 // No answer is waited for.
                 self.pass_verdict(cx);

@@ -15,15 +15,15 @@
 mod answers;
 mod peers;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::Timers;
 use meetpoint_proto::wire::StunAccess;
 
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
+use crate::small::{SmallMap, SmallTimers};
 use crate::stun::{Ask, Credential, TransactionId};
 use peers::{FIRST_CHANNEL, Peer};
 
@@ -116,13 +116,13 @@ pub(crate) struct Client {
     ticket: Option<Vec<u8>>,
     /// Servers that have redirected the client.
     left: Vec<SocketAddr>,
-    transactions: BTreeMap<TransactionId, Transaction>,
-    peers: BTreeMap<SocketAddr, Peer>,
-    numbers: BTreeMap<u16, SocketAddr>,
+    transactions: SmallMap<TransactionId, Transaction>,
+    peers: SmallMap<SocketAddr, Peer>,
+    numbers: SmallMap<u16, SocketAddr>,
     next_number: u16,
     /// Numbers of forgotten peers, the newest first.
     past: VecDeque<(SocketAddr, u16)>,
-    due: Timers<Due>,
+    due: SmallTimers<Due>,
     news: VecDeque<News>,
 }
 
@@ -146,12 +146,12 @@ impl Client {
             is_unanswered: false,
             ticket: None,
             left: Vec::new(),
-            transactions: BTreeMap::new(),
-            peers: BTreeMap::new(),
-            numbers: BTreeMap::new(),
+            transactions: SmallMap::default(),
+            peers: SmallMap::default(),
+            numbers: SmallMap::default(),
             next_number: FIRST_CHANNEL,
             past: VecDeque::new(),
-            due: Timers::new(),
+            due: SmallTimers::default(),
             news: VecDeque::new(),
         };
         client.allocate(env, now);
@@ -230,7 +230,7 @@ impl Client {
         }
         let was_known = matches!(self.phase, Phase::Granted);
         self.transactions.clear();
-        self.due = Timers::new();
+        self.due = SmallTimers::default();
         self.phase = if was_known { Phase::Ending } else { Phase::Over };
         if was_known {
             self.ask(env, now, Ask::Refresh(Duration::ZERO), 0);
@@ -310,7 +310,7 @@ impl Client {
         }
         self.phase = Phase::Over;
         self.transactions.clear();
-        self.due = Timers::new();
+        self.due = SmallTimers::default();
     }
 
     fn take(&mut self, id: TransactionId) -> Option<Transaction> {

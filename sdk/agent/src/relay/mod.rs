@@ -22,7 +22,7 @@ mod client;
 mod replace;
 mod streams;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -33,6 +33,7 @@ use crate::api::{AllocationId, Base, CandidatePair, Channel, Output, Socket};
 use crate::env::Env;
 use crate::network::Network;
 use crate::path::{Allocation, Allocations};
+use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram, Method};
 use client::{Access, Client};
 pub(crate) use replace::{Demand, Use};
@@ -109,7 +110,7 @@ pub(crate) struct Relays {
     server: Option<Server>,
     last_id: u32,
     last_stream: u32,
-    clients: BTreeMap<AllocationId, Client>,
+    clients: SmallMap<AllocationId, Client>,
     /// The allocations, as paths know them.
     allocations: Allocations,
     /// While there is an allocation: when to see whether anything still needs it.
@@ -122,7 +123,7 @@ pub(crate) struct Relays {
     /// As [`Demand::needs_stream`].
     keeps_stream: bool,
     /// Allocations that were given up, and until when they still take packets.
-    retiring: BTreeMap<AllocationId, Instant>,
+    retiring: SmallMap<AllocationId, Instant>,
     /// When to go on with replacing.
     replace_at: Option<Instant>,
     /// When peers were last to be introduced anew because of a new allocation.

@@ -12,13 +12,13 @@
 //! that still arrives through it is accepted until it is ended. An allocation that is on a stream only because the socket was taken
 //! moves back to it in the same manner.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::client::Client;
 use super::{Context, News, Relays, Udp};
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
+use crate::small::SmallMap;
 
 /// How often the state of a replacement is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -41,7 +41,7 @@ pub(crate) struct Demand {
     /// A path needs an allocation over a stream, because UDP drops its data.
     pub(crate) needs_stream: bool,
     /// The allocations that paths use.
-    pub(crate) uses: BTreeMap<AllocationId, Use>,
+    pub(crate) uses: SmallMap<AllocationId, Use>,
 }
 
 /// How paths use an allocation.

@@ -66,7 +66,7 @@ impl Client {
         if !self.reaches_to(remote) || (self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&remote)) {
             return;
         }
-        let peer = self.peers.entry(remote).or_insert(Peer { used: now, asking: false, channel: None });
+        let peer = self.peers.get_or_insert(remote, Peer { used: now, asking: false, channel: None });
         peer.used = now;
         if peer.channel.is_some() {
             return;
