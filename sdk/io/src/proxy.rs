@@ -34,7 +34,9 @@ impl Variables {
     pub fn of_process() -> Self {
         let read =
             |name: &str| Some((name.to_owned(), std::env::var(name).ok().filter(|value| !value.is_empty())?));
-        let set: BTreeMap<String, String> = VARIABLES.into_iter().filter_map(read).collect();
+        // `collect` would link a sort.
+        let mut set = BTreeMap::new();
+        set.extend(VARIABLES.into_iter().filter_map(read));
         STORED.get().filter(|_| set.is_empty()).cloned().unwrap_or(Self(set))
     }
 

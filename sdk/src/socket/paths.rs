@@ -298,9 +298,12 @@ impl PathTable {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let table = self.table.read();
         let watched = table.peers.values().filter(|peer| peer.is_watched.load(Ordering::Relaxed));
-        watched
-            .map(|peer| (peer.id, Flow { sent: read(&peer.sent), received: read(&peer.received) }))
-            .collect()
+        // `collect` would link a sort.
+        let mut flows = BTreeMap::new();
+        for peer in watched {
+            flows.insert(peer.id, Flow { sent: read(&peer.sent), received: read(&peer.received) });
+        }
+        flows
     }
 
     pub(crate) fn note_lossy(&self, peer: NodeId) {

@@ -288,7 +288,9 @@ impl Pool {
             secrets: Arc::clone(&self.secrets),
             egress: Arc::clone(&self.egress),
         };
-        Member { options, named_by: BTreeMap::from([(server.source.clone(), server.rank)]) }
+        let mut named_by = BTreeMap::new();
+        named_by.insert(server.source.clone(), server.rank);
+        Member { options, named_by }
     }
 }
 
