@@ -5,6 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use meetpoint_agent::{Agent, DataLoss, Ended, Input, Socket, Trial};
 use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::wire::ServerMessage;
@@ -184,12 +186,14 @@ impl Driver {
     }
 
     /// Runs until the node has ended.
-    pub(crate) async fn run(mut self) {
-        let tasks = self.tasks.clone();
-        if let Err(failure) = tasks.supervise("driver", self.event_loop()).await {
-            self.fail(failure);
-        }
-        self.shut_down().await;
+    pub(crate) fn run(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let tasks = self.tasks.clone();
+            if let Err(failure) = tasks.supervise("driver", self.event_loop()).await {
+                self.fail(failure);
+            }
+            self.shut_down().await;
+        })
     }
 
     async fn event_loop(&mut self) {
@@ -572,6 +576,7 @@ impl Driver {
     /// Starts a task that is cancelled with the node. The agent waits for its results, so its panic ends the node.
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let cancel = self.parts.cancel.clone();
+        let task = task.boxed();
         self.tasks.spawn(name, async move {
             tokio::select! {
                 () = task => {}

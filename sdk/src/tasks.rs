@@ -11,10 +11,12 @@
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use thiserror::Error;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
@@ -25,6 +27,12 @@ use tokio_util::task::TaskTracker;
 /// How long after an essential task has returned its owner may begin to shut down, for the return to count as part of the shutdown. Both
 /// react to the same cause, such as a closed channel, in any order.
 const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A boxed future that keeps the futures that await it `Sync`.
+///
+/// The code of an `async fn` is compiled into each crate that awaits it, and its drop glue into each codegen unit. Large functions off the
+/// data path therefore return a boxed future, which is compiled once.
+pub(crate) type SyncBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + Sync + 'a>>;
 
 /// The unexpected end of a background task, without which a node or a cluster member cannot go on. It indicates a bug in this library.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -80,6 +88,7 @@ impl Tasks {
     /// Starts a task that has to run as long as its owner does.
     pub fn spawn_essential(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let owner = Arc::clone(&self.owner);
+        let task = task.boxed();
         self.spawn(name, async move {
             task.await;
             if timeout(SHUTDOWN_NOTICE_TIMEOUT, owner.shutting_down.cancelled()).await.is_err() {
@@ -91,8 +100,12 @@ impl Tasks {
 
     /// Starts a task that returns when its work is done. Others rely on that work, so a panic ends the owner.
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        // Boxed, because each wrapper would double the size of the task's future.
-        let (owner, task) = (Arc::clone(&self.owner), Box::pin(task));
+        self.spawn_boxed(name, Box::pin(task));
+    }
+
+    /// The task is boxed because each wrapper would double the size of its future, and Tokio's task code would be compiled for each type.
+    fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) {
+        let owner = Arc::clone(&self.owner);
         self.start(async move {
             if let Err(failure) = catch_panic(name, task).await {
                 owner.fail(failure);
@@ -106,7 +119,7 @@ impl Tasks {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> JoinHandle<Option<()>> {
-        self.start(catch_panic(name, Box::pin(task)).map(drop))
+        self.start(catch_panic(name, task.boxed()).map(drop))
     }
 
     fn start(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<Option<()>> {

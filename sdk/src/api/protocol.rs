@@ -33,7 +33,7 @@ use super::lifetime::{Connections, State, Supervisor};
 use super::path_info::{PathInfo, PathKind};
 use super::shared::{PeerUse, Shared};
 use crate::quic::{ACCEPT_QUEUE, Accepting, ConnectError as QuicError, Liveness, ProtocolError, Quic};
-use crate::tasks::Tasks;
+use crate::tasks::{SyncBoxFuture, Tasks};
 use crate::trace::Span;
 
 /// A peer that leaves closes its connections and refuses new ones, but is present until it has said goodbye to the server. A connect
@@ -195,29 +195,31 @@ impl Dialer {
     }
 
     /// Connects to a peer by the protocol of this name, which this node does not have to accept itself.
-    pub(crate) async fn connect(
-        &self,
-        protocol: &str,
+    pub(crate) fn connect<'a>(
+        &'a self,
+        protocol: &'a str,
         peer: PeerRef,
         wait: bool,
-    ) -> Result<Connection, ConnectError> {
-        let span = Span::client("connect");
-        let connecting = async {
-            match wait {
-                true => self.connect_when_present(protocol, &peer, &span).await,
-                false => self.try_connect(protocol, &peer, false, &span).await,
+    ) -> SyncBoxFuture<'a, Result<Connection, ConnectError>> {
+        Box::pin(async move {
+            let span = Span::client("connect");
+            let connecting = async {
+                match wait {
+                    true => self.connect_when_present(protocol, &peer, &span).await,
+                    false => self.try_connect(protocol, &peer, false, &span).await,
+                }
+            };
+            let outcome = self.connections.ending.run_until_cancelled(connecting).await;
+            let outcome = outcome.unwrap_or(Err(ConnectError::NodeEnded));
+            match &outcome {
+                Ok(connection) => describe(&span, protocol, connection),
+                Err(error) => {
+                    span.set("meetpoint.peer", &peer.0);
+                    span.fail(error);
+                }
             }
-        };
-        let outcome = self.connections.ending.run_until_cancelled(connecting).await;
-        let outcome = outcome.unwrap_or(Err(ConnectError::NodeEnded));
-        match &outcome {
-            Ok(connection) => describe(&span, protocol, connection),
-            Err(error) => {
-                span.set("meetpoint.peer", &peer.0);
-                span.fail(error);
-            }
-        }
-        outcome
+            outcome
+        })
     }
 
     async fn connect_when_present(

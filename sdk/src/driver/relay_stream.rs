@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use meetpoint_agent::StreamId;
 use meetpoint_stun::frame::frame_len;
@@ -80,7 +81,7 @@ pub(crate) async fn run(task: StreamTask, frames: mpsc::Receiver<Box<[u8]>>) {
 
 async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>) -> io::Result<()> {
     let (socket, pump) = tokio::select! {
-        opened = open(task) => opened.map_err(io::Error::other)?,
+        opened = open(task).boxed() => opened.map_err(io::Error::other)?,
         // The agent has given the stream up.
         None = frames.recv() => return Ok(()),
     };

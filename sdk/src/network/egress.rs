@@ -33,6 +33,7 @@ use tokio::time::timeout;
 use super::interfaces;
 use super::lookups::Lookups;
 use super::nat64::{self, Nat64, Prefix};
+use crate::tasks::SyncBoxFuture;
 
 /// The limit on the look-up that shows a NAT64 prefix.
 const NAT64_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -218,31 +219,40 @@ impl Egress {
     }
 
     /// Connects to the address that answers first.
-    pub(crate) async fn connect_first(&self, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-        dial::first(addresses, |to| self.connect(to)).await
+    pub(crate) fn connect_first<'a>(
+        &'a self,
+        addresses: &'a [SocketAddr],
+    ) -> SyncBoxFuture<'a, io::Result<TcpStream>> {
+        Box::pin(dial::first(addresses, |to| self.connect(to)))
     }
 
     /// The addresses of a host, without those that nothing may go to.
     ///
     /// # Errors
     /// [`ResolveError`] if there are none.
-    pub(crate) async fn resolve(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveError> {
-        if let Ok(ip) = host.parse::<IpAddr>() {
-            return self.passing(&[SocketAddr::new(ip, port)]);
-        }
-        if self.sealed {
-            let known = in_hosts_file(&read(HOSTS_FILE).unwrap_or_default(), host);
-            if !known.is_empty() {
-                let known: Vec<_> = known.into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
-                return self.passing(&known);
+    pub(crate) fn resolve<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+    ) -> SyncBoxFuture<'a, Result<Vec<SocketAddr>, ResolveError>> {
+        Box::pin(async move {
+            if let Ok(ip) = host.parse::<IpAddr>() {
+                return self.passing(&[SocketAddr::new(ip, port)]);
             }
-            self.check_look_up()?;
-        }
-        let mut found = self.lookups.or_last_answer(host, look_up(host.to_owned())).await?;
-        for address in &mut found {
-            address.set_port(port);
-        }
-        self.passing(&found)
+            if self.sealed {
+                let known = in_hosts_file(&read(HOSTS_FILE).unwrap_or_default(), host);
+                if !known.is_empty() {
+                    let known: Vec<_> = known.into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
+                    return self.passing(&known);
+                }
+                self.check_look_up()?;
+            }
+            let mut found = self.lookups.or_last_answer(host, look_up(host.to_owned())).await?;
+            for address in &mut found {
+                address.set_port(port);
+            }
+            self.passing(&found)
+        })
     }
 
     fn passing(&self, found: &[SocketAddr]) -> Result<Vec<SocketAddr>, ResolveError> {

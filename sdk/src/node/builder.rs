@@ -61,6 +61,12 @@ const PORT_LEASES: (Duration, Duration) = (Duration::from_secs(4), Duration::fro
 /// The longest time that a connection waits for a path or lingers, and that a datagram waits.
 const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// The work of [`Builder::start`], boxed so that it is not compiled into the caller's crate. A look-up of SRV records is not `Sync`.
+#[cfg(feature = "dns")]
+type Starting = futures_util::future::BoxFuture<'static, Result<Node, StartError>>;
+#[cfg(not(feature = "dns"))]
+type Starting = crate::tasks::SyncBoxFuture<'static, Result<Node, StartError>>;
+
 /// The settings of a node. [`Builder::start`] checks them.
 #[derive(Clone)]
 #[must_use = "a node begins with start()"]
@@ -400,20 +406,28 @@ impl Builder {
     ///
     /// # Errors
     /// [`StartError`]; nothing is left behind.
-    pub async fn start(mut self) -> Result<Node, StartError> {
-        if self.servers.is_empty() && self.sources.is_empty() {
-            tracing::warn!("no seed is given, so the node tries {DEFAULT_SEED}, a server on this machine");
-            self = self.seed(DEFAULT_SEED);
-        }
-        let given = self.clone();
-        let joined = self.join().await;
-        match &joined {
-            Err(StartError::Rejected(refusal)) => match registered_name(refusal, &given.cluster) {
-                Some(cluster) => given.cluster(cluster).join_again().await,
-                None => joined,
-            },
-            _ => joined,
-        }
+    pub async fn start(self) -> Result<Node, StartError> {
+        self.start_boxed().await
+    }
+
+    fn start_boxed(mut self) -> Starting {
+        Box::pin(async move {
+            if self.servers.is_empty() && self.sources.is_empty() {
+                tracing::warn!(
+                    "no seed is given, so the node tries {DEFAULT_SEED}, a server on this machine"
+                );
+                self = self.seed(DEFAULT_SEED);
+            }
+            let given = self.clone();
+            let joined = self.join().await;
+            match &joined {
+                Err(StartError::Rejected(refusal)) => match registered_name(refusal, &given.cluster) {
+                    Some(cluster) => given.cluster(cluster).join_again().await,
+                    None => joined,
+                },
+                _ => joined,
+            }
+        })
     }
 
     /// Joins after another attempt, whose port is free again when its tasks have ended.

@@ -68,6 +68,11 @@ impl Node {
     ///
     /// If this is cancelled, the node goes on leaving in the background. Any number of calls wait for the same end.
     pub async fn leave(&self) {
+        self.begin_leaving();
+        self.shutdown.left.cancelled().await;
+    }
+
+    fn begin_leaving(&self) {
         self.shutdown.leaving.call_once(|| {
             end_connections(self.dialer(), NODE_LEAVES);
             let left = self.shutdown.left.clone().drop_guard();
@@ -77,7 +82,6 @@ impl Node {
                 drop(left);
             });
         });
-        self.shutdown.left.cancelled().await;
     }
 
     /// Waits until the node takes no more connections, for whatever reason. The future does not keep the node alive. Cancelling has no effect.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{FutureExt, SinkExt, StreamExt};
 use meetpoint_agent::Trial;
 use meetpoint_proto::wire::{self, ClientMessage, ServerMessage};
 use tokio::sync::mpsc;
@@ -51,7 +51,7 @@ impl Channel {
         let task = async move {
             let end = match transport::open(&options, polling_first).await {
                 Ok(Transport::WebSocket(control)) => {
-                    converse(*control, messages, number, &events).await;
+                    converse(*control, messages, number, &events).boxed().await;
                     None
                 }
                 Ok(Transport::Polling(polling)) => {
@@ -60,11 +60,11 @@ impl Channel {
                     if events.send((number, opened)).await.is_ok() {
                         let events = &events;
                         let take = |text: String| async move { deliver(&text, number, events).await };
-                        polling.converse(messages, take).await;
+                        polling.converse(messages, take).boxed().await;
                     }
                     None
                 }
-                Err(error) => Some(Box::pin(portal::diagnose(&options, error)).await),
+                Err(error) => Some(portal::diagnose(&options, error).boxed().await),
             };
             // The driver may be gone before its channels.
             let _ = events.send((number, ControlEvent::Closed(end))).await;

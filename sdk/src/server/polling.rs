@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use meetpoint_io::http::{self, Method, Request, Response, StatusCode};
 use meetpoint_proto::secret::channel::PROOF_HEADER;
 use meetpoint_proto::wire::polling::{
@@ -64,30 +65,37 @@ struct Received {
 ///
 /// # Errors
 /// See [`OpenError`].
-pub(crate) async fn open(options: &OpenOptions, deadline: Instant) -> Result<Option<Polling>, OpenError> {
-    let Link { mut stream, local, remote, unproven, .. } = connect_by(options, deadline).await?;
-    let keys = options.secrets.keys();
-    let mut request = Request::new(Method::POST, options.server.authority(), OPEN_PATH);
-    if let Some(unproven) = &unproven {
-        request = request.header(PROOF_HEADER, unproven.binding.request(&keys));
-    }
-    let request = request.body("");
-    let exchange = http::exchange(&mut stream, &request, MAX_BODY_BYTES);
-    let Ok(Ok(response)) = timeout_at(deadline, exchange).await else { return Ok(None) };
-    if secret_trust::differs(&response.headers) {
-        return Err(OpenError::SecretDiffers { server: options.server.clone() });
-    }
-    let opened = serde_json::from_slice(&response.body).ok().filter(|_| response.status == StatusCode::OK);
-    let is_answer = |opened: &Opened| opened.channel.is_some() || opened.rejected.is_some();
-    let Some(Opened { channel, rejected }) = opened.filter(is_answer) else { return Ok(None) };
-    let seeds = match unproven {
-        Some(unproven) => options.secrets.verify(&options.server, &unproven, &keys, &response.headers)?,
-        None => Vec::new(),
-    };
-    let (token, stream) = (channel.unwrap_or_default(), is_kept(&response).then_some(stream));
-    let sending = Requester { options: options.clone(), token, stream };
-    let is_leaderless = response.headers.contains_key(wire::LEADERLESS_HEADER);
-    Ok(Some(Polling { local, remote, seeds, is_leaderless, rejected, sending, sent: 0 }))
+pub(crate) fn open(
+    options: &OpenOptions,
+    deadline: Instant,
+) -> BoxFuture<'_, Result<Option<Polling>, OpenError>> {
+    Box::pin(async move {
+        let Link { mut stream, local, remote, unproven, .. } = connect_by(options, deadline).await?;
+        let keys = options.secrets.keys();
+        let mut request = Request::new(Method::POST, options.server.authority(), OPEN_PATH);
+        if let Some(unproven) = &unproven {
+            request = request.header(PROOF_HEADER, unproven.binding.request(&keys));
+        }
+        let request = request.body("");
+        let exchange = http::exchange(&mut stream, &request, MAX_BODY_BYTES);
+        let Ok(Ok(response)) = timeout_at(deadline, exchange).await else { return Ok(None) };
+        if secret_trust::differs(&response.headers) {
+            return Err(OpenError::SecretDiffers { server: options.server.clone() });
+        }
+        let opened =
+            serde_json::from_slice(&response.body).ok().filter(|_| response.status == StatusCode::OK);
+        let is_answer = |opened: &Opened| opened.channel.is_some() || opened.rejected.is_some();
+        let Some(Opened { channel, rejected }) = opened.filter(is_answer) else { return Ok(None) };
+        let seeds = match unproven {
+            Some(unproven) => options.secrets.verify(&options.server, &unproven, &keys, &response.headers)?,
+            None => Vec::new(),
+        };
+        let token = channel.unwrap_or_default();
+        let stream = is_kept(&response).then_some(stream);
+        let sending = Requester { options: options.clone(), token, stream };
+        let is_leaderless = response.headers.contains_key(wire::LEADERLESS_HEADER);
+        Ok(Some(Polling { local, remote, seeds, is_leaderless, rejected, sending, sent: 0 }))
+    })
 }
 
 impl Polling {
@@ -188,19 +196,21 @@ impl Requester {
         None
     }
 
-    async fn attempt(&mut self, path: &str, body: &Value) -> Result<Response, String> {
-        let mut stream: Box<dyn ByteStream> = match self.stream.take() {
-            Some(stream) => stream,
-            None => Box::new(stream::stream(&self.options).await.map_err(|error| error.to_string())?.0),
-        };
-        let request = Request::new(Method::POST, self.options.server.authority(), path)
-            .header(CHANNEL_HEADER, &self.token)
-            .header("Content-Type", "application/json")
-            .body(body.to_string());
-        let response = http::exchange(&mut stream, &request, MAX_BODY_BYTES).await;
-        let response = response.map_err(|error| error.to_string())?;
-        self.stream = is_kept(&response).then_some(stream);
-        Ok(response)
+    fn attempt<'a>(&'a mut self, path: &'a str, body: &'a Value) -> BoxFuture<'a, Result<Response, String>> {
+        Box::pin(async move {
+            let mut stream: Box<dyn ByteStream> = match self.stream.take() {
+                Some(stream) => stream,
+                None => Box::new(stream::stream(&self.options).await.map_err(|error| error.to_string())?.0),
+            };
+            let request = Request::new(Method::POST, self.options.server.authority(), path)
+                .header(CHANNEL_HEADER, &self.token)
+                .header("Content-Type", "application/json")
+                .body(body.to_string());
+            let response = http::exchange(&mut stream, &request, MAX_BODY_BYTES).await;
+            let response = response.map_err(|error| error.to_string())?;
+            self.stream = is_kept(&response).then_some(stream);
+            Ok(response)
+        })
     }
 }
 

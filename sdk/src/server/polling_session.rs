@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use meetpoint_proto::logs::frames::MAX_MESSAGE_LEN;
 use meetpoint_proto::wire::polling::CHANNEL_HEADER;
 use meetpoint_proto::wire::polling::session::{FULL_BODY_LEN, OPEN, RECEIVE, SEND};
@@ -81,23 +82,25 @@ impl Requester {
     }
 
     /// Makes a request, and returns the body of its answer.
-    pub(crate) async fn post(&mut self, body: Vec<u8>) -> Result<Bytes, SessionError> {
-        let mut stream = match self.stream.take() {
-            Some(stream) => stream,
-            None => {
-                self.answered = 0;
-                stream::stream(&self.server).await?.0
+    pub(crate) fn post(&mut self, body: Vec<u8>) -> BoxFuture<'_, Result<Bytes, SessionError>> {
+        Box::pin(async move {
+            let mut stream = match self.stream.take() {
+                Some(stream) => stream,
+                None => {
+                    self.answered = 0;
+                    stream::stream(&self.server).await?.0
+                }
+            };
+            let request = self.request.clone().body(body);
+            let response = http::exchange_up_to(FULL_BODY_LEN + MAX_MESSAGE_LEN, &mut stream, &request).await;
+            self.closes_connections.fetch_or(response.is_err() && self.answered == 1, Relaxed);
+            let response = response?;
+            if !response.status.is_success() {
+                return Err(SessionError::Refused { status: response.status.as_u16(), body: response.body });
             }
-        };
-        let request = self.request.clone().body(body);
-        let response = http::exchange_up_to(FULL_BODY_LEN + MAX_MESSAGE_LEN, &mut stream, &request).await;
-        self.closes_connections.fetch_or(response.is_err() && self.answered == 1, Relaxed);
-        let response = response?;
-        if !response.status.is_success() {
-            return Err(SessionError::Refused { status: response.status.as_u16(), body: response.body });
-        }
-        self.answered = self.answered.saturating_add(1);
-        self.stream = (is_kept(&response) && !self.closes_connections.load(Relaxed)).then_some(stream);
-        Ok(response.body.into())
+            self.answered = self.answered.saturating_add(1);
+            self.stream = (is_kept(&response) && !self.closes_connections.load(Relaxed)).then_some(stream);
+            Ok(response.body.into())
+        })
     }
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 pub(crate) use meetpoint_io::ByteStream;
 use meetpoint_proto::id::Fingerprint;
 use rustls::pki_types::ServerName;
@@ -175,21 +176,24 @@ impl AsyncWrite for ServerStream {
 }
 
 /// Connects to a server before the deadline.
-pub(crate) async fn connect_by(options: &OpenOptions, deadline: Instant) -> Result<Link, OpenError> {
-    let server = &options.server;
-    let late = |stage| move |_elapsed| OpenError::TimedOut { server: server.clone(), stage };
+pub(crate) fn connect_by(options: &OpenOptions, deadline: Instant) -> BoxFuture<'_, Result<Link, OpenError>> {
+    Box::pin(async move {
+        let server = &options.server;
+        let late = |stage| move |_elapsed| OpenError::TimedOut { server: server.clone(), stage };
 
-    let secure = server.tls || !options.pins.is_empty();
-    let stays_local = !secure && !options.insecure_http;
-    let Connected { tcp, local, remote } =
-        tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
-    let (stream, unproven): (Box<dyn ByteStream>, _) = if secure {
-        let opened = timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))??;
-        (Box::new(opened.0), opened.1)
-    } else {
-        (tcp, None)
-    };
-    Ok(Link { stream, local, remote, secure, unproven })
+        let secure = server.tls || !options.pins.is_empty();
+        let stays_local = !secure && !options.insecure_http;
+        let Connected { tcp, local, remote } =
+            tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
+        let (stream, unproven): (Box<dyn ByteStream>, _) = if secure {
+            let opened =
+                timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))??;
+            (Box::new(opened.0), opened.1)
+        } else {
+            (tcp, None)
+        };
+        Ok(Link { stream, local, remote, secure, unproven })
+    })
 }
 
 /// One address elsewhere is enough to refuse: which of them answers first is chance.

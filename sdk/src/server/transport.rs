@@ -3,9 +3,9 @@
 //! Each new channel tries the WebSocket again, because the machine may be in another network by then. If neither opens, the
 //! WebSocket's error is reported.
 
-use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::polling::{self, Polling};
@@ -27,32 +27,37 @@ pub(crate) enum Transport {
 ///
 /// # Errors
 /// See [`OpenError`].
-pub(crate) async fn open(options: &OpenOptions, polling_first: bool) -> Result<Transport, OpenError> {
-    let deadline = Instant::now() + OPEN_TIMEOUT;
-    if polling_first && let Some(polling) = polling::open(options, deadline).await? {
-        return Ok(by_polling(polling, &"the last WebSocket carried no message"));
-    }
-    let link = connect_by(options, deadline).await?;
-    let mut upgrade = pin!(websocket::upgrade_by(options, link, deadline));
-    let beside = async {
-        sleep(UPGRADE_DELAY).await;
-        polling::open(options, deadline).await
-    };
-    let upgraded = tokio::select! {
-        biased;
-        upgraded = &mut upgrade => upgraded,
-        Ok(Some(polling)) = beside => {
-            let upgraded = timeout(UPGRADE_LEAD, upgrade).await.ok().and_then(Result::ok);
-            return Ok(prefer_websocket(upgraded, polling, &"the upgrade got no answer").await);
+pub(crate) fn open(
+    options: &OpenOptions,
+    polling_first: bool,
+) -> BoxFuture<'_, Result<Transport, OpenError>> {
+    Box::pin(async move {
+        let deadline = Instant::now() + OPEN_TIMEOUT;
+        if polling_first && let Some(polling) = polling::open(options, deadline).await? {
+            return Ok(by_polling(polling, &"the last WebSocket carried no message"));
         }
-    };
-    match upgraded {
-        Ok(control) => Ok(Transport::WebSocket(Box::new(control))),
-        Err(error @ (OpenError::Status { status: ..=428 | 430.., .. } | OpenError::Upgrade { .. })) => {
-            fall_back(options, deadline, error).await
+        let link = connect_by(options, deadline).await?;
+        let mut upgrade = websocket::upgrade_by(options, link, deadline);
+        let beside = async {
+            sleep(UPGRADE_DELAY).await;
+            polling::open(options, deadline).await
+        };
+        let upgraded = tokio::select! {
+            biased;
+            upgraded = &mut upgrade => upgraded,
+            Ok(Some(polling)) = beside => {
+                let upgraded = timeout(UPGRADE_LEAD, &mut upgrade).await.ok().and_then(Result::ok);
+                return Ok(prefer_websocket(upgraded, polling, &"the upgrade got no answer").await);
+            }
+        };
+        match upgraded {
+            Ok(control) => Ok(Transport::WebSocket(Box::new(control))),
+            Err(error @ (OpenError::Status { status: ..=428 | 430.., .. } | OpenError::Upgrade { .. })) => {
+                fall_back(options, deadline, error).await
+            }
+            Err(error) => Err(error),
         }
-        Err(error) => Err(error),
-    }
+    })
 }
 
 /// Tries polling after an upgrade has failed.

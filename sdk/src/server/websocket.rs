@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 
+use futures_util::future::BoxFuture;
 use meetpoint_proto::secret::channel::PROOF_HEADER;
 use meetpoint_proto::wire::LEADERLESS_HEADER;
 use tokio::time::{Instant, timeout_at};
@@ -60,14 +61,16 @@ async fn open_by(options: &OpenOptions, deadline: Instant) -> Result<Control, Op
 }
 
 /// Upgrades a connection to the server before the deadline.
-pub(crate) async fn upgrade_by(
+pub(crate) fn upgrade_by(
     options: &OpenOptions,
     link: Link,
     deadline: Instant,
-) -> Result<Control, OpenError> {
-    let server = &options.server;
-    let late = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Upgrade };
-    timeout_at(deadline, upgrade(options, link)).await.map_err(late)?
+) -> BoxFuture<'_, Result<Control, OpenError>> {
+    Box::pin(async move {
+        let server = &options.server;
+        let late = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Upgrade };
+        timeout_at(deadline, upgrade(options, link)).await.map_err(late)?
+    })
 }
 
 pub(super) fn config() -> WebSocketConfig {

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use meetpoint_agent::UNKNOWN_SERVER_IP;
 use meetpoint_io::dial;
 use meetpoint_io::proxy::{self, Proxy};
@@ -37,11 +38,11 @@ pub(super) async fn connect(
     stays_local: bool,
     deadline: Instant,
 ) -> Result<Connected, OpenError> {
-    let direct = Box::pin(direct(egress, server, stays_local, deadline));
+    let direct = direct(egress, server, stays_local, deadline).boxed();
     let Some(proxy) = egress.proxy_for(&server.host, is_tls).transpose().filter(|_| !stays_local) else {
         return direct.await;
     };
-    let proxied = Box::pin(async { proxied(egress, server, &proxy?).await });
+    let proxied = async { proxied(egress, server, &proxy?).await }.boxed();
     let is_optional = egress.proxy == ProxySetting::Environment;
     let connected = if is_optional { proxy::or_direct(proxied, direct).await } else { proxied.await };
     connected.map_err(|source| OpenError::Proxy { server: server.clone(), source })
