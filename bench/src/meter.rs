@@ -45,6 +45,12 @@ impl Meter {
         self.memory_bytes("RssAnon:")
     }
 
+    /// The number of threads.
+    pub fn threads(&self) -> Result<usize, BenchError> {
+        let tasks = fs::read_dir(format!("/proc/{}/task", self.pid));
+        Ok(tasks.map_err(BenchError::io("the process's threads"))?.count())
+    }
+
     fn memory_bytes(&self, field: &str) -> Result<u64, BenchError> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid))
             .map_err(BenchError::io("the process's memory"))?;

@@ -1,4 +1,4 @@
-//! The cost of embedding the SDK in a program: crates, the time of a clean build, and size.
+//! The cost of embedding the SDK in a program: crates, the time of a clean build, size, and memory and threads at rest.
 //!
 //! The program is the smallest that is of use: it joins, connects and says something. It is built for release in a
 //! folder of its own with nothing built before, of the versions that this workspace locks, and stripped by the
@@ -13,9 +13,15 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use meetpoint::Node;
+use meetpoint_lab::Process;
+use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
+use tokio::runtime::Runtime;
+use tokio::time::{sleep, timeout};
 
+use super::meter::Meter;
 use super::{BenchError, run_command};
 
 /// The features that a program may want.
@@ -23,6 +29,12 @@ pub const FEATURES: [&str; 5] = ["dns", "mdns", "portmap", "rendezvous", "webrtc
 
 /// The most crates that the SDK may depend on: by default, which only connects peers, and with every feature.
 pub const MAX_CRATES: [usize; 2] = [105, 190];
+
+/// What `--small` adds to Cargo's release profile.
+const SMALL_PROFILE: &str = "lto = true\nopt-level = \"s\"\ncodegen-units = 1\n";
+
+/// The idle time after which the program is at rest. Tokio keeps an unused blocking thread for 10 s.
+const SETTLING_TIME: Duration = Duration::from_secs(12);
 
 /// A node that says hello.
 const PROGRAM: &str = r#"
@@ -50,8 +62,17 @@ pub struct SdkArgs {
     /// Build the program a second time, with all features.
     #[arg(long)]
     pub all: bool,
+    /// Optimise for size: LTO, opt-level "s" and one codegen unit.
+    #[arg(long)]
+    pub small: bool,
+    /// Fail if the stripped program with default features is larger than this.
+    #[arg(long, value_name = "KIB")]
+    pub max_kib: Option<u64>,
+    /// Also measure memory and threads at rest, with this `meetpoint` program as the server on loopback.
+    #[arg(long, value_name = "PROGRAM")]
+    pub meetpoint: Option<PathBuf>,
     /// Build nothing.
-    #[arg(long, conflicts_with = "all")]
+    #[arg(long, conflicts_with_all = ["all", "small", "max_kib", "meetpoint"])]
     pub no_build: bool,
 }
 
@@ -69,6 +90,17 @@ pub struct Built {
     pub processors: Duration,
     /// The stripped program's size, in bytes.
     pub size: u64,
+    /// Measured only if a server's program is given.
+    pub at_rest: Option<AtRest>,
+}
+
+/// The resources of the program when it has joined and has one idle connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AtRest {
+    pub resident_bytes: u64,
+    /// The resident memory without the pages of files.
+    pub anonymous_bytes: u64,
+    pub threads: usize,
 }
 
 /// Measures, and prints a table.
@@ -83,8 +115,8 @@ pub fn run(args: &SdkArgs) -> Result<(), BenchError> {
     if args.no_build {
         return Ok(());
     }
-    let default = build(&args.sdk, &[])?;
-    let full = args.all.then(|| build(&args.sdk, &all)).transpose()?;
+    let default = build(args, &[])?;
+    let full = args.all.then(|| build(args, &all)).transpose()?;
     let cell = |text: fn(&Built) -> String| {
         let full = full.as_ref().map(text).unwrap_or_default();
         format!("{} | {full} |", text(&default))
@@ -92,7 +124,22 @@ pub fn run(args: &SdkArgs) -> Result<(), BenchError> {
     println!("| clean build, s | {}", cell(|built| format!("{:.1}", built.elapsed.as_secs_f64())));
     println!("| processors, s | {}", cell(|built| format!("{:.1}", built.processors.as_secs_f64())));
     println!("| stripped program, KiB | {}", cell(|built| (built.size / 1024).to_string()));
-    Ok(())
+    if let Some(at_rest) = default.at_rest {
+        let row = |name: &str, text: fn(AtRest) -> String| {
+            let full = full.and_then(|full| full.at_rest).map(text).unwrap_or_default();
+            println!("| {name} | {} | {full} |", text(at_rest));
+        };
+        row("resident at rest, KiB", |at_rest| (at_rest.resident_bytes / 1024).to_string());
+        row("of that anonymous, KiB", |at_rest| (at_rest.anonymous_bytes / 1024).to_string());
+        row("threads at rest", |at_rest| at_rest.threads.to_string());
+    }
+    let kib = default.size / 1024;
+    match args.max_kib {
+        Some(max) if kib > max => {
+            Err(BenchError::Unexpected(format!("the program has {kib} KiB; the limit is {max} KiB")))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn cargo() -> OsString {
@@ -110,16 +157,17 @@ pub fn crates(sdk: &Path, args: &[&str]) -> Result<BTreeSet<String>, BenchError>
 }
 
 /// Builds the program with these features.
-pub fn build(sdk: &Path, features: &[&str]) -> Result<Built, BenchError> {
-    let sdk = sdk.canonicalize().map_err(BenchError::io(sdk.display().to_string()))?;
+pub fn build(args: &SdkArgs, features: &[&str]) -> Result<Built, BenchError> {
+    let sdk = args.sdk.canonicalize().map_err(BenchError::io(args.sdk.display().to_string()))?;
     let folder = tempfile::tempdir().map_err(BenchError::io("a folder"))?;
     let put = |name: &str, text: &str| {
         fs::write(folder.path().join(name), text).map_err(BenchError::io(name.to_owned()))
     };
+    let profile = if args.small { SMALL_PROFILE } else { "" };
     let manifest = format!(
         "[package]\nname = \"hello\"\nversion = \"0.0.0\"\nedition = \"2024\"\n[workspace]\n\
          [dependencies]\nmeetpoint = {{ path = {sdk:?}, features = {features:?} }}\n\
-         tokio = {{ version = \"1\", features = [\"macros\", \"rt\"] }}\n[profile.release]\nstrip = true\n"
+         tokio = {{ version = \"1\", features = [\"macros\", \"rt\"] }}\n[profile.release]\nstrip = true\n{profile}"
     );
     put("Cargo.toml", &manifest)?;
     let lock = sdk.join("../Cargo.lock");
@@ -129,12 +177,38 @@ pub fn build(sdk: &Path, features: &[&str]) -> Result<Built, BenchError> {
     let mut command = Command::new(cargo());
     command.args(["build", "--release", "--offline", "--quiet"]).current_dir(folder.path());
     command.env("CARGO_TARGET_DIR", folder.path().join("target")).env_remove("RUSTFLAGS");
-    let (started, before) = (Instant::now(), children()?);
+    let started = Instant::now();
+    let before = children()?;
     run_command(&mut command)?;
-    let (elapsed, processors) = (started.elapsed(), children()?.saturating_sub(before));
+    let elapsed = started.elapsed();
+    let processors = children()?.saturating_sub(before);
     let program = folder.path().join("target/release/hello");
     let size = fs::metadata(&program).map_err(BenchError::io("the program"))?.len();
-    Ok(Built { elapsed, processors, size })
+    let at_rest =
+        args.meetpoint.as_deref().map(|meetpoint| measure_at_rest(&program, meetpoint)).transpose()?;
+    Ok(Built { elapsed, processors, size, at_rest })
+}
+
+/// Runs the program with a peer that accepts its connection and never answers.
+fn measure_at_rest(program: &Path, meetpoint: &Path) -> Result<AtRest, BenchError> {
+    let folder = tempfile::tempdir().map_err(BenchError::io("a folder"))?;
+    let server = Server::on_loopback_by(meetpoint, &folder.path().join("data"), &[]);
+    let url = server.url();
+    let token = server.join_token();
+    Runtime::new().map_err(BenchError::io("a runtime"))?.block_on(async {
+        let peer = Node::builder(&url).name("bob").join_token(&token).port_mapping(false).start().await?;
+        let process = Process::spawn("hello", Command::new(program).args([&url, &token, peer.name()]))?;
+        let Ok(Some(_connection)) = timeout(STEP_TIMEOUT, peer.accept()).await else {
+            return Err(BenchError::Unexpected(format!("the program did not connect: {}", process.output())));
+        };
+        sleep(SETTLING_TIME).await;
+        let meter = Meter::new(process.id())?;
+        Ok(AtRest {
+            resident_bytes: meter.resident_bytes()?,
+            anonymous_bytes: meter.anonymous_bytes()?,
+            threads: meter.threads()?,
+        })
+    })
 }
 
 /// The CPU time of the children that have ended.
