@@ -940,7 +940,7 @@ paths:
       summary: Replaces a token of the REST interface.
       description: |-
         The present one stays valid for `overlap_s`, so that other programs can be given the new one; an older one does not. Streams that were
-        opened with a token go on.
+        opened with a token end with it.
       operationId: replace_api_token
       parameters:
       - name: role
@@ -1068,11 +1068,13 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before, or the number of an entry; leave it out for the first page.'
+        description: |-
+          `next` of the page before, or the number of an entry; leave it out for the first page. `SEQ:HASH` of an entry is refused if a
+          restoration has replaced that entry.
         required: false
         schema:
           type: string
-          pattern: ^[0-9]{1,19}$
+          pattern: ^[0-9]{1,19}(:[0-9a-f]{64})?$
       - name: action
         in: query
         required: false
@@ -3278,7 +3280,8 @@ paths:
     get:
       tags:
       - logs
-      summary: Lists the entries that a group has set aside.
+      summary: Lists a group's dead letters.
+      description: Use `/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters` instead.
       operationId: list_aside
       parameters:
       - name: cluster
@@ -3327,7 +3330,231 @@ paths:
           content:
             application/json:
               schema:
-                $ref: '#/components/schemas/AsidePage'
+                $ref: '#/components/schemas/DeadLetterPage'
+              example:
+                items:
+                - failures: 5
+                  number: 17
+                  reason: no such product
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_group-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      deprecated: true
+      security:
+      - admin: []
+    delete:
+      tags:
+      - logs
+      summary: Counts dead letters as done.
+      description: Use `/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters` instead.
+      operationId: dismiss_aside
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: group
+        in: path
+        description: The group's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      - name: number
+        in: query
+        description: 'The entry''s number. Default: all dead letters.'
+        required: false
+        schema:
+          type: integer
+          format: int64
+          maximum: 1099511627775
+          minimum: 0
+      responses:
+        '204':
+          description: The entries count as done
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      deprecated: true
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside/retry:
+    post:
+      tags:
+      - logs
+      summary: Retries dead letters.
+      description: Use `/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters/retry` instead.
+      operationId: retry_aside
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: group
+        in: path
+        description: The group's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      - name: number
+        in: query
+        description: 'The entry''s number. Default: all dead letters.'
+        required: false
+        schema:
+          type: integer
+          format: int64
+          maximum: 1099511627775
+          minimum: 0
+      responses:
+        '204':
+          description: The entries wait for a reader
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      deprecated: true
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters:
+    get:
+      tags:
+      - logs
+      summary: Lists a group's dead letters.
+      operationId: list_dead_letters
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: group
+        in: path
+        description: The group's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+          pattern: ^[0-9]{1,19}$
+      responses:
+        '200':
+          description: A page of entries
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/DeadLetterPage'
               example:
                 items:
                 - failures: 5
@@ -3361,8 +3588,8 @@ paths:
     delete:
       tags:
       - logs
-      summary: Counts entries that are set aside as done.
-      operationId: dismiss_aside
+      summary: Counts dead letters as done.
+      operationId: dismiss_dead_letters
       parameters:
       - name: cluster
         in: path
@@ -3389,7 +3616,7 @@ paths:
         example: billing
       - name: number
         in: query
-        description: 'The entry''s number. Default: all entries that are set aside.'
+        description: 'The entry''s number. Default: all dead letters.'
         required: false
         schema:
           type: integer
@@ -3425,13 +3652,13 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
-  /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside/retry:
+  /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters/retry:
     post:
       tags:
       - logs
-      summary: Retries entries that are set aside.
+      summary: Retries dead letters.
       description: The group's readers get them again.
-      operationId: retry_aside
+      operationId: retry_dead_letters
       parameters:
       - name: cluster
         in: path
@@ -3458,7 +3685,7 @@ paths:
         example: billing
       - name: number
         in: query
-        description: 'The entry''s number. Default: all entries that are set aside.'
+        description: 'The entry''s number. Default: all dead letters.'
         required: false
         schema:
           type: integer
@@ -7632,6 +7859,7 @@ paths:
                   raft_addr: 10.0.1.1:8081
                   role: leader
                   started_unix_ms: 1795321508536
+                  warnings: []
         '401':
           $ref: '#/components/responses/unauthorized'
         '408':
@@ -7861,43 +8089,6 @@ components:
         repeated:
           type: boolean
           description: An earlier append with the same id has stored the entry.
-    AsidePage:
-      type: object
-      description: A page of entries that are set aside.
-      required:
-      - items
-      properties:
-        items:
-          type: array
-          items:
-            $ref: '#/components/schemas/AsideView'
-          description: Ordered by number.
-        next:
-          type:
-          - string
-          - 'null'
-          description: Give it as `after` for the next page. `null` if no further one can follow.
-    AsideView:
-      type: object
-      description: An entry on which a group has failed too often.
-      required:
-      - number
-      - failures
-      - reason
-      properties:
-        failures:
-          type: integer
-          format: int32
-          description: How often the group has failed on it.
-          minimum: 0
-        number:
-          type: integer
-          format: int64
-          description: The entry's number.
-          minimum: 0
-        reason:
-          type: string
-          description: The reason of the last failure, as the reader gave it.
     AuditPage:
       type: object
       description: A page of the audit log.
@@ -8387,6 +8578,43 @@ components:
           type: string
           description: Expiry and user, for the TURN client.
           example: 1800000000:alice
+    DeadLetterPage:
+      type: object
+      description: A page of dead letters.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/DeadLetterView'
+          description: Ordered by number.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. `null` if no further one can follow.
+    DeadLetterView:
+      type: object
+      description: An entry on which a group has failed too often.
+      required:
+      - number
+      - failures
+      - reason
+      properties:
+        failures:
+          type: integer
+          format: int32
+          description: How often the group has failed on it.
+          minimum: 0
+        number:
+          type: integer
+          format: int64
+          description: The entry's number.
+          minimum: 0
+        reason:
+          type: string
+          description: The reason of the last failure, as the reader gave it.
     DeliveryState:
       type: string
       description: The state of a delivery.
@@ -8548,12 +8776,12 @@ components:
         aside:
           type: integer
           format: int64
-          description: The entries that are set aside because the group has failed on them too often.
+          description: 'The dead letters: entries on which the group has failed too often.'
           minimum: 0
         behind:
           type: integer
           format: int64
-          description: The entries that are neither done nor set aside.
+          description: The entries that are neither done nor dead letters.
           minimum: 0
         held:
           type: integer
@@ -8568,7 +8796,7 @@ components:
         max_failures:
           type: integer
           format: int32
-          description: After so many failures an entry is set aside.
+          description: After so many failures an entry becomes a dead letter.
           minimum: 0
         missed:
           type: integer
@@ -11037,6 +11265,7 @@ components:
       - name
       - raft_addr
       - role
+      - warnings
       properties:
         behind:
           type:
@@ -11063,6 +11292,11 @@ components:
           - 'null'
           format: int64
           description: When the server's process was started, in milliseconds since 1970. `null` if not known yet.
+        warnings:
+          type: array
+          items:
+            $ref: '#/components/schemas/StatusWarning'
+          description: 'The server''s troubles: `disk_hung` or `diverged`.'
     ServiceView:
       type: object
       description: The calls of a service at one member.
@@ -12409,11 +12643,11 @@ components:
         title: Not Acceptable
         type: /problems/not_acceptable
     not_aside:
-      summary: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside lists the entries
+      summary: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters lists the entries
       value:
         code: not_aside
         detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside lists the entries
+        hint: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters lists the entries
         status: 404
         title: Not Found
         type: /problems/not_aside

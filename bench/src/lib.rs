@@ -92,6 +92,9 @@ pub enum BenchError {
     /// A call on a log failed.
     #[error(transparent)]
     Log(#[from] meetpoint::logs::LogError),
+    /// A call on the directory failed.
+    #[error(transparent)]
+    Directory(#[from] meetpoint::directory::DirectoryError),
     /// A task panicked.
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),

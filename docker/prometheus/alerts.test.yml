@@ -242,3 +242,19 @@ tests:
           - { labels: '{alertname="MeetpointGroupFallsBehind"}', value: 1 }
           - { labels: '{alertname="MeetpointDeadLetters"}', value: 1 }
           - { labels: '{alertname="MeetpointKeptMessagesExpire"}', value: 1 }
+
+  - name: one disk hangs, and another has a diverged copy
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meetpoint",instance="a"}', values: '1x10' }
+      - { series: 'meetpoint_disk_hung{job="meetpoint",instance="a"}', values: '1x5 0x4' }
+      - { series: 'meetpoint_diverged_copies{job="meetpoint",instance="b"}', values: '2x5 0x4' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="MeetpointDiskHung",instance="a"}', value: 1 }
+          - { labels: '{alertname="MeetpointChangesLost",instance="b"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []

@@ -37,6 +37,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left for its data directory"
           action: "Free disk space. With a full disk, the server refuses joins and changes, and only answers reads."
+      - alert: MeetpointDiskHung
+        expr: meetpoint_disk_hung == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} does not complete writes"
+          action: "Check the volume of its data directory. The server recovers by itself when the disk does."
+      - alert: MeetpointChangesLost
+        expr: meetpoint_diverged_copies > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} keeps a copy with changes that the other servers have lost"
+          action: "`meetpoint servers` names the loss and the folder. Save what you need, then remove the folder."
       - alert: MeetpointCertificateEnds
         expr: meetpoint_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: warning }

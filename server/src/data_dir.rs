@@ -78,7 +78,9 @@ impl DataDir {
         let ours = restored_files();
         let is_ours = |name: &str| {
             let is_of = |ours: &&str| ours.split('/').next().is_some_and(|ours| name.starts_with(ours));
-            ours.iter().any(is_of) || [LOCK, BLOCKS_FOLDER].contains(&name) || replace::is_folder(name)
+            ours.iter().any(is_of)
+                || [LOCK, BLOCKS_FOLDER, files::DIVERGED_FOLDER].contains(&name)
+                || replace::is_folder(name)
         };
         owner::give_all(&self.path, is_ours);
     }
@@ -131,7 +133,8 @@ impl Drop for DataDir {
 /// Whether a server keeps the file at this path in its data directory.
 #[must_use]
 pub fn is_of_server(file: &Path) -> bool {
-    let ours: Vec<_> = restored_files().into_iter().chain([LOCK, BLOCKS_FOLDER]).collect();
+    let ours: Vec<_> =
+        restored_files().into_iter().chain([LOCK, BLOCKS_FOLDER, files::DIVERGED_FOLDER]).collect();
     let mut folders = file.ancestors().skip(1).filter(|folder| folder.join(REGISTRY).exists());
     folders.any(|folder| ours.iter().any(|name| file.starts_with(folder.join(name))))
 }

@@ -128,7 +128,7 @@ pub use store::{OpenError, newest_schema};
 pub use unverified_tls::unverified_connector;
 pub use util::date;
 pub use util::text_file::{read_secret, read_text};
-pub use warning::{CertificateWarning, Warning};
+pub use warning::{CertificateWarning, Trouble, Warning};
 
 /// The REST contract, as it is committed in `openapi.yaml`.
 #[must_use]

@@ -21,7 +21,7 @@ use crate::data_dir::{self, DataDir, DataError, Replacement};
 use crate::service::audit::verify_chain;
 use crate::service::{self, Action, Actor, AuditError, DEFAULT_CLUSTER};
 use crate::store::backup::{self, FORMAT, Opened};
-use crate::store::{OpenError, StoreError, replica};
+use crate::store::{OpenError, StoreError, leases, replica};
 
 /// The magic numbers of compressed files, and the programs that unpack them.
 const COMPRESSED: [(&[u8], &str); 4] =
@@ -229,7 +229,7 @@ fn unsupported(path: &Path) -> impl FnOnce(MissingFeature) -> BackupError {
     }
 }
 
-/// Migrates the copy, notes the restoration in its audit log, and removes the enclosed files from it.
+/// Migrates the copy, notes the restoration in its audit log, raises its fencing tokens, and removes the enclosed files from it.
 async fn make_registry(registry: &Path, info: &BackupInfo) -> Result<(), BackupError> {
     let failed = |error: &dyn std::fmt::Display| BackupError::Registry(error.to_string());
     let mut conn = backup::adopt(registry).await.map_err(|error: OpenError| failed(&error))?;
@@ -237,6 +237,7 @@ async fn make_registry(registry: &Path, info: &BackupInfo) -> Result<(), BackupE
     let (now, action) = (UnixMs::now(), Action::BackupRestore);
     let noted = service::audit::record(&mut conn, now, &Actor::SERVER, action, DEFAULT_CLUSTER, detail);
     noted.await.map_err(|error| failed(&error))?;
+    leases::skip_lost_tokens(&mut conn, now).await.map_err(|error| failed(&error))?;
     replica::forget_position(&mut conn).await.map_err(|error| failed(&error))?;
     backup::strip(conn).await.map_err(|error| failed(&error))
 }

@@ -1,6 +1,7 @@
 //! Warnings about the configuration and the environment of a running server.
 
 mod certificate;
+mod trouble;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -8,6 +9,8 @@ use std::net::{IpAddr, SocketAddr};
 use meetpoint_proto::{ClusterName, SeedAddr, SeedName};
 
 pub use certificate::CertificateWarning;
+pub use trouble::Trouble;
+pub(crate) use trouble::Troubles;
 
 /// A warning for the operator, shown in the log and in the status.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +48,8 @@ pub enum Warning {
     },
     /// The registry is damaged; the text says how.
     RegistryDamaged(String),
+    /// The server with this name, one of several, has a trouble.
+    Server(String, Trouble),
     /// The certificate of `--tls-cert` has to be replaced.
     Certificate(CertificateWarning),
     /// A default address can't be bound in IPv6.
@@ -96,6 +101,8 @@ impl Warning {
             Self::UdpProxy(_) => "udp_proxy",
             Self::NoStream { .. } => "no_stun_stream",
             Self::RegistryDamaged(_) => "registry_damaged",
+            Self::Server(_, Trouble::DiskHung) => "disk_hung",
+            Self::Server(_, Trouble::Diverged { .. }) => "diverged",
             Self::Certificate(warning) => warning.code(),
             Self::NoIpv6 { .. } => "no_ipv6",
             Self::ExternalIpUnresolved { .. } => "external_ip_unresolved",
@@ -154,6 +161,7 @@ impl fmt::Display for Warning {
                 f,
                 "THE REGISTRY IS DAMAGED ({fault}), and some requests will fail: stop the server and restore a backup",
             ),
+            Self::Server(name, trouble) => write!(f, "server {name}: {trouble}"),
             Self::Certificate(warning) => warning.fmt(f),
             Self::NoIpv6 { flag, addr, reason } => write!(
                 f,

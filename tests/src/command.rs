@@ -24,6 +24,18 @@ pub fn shell(host: &Host, script: &str) -> String {
     succeeds(host.command("sh").args(["-ec", script]))
 }
 
+/// The command that limits a host's upload to a rate such as `8mbit`, or removes the limit.
+pub fn limit_upload(host: &Host, rate: Option<&str>) -> Command {
+    let root = format!("dev $(ip -o -4 addr show to {} | cut -d ' ' -f 2) root", host.addr());
+    let script = match rate {
+        Some(rate) => format!("tc qdisc add {root} tbf rate {rate} burst 16k latency 50ms"),
+        None => format!("tc qdisc del {root}"),
+    };
+    let mut command = host.command("sh");
+    command.args(["-ec", &script]);
+    command
+}
+
 /// Runs a command that has to fail with these words in its error output.
 #[track_caller]
 pub fn fails(command: &mut Command, words: &str) {

@@ -16,8 +16,8 @@ use meetpoint_proto::directory::Signed;
 use meetpoint_tests::binary::Server;
 
 use super::{BlocksArgs, Directory, HOLDERS, Stream, unix_ms};
-use crate::BenchError;
 use crate::program::program;
+use crate::{BenchError, followers};
 
 /// The prefix of a private key in PKCS#8 (RFC 8410, section 7).
 const PKCS8: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
@@ -33,11 +33,19 @@ pub(super) struct Meetpoint {
 }
 
 impl Meetpoint {
-    pub(super) async fn start(args: &BlocksArgs, data: &Path) -> Result<(Server, Self), BenchError> {
+    /// The first of the servers leads.
+    pub(super) async fn start(args: &BlocksArgs, data: &Path) -> Result<(Vec<Server>, Self), BenchError> {
         let program = program(args.meetpoint.as_deref())?;
         // All nodes have one address here.
-        let server =
-            Server::on_loopback_by(&program, &data.join("server"), &["--limit-rest", "4294967295/24h"]);
+        let limit = ["--limit-rest", "4294967295/24h"];
+        let serve = |data: &Path, more: &[&str]| -> Result<Server, BenchError> {
+            Ok(Server::on_loopback_by(&program, data, &[&limit[..], more].concat()))
+        };
+        let secret = followers::secret(data)?;
+        let flags = followers::flags(&secret);
+        let more: &[&str] = if args.followers > 0 { &flags } else { &[] };
+        let mut server = serve(&data.join("server"), more)?;
+        let mut servers = followers::start(&mut server, args.followers, serve)?;
         let keys: Vec<_> = (1..=HOLDERS).map(|number| SigningKey::from_bytes(&[number as u8; 32])).collect();
         let mut nodes = Vec::new();
         for (number, key) in keys.iter().enumerate() {
@@ -47,8 +55,12 @@ impl Meetpoint {
             let node = builder.join_token(server.join_token()).key_file(&file).start().await;
             nodes.push(node.map_err(|error| BenchError::Unexpected(error.to_string()))?);
         }
+        // The SDK repeats its report until the directory takes writes.
+        nodes[0].directory().announce("first", None).await?;
+        nodes[0].directory().flush().await?;
         let addr = server.http;
-        Ok((server, Self { addr, keys, lookups: OnceLock::new(), _nodes: nodes }))
+        servers.insert(0, server);
+        Ok((servers, Self { addr, keys, lookups: OnceLock::new(), _nodes: nodes }))
     }
 }
 

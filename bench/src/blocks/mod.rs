@@ -48,6 +48,9 @@ pub struct BlocksArgs {
     /// Seconds of look-ups.
     #[arg(long, default_value_t = 10.0, value_name = "SECONDS")]
     pub seconds: f64,
+    /// Other servers that have the same directory. With them Redis is left out.
+    #[arg(long, default_value_t = 0, value_name = "SERVERS")]
+    pub followers: usize,
     /// Redis's server.
     #[arg(long, default_value = "redis-server", value_name = "PROGRAM")]
     pub redis: PathBuf,
@@ -85,9 +88,12 @@ pub fn run(args: &BlocksArgs) -> Result<(), BenchError> {
     let data = || tempfile::tempdir_in(&parent).map_err(BenchError::io("a directory for the data"));
     let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
     let folder = data()?;
-    let (server, directory) = runtime.block_on(Meetpoint::start(args, folder.path()))?;
-    println!("\nMeetpoint\n{}", measure(server.process.id(), &directory, folder.path(), args)?);
-    drop((directory, server));
+    let (servers, directory) = runtime.block_on(Meetpoint::start(args, folder.path()))?;
+    println!("\nMeetpoint\n{}", measure(servers[0].process.id(), &directory, folder.path(), args)?);
+    drop((directory, servers));
+    if args.followers > 0 {
+        return Ok(());
+    }
     let folder = data()?;
     let (process, directory) = Redis::start(&args.redis, folder.path())?;
     println!("\nRedis\n{}", measure(process.id(), &directory, folder.path(), args)?);

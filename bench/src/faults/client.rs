@@ -82,7 +82,7 @@ impl Clients {
 
     /// Runs one client until the end. It stays with one server, so that every server is queried all the time, even one that
     /// wrongly believes that it leads.
-    pub(super) fn run(&self, server: SocketAddr, role: Role, mut rng: SeededRng) {
+    pub(super) fn run(&self, server: SocketAddr, role: Role, slowdown: u32, mut rng: SeededRng) {
         let mut timeout = FIRST_ANSWER_TIMEOUT;
         while !self.has_ended.load(Ordering::Relaxed) {
             let turn = self.gate.read();
@@ -96,7 +96,7 @@ impl Clients {
             drop(turn);
             let is_answered = asked.elapsed() < timeout;
             timeout = if is_answered { FIRST_ANSWER_TIMEOUT } else { MAX_ANSWER_TIMEOUT.min(timeout * 2) };
-            thread::sleep(OPERATION_INTERVAL);
+            thread::sleep(OPERATION_INTERVAL * slowdown);
         }
     }
 
@@ -222,6 +222,16 @@ pub(super) fn servers(server: SocketAddr, token: &str) -> Option<Vec<Json>> {
     let (status, mut body) = ask(stream, token, "GET", "/v1/servers", "").ok()?;
     let items = body["items"].as_array_mut().map(std::mem::take);
     items.filter(|_| status == 200)
+}
+
+/// Whether the directory has a block. `None` without a confirmed answer.
+pub(super) fn has_block(server: SocketAddr, token: &str, block: &str) -> Option<bool> {
+    let stream = connect(server, FIRST_ANSWER_TIMEOUT).ok()?;
+    match ask(stream, token, "GET", &format!("/v1/clusters/default/blocks/{block}"), "").ok()? {
+        (200, _) => Some(true),
+        (404, body) if body["code"] == "unknown_block" => Some(false),
+        _ => None,
+    }
 }
 
 fn connect(server: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {

@@ -18,7 +18,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 use crate::{BenchError, run_command};
 
 /// A server takes no change with less than 64 MiB free.
-const SIZE_BYTES: u64 = 256 << 20;
+const SIZE_BYTES: u64 = 512 << 20;
 /// The name of the saved copy of the disk, beside it.
 const SAVED_COPY: &str = "saved";
 /// The name of the file that takes all free space.

@@ -1,12 +1,27 @@
 //! The kinds of faults, and their random order.
 
 use std::fmt;
+use std::path::Path;
 
 use clap::ValueEnum;
 use meetpoint_tests::sim::rng::SeededRng;
 
 /// Gives one process another clock. It is in Debian's package `libfaketime`.
 pub(super) const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
+
+pub(super) const COMPILER: &str = "/usr/bin/cc";
+
+/// The faults of which two may hit at once. They keep all synced data, so nothing acknowledged may be lost.
+pub(super) const PAIRED: [Kind; 8] = [
+    Kind::Kill,
+    Kind::Pause,
+    Kind::Partition,
+    Kind::OneWay,
+    Kind::FullDisk,
+    Kind::PowerCut,
+    Kind::SlowLine,
+    Kind::HangingDisk,
+];
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -34,6 +49,14 @@ pub enum Kind {
     Clock,
     /// This server alone gets a backup of the service.
     Restore,
+    /// The server's upload is slower than its load needs.
+    SlowLine,
+    /// No sync of a file returns. A leader has to hand over.
+    HangingDisk,
+    /// The whole service goes back to a backup, under running readers.
+    ServiceRestore,
+    /// Two servers have a fault each at the same time.
+    Pair,
 }
 
 /// The server or servers that a fault hits.
@@ -57,8 +80,15 @@ impl Kind {
         match self {
             Self::Owners => Some("/usr/bin/setpriv"),
             Self::Clock => Some(FAKETIME),
+            Self::SlowLine => Some("/usr/sbin/tc"),
+            Self::HangingDisk => Some(COMPILER),
             _ => None,
         }
+    }
+
+    /// Whether this machine has the file that it needs.
+    pub(super) fn is_available(self) -> bool {
+        self.needs().is_none_or(|path| Path::new(path).exists())
     }
 
     /// Whether the server needs a disk of its own for it.
@@ -66,9 +96,12 @@ impl Kind {
         matches!(self, Self::FullDisk | Self::PowerCut)
     }
 
-    /// Whether all servers can have it at once, and go on afterwards.
-    const fn is_for_all(self) -> bool {
-        matches!(self, Self::Kill | Self::PowerCut)
+    const fn victims(self) -> &'static [Victim] {
+        match self {
+            Self::Kill | Self::PowerCut => &[Victim::Leader, Victim::Other, Victim::All],
+            Self::ServiceRestore => &[Victim::All],
+            _ => &[Victim::Leader, Victim::Other],
+        }
     }
 }
 
@@ -87,6 +120,10 @@ impl fmt::Display for Fault {
             Kind::Owners => "other owner of all files",
             Kind::Clock => "wrong clock",
             Kind::Restore => "restored backup instead of the data",
+            Kind::SlowLine => "slow line",
+            Kind::HangingDisk => "hanging disk",
+            Kind::ServiceRestore => "restore",
+            Kind::Pair => "two faults at once, the first",
         })?;
         f.write_str(match self.victim {
             Victim::Leader => " of the leading server",
@@ -116,9 +153,7 @@ impl Faults {
         }
         let at = self.rng.below(self.left.len() as u64) as usize;
         let kind = self.left.swap_remove(at);
-        let victims = [Victim::Leader, Victim::Other, Victim::All];
-        let victims = &victims[..if kind.is_for_all() { 3 } else { 2 }];
-        Fault { kind, victim: self.rng.pick(victims) }
+        Fault { kind, victim: self.rng.pick(kind.victims()) }
     }
 }
 
@@ -131,9 +166,9 @@ mod tests {
     #[test]
     fn every_kind_of_fault_occurs() {
         let mut source = Faults::new(1, Kind::value_variants().to_vec());
-        let first: BTreeSet<Kind> = (0..12).map(|_| source.next().kind).collect();
-        assert_eq!(first.len(), 12, "{first:?}");
+        let first: BTreeSet<Kind> = (0..16).map(|_| source.next().kind).collect();
+        assert_eq!(first.len(), 16, "{first:?}");
         let all: BTreeSet<Fault> = (0..400).map(|_| source.next()).collect();
-        assert_eq!(all.len(), 26, "{all:?}");
+        assert_eq!(all.len(), 33, "{all:?}");
     }
 }

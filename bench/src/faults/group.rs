@@ -1,6 +1,5 @@
 //! Several `meetpoint serve`, each on its own machine in the lab, and the injection of faults into them.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,12 +10,14 @@ use std::time::{Duration, Instant};
 use meetpoint::{Builder, Node};
 use meetpoint_lab::{Host, Lab, NatKind, Process, ProcessError};
 use meetpoint_tests::binary::STEP_TIMEOUT;
-use meetpoint_tests::registry::rows;
+use meetpoint_tests::command::limit_upload;
+use meetpoint_tests::registry::{Rows, log_rows, rows};
+use meetpoint_tests::sim::rng::SeededRng;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::disk::{Disk, run_beside};
-use super::fault::{Fault, Kind, Victim};
+use super::fault::{Fault, Kind, PAIRED, Victim};
 use super::{RECOVERY_TIMEOUT, client};
 use crate::{BenchError, run_command};
 
@@ -25,9 +26,16 @@ const HTTP_PORT: u16 = 8080;
 const RAFT_PORT: u16 = 8081;
 /// Lines of a server's log in an error.
 const LOG_TAIL_LINES: usize = 40;
+const SLOW_RATE: &str = "400kbit";
+/// The time within which a leader with a hanging disk has to hand over.
+const HANDOVER_LIMIT: Duration = Duration::from_secs(20);
 
-/// All rows of a registry, by table.
-pub(super) type Rows = BTreeMap<String, Vec<String>>;
+/// A database of which all servers have a copy.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Database {
+    Registry,
+    Logs,
+}
 
 /// All servers.
 pub(super) struct Group {
@@ -37,6 +45,8 @@ pub(super) struct Group {
     /// The value of `--seed`: all servers, also those that have not started yet.
     seeds: String,
     token: String,
+    /// The faults that can be part of a pair on this machine.
+    paired: Vec<Kind>,
 }
 
 /// One server of the group: its machine, its disk and its process.
@@ -137,8 +147,17 @@ impl Group {
         let hosts = (0..count).map(|_| lab.node(NatKind::Open)).collect::<Result<Vec<_>, _>>()?;
         let seed = |(number, host): (usize, &Host)| format!("server{number}@{}:{HTTP_PORT}", host.addr());
         let seeds = hosts.iter().enumerate().map(seed).collect::<Vec<_>>().join(",");
-        let mut group =
-            Self { program: program.to_owned(), secret, servers: Vec::new(), seeds, token: String::new() };
+        let is_possible = |kind: &Kind| kind.is_available() && (has_disks || !kind.is_of_disks());
+        let paired = PAIRED.into_iter().filter(is_possible).collect();
+        let mut group = Self {
+            program: program.to_owned(),
+            secret,
+            servers: Vec::new(),
+            seeds,
+            token: String::new(),
+            paired,
+        };
+        group.build_hang_library()?;
         for (number, host) in hosts.into_iter().enumerate() {
             let disk = Disk::new(&folder.join(number.to_string()), has_disks)?;
             group.servers.push(Server { host, disk, process: None });
@@ -196,6 +215,7 @@ impl Group {
             }
             None => server.disk.command(&server.host, &self.program),
         };
+        self.preload_hang_library(number, &mut command);
         command.arg("serve").arg("--data").arg(server.disk.data()).arg("--secret-file").arg(&self.secret);
         command.args(["--http", &server.http().to_string(), "--raft-addr", &server.raft()]);
         command.args(["--stun", &format!("{}:3478", server.host.addr()), "--stun-alt-port", "0"]);
@@ -234,35 +254,51 @@ impl Group {
         await_some(are_well).ok_or_else(|| self.failed("the servers do not find together"))
     }
 
-    /// The number of the server that leads.
-    fn leader(&self) -> Result<usize, BenchError> {
+    /// Waits until a server other than `except` leads, and returns its number.
+    fn leader(&self, except: Option<usize>) -> Result<usize, BenchError> {
         let leader = || {
-            let lists = self.servers.iter().filter_map(|server| client::servers(server.http(), &self.token));
+            let asked = self.servers.iter().enumerate().filter(|(number, _)| Some(*number) != except);
+            let lists = asked.filter_map(|(_, server)| client::servers(server.http(), &self.token));
             let leaders = lists.flatten().find(|server| server["role"] == "leader");
             leaders.and_then(|leader| self.servers.iter().position(|one| leader["raft_addr"] == one.raft()))
         };
-        await_some(leader).ok_or_else(|| self.failed("no server leads"))
+        await_some(|| leader().filter(|number| Some(*number) != except))
+            .ok_or_else(|| self.failed("no healthy server leads"))
     }
 
     /// Injects a fault, and repairs it after `outage`. `choice` selects among the other servers.
     pub(super) fn inject(&mut self, fault: Fault, choice: u64, outage: Duration) -> Result<(), BenchError> {
-        let (leader, count) = (self.leader()?, self.servers.len());
+        let leader = self.leader(None)?;
+        let count = self.servers.len();
         let victims: Vec<usize> = match fault.victim {
             Victim::Leader => vec![leader],
             Victim::Other => vec![(leader + 1 + choice as usize % (count - 1)) % count],
             Victim::All => (0..count).collect(),
         };
-        for victim in &victims {
-            self.strike(fault.kind, *victim)?;
+        let hits: Vec<(Kind, usize)> = if fault.kind == Kind::Pair {
+            let mut rng = SeededRng::new(choice);
+            let second = (victims[0] + 1 + rng.below(count as u64 - 1) as usize) % count;
+            let pair = [victims[0], second].map(|victim| (rng.pick(self.paired.as_slice()), victim));
+            eprintln!("at once, while server {leader} leads: {pair:?}");
+            pair.to_vec()
+        } else {
+            victims.into_iter().map(|victim| (fault.kind, victim)).collect()
+        };
+        for (kind, victim) in &hits {
+            self.strike(*kind, *victim)?;
+        }
+        if hits == [(Kind::HangingDisk, leader)] {
+            let began = Instant::now();
+            self.leader(Some(leader))?;
+            if began.elapsed() > HANDOVER_LIMIT {
+                return Err(self.failed(&format!("the handover took {:.1?}", began.elapsed())));
+            }
         }
         // If all are down, nothing can happen before they are back.
-        if victims.len() < count {
+        if hits.len() < count {
             thread::sleep(outage);
         }
-        for victim in victims {
-            self.mend(fault.kind, victim)?;
-        }
-        Ok(())
+        hits.into_iter().try_for_each(|(kind, victim)| self.mend(kind, victim))
     }
 
     fn strike(&mut self, kind: Kind, victim: usize) -> Result<(), BenchError> {
@@ -281,6 +317,8 @@ impl Group {
                 server.disk.power_off(server.pid()?)?;
                 server.kill()
             }
+            Kind::SlowLine => run_command(&mut limit_upload(&server.host, Some(SLOW_RATE))).map(drop),
+            Kind::HangingDisk => self.hang_disk(victim),
             kind => self.err(kind, victim),
         }
     }
@@ -293,6 +331,8 @@ impl Group {
             Kind::Partition | Kind::OneWay => server.reconnect(),
             Kind::FullDisk if server.has_ended()? => Ok(()),
             Kind::FullDisk => server.disk.free(server.pid()?),
+            Kind::SlowLine => run_command(&mut limit_upload(&server.host, None)).map(drop),
+            Kind::HangingDisk => self.release_disk(victim),
             kind => self.make_up_for(kind, victim),
         }
     }
@@ -309,22 +349,34 @@ impl Group {
     }
 
     /// Waits until all servers have the same rows, and gives them.
-    pub(super) fn agree(&self) -> Result<Rows, BenchError> {
+    pub(super) fn agree(&self, database: Database) -> Result<Rows, BenchError> {
         self.await_all()?;
         let same = || {
-            let first = self.rows(0)?;
-            (1..self.servers.len()).all(|number| self.rows(number).as_ref() == Some(&first)).then_some(first)
+            let first = self.rows(0, database)?;
+            (1..self.servers.len())
+                .all(|number| self.rows(number, database).as_ref() == Some(&first))
+                .then_some(first)
         };
-        await_some(same).ok_or_else(|| self.failed("the servers have different registries"))
+        await_some(same).ok_or_else(|| self.failed(&format!("the servers have different rows: {database:?}")))
     }
 
-    /// The rows of a server's registry; `None` while its file is being replaced.
-    fn rows(&self, number: usize) -> Option<Rows> {
+    /// Fails if a server has reported a loss, for which no fault here gives a reason.
+    pub(super) fn check_no_loss(&self) -> Result<(), BenchError> {
+        let log: String = self.servers.iter().map(|server| server.disk.log()).collect();
+        let loss = log.lines().find(|line| line.contains("acknowledged changes were lost"));
+        loss.map_or(Ok(()), |line| Err(self.failed(line)))
+    }
+
+    /// The rows of a server's database; `None` while its file is being replaced.
+    fn rows(&self, number: usize, database: Database) -> Option<Rows> {
         let server = &self.servers[number];
         let data = server.disk.data();
         let read = || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-            runtime.block_on(rows(&data)).ok()
+            match database {
+                Database::Registry => runtime.block_on(rows(&data)).ok(),
+                Database::Logs => runtime.block_on(log_rows(&data)).ok(),
+            }
         };
         run_beside(server.pid().ok()?, read).ok()?
     }

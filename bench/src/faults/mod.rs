@@ -2,12 +2,14 @@
 //! while clients write and read.
 //!
 //! After each round all servers must have the same registry, with every acknowledged write in it, and there must be an order
-//! that explains all answers that clients got. The same holds for a log that nodes append to and read (`logs`). Servers and clients run in the lab, on machines of their own.
+//! that explains all answers that clients got. The same holds for a log, mailboxes and the directory, which nodes use (`logs`).
+//! Servers and clients run in the lab, on machines of their own.
 
 mod client;
 mod disk;
 mod fault;
 mod group;
+mod hang;
 pub mod history;
 pub mod kept;
 mod logs;
@@ -22,13 +24,14 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum as _};
 use meetpoint_lab::Lab;
+use meetpoint_tests::registry::Rows;
 use meetpoint_tests::sim::rng::SeededRng;
 
 use self::client::{Acknowledged, Clients, Observations, Role};
 use self::disk::Disk;
 pub use self::fault::Kind;
 use self::fault::{Fault, Faults, Victim};
-use self::group::{Group, Rows};
+use self::group::{Database, Group};
 use self::history::{NotLinearizable, Operation, Value};
 use self::logs::{Counts, Workload};
 use super::BenchError;
@@ -36,6 +39,8 @@ use super::program::program;
 
 /// Timeout for all servers to recover from a fault, on a busy machine.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
+/// Rounds between two checks of all that the nodes have stored.
+const FULL_CHECK_ROUNDS: usize = 25;
 /// The clients of each server.
 const ROLES: [Role; 3] = [Role::Reader, Role::Writer, Role::Writer];
 
@@ -57,6 +62,12 @@ pub struct FaultsArgs {
     /// Seconds that a fault lasts. An election takes less than one.
     #[arg(long, default_value_t = 3.0, value_name = "SECONDS")]
     pub outage: f64,
+    /// Clients pause so many times longer between operations, so that several runs can share a machine.
+    #[arg(long, default_value_t = 1, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub slowdown: u32,
+    /// Only kill the leader, and leave out mailboxes and directory: measures the time without writes and appends.
+    #[arg(long, conflicts_with = "only")]
+    pub failover: bool,
     /// Meetpoint's program. Without it the one beside this program.
     #[arg(long, value_name = "PROGRAM")]
     pub meetpoint: Option<PathBuf>,
@@ -159,25 +170,30 @@ fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summa
     let outage = Duration::try_from_secs_f64(args.outage)
         .map_err(|error| BenchError::Unexpected(format!("--outage {}: {error}", args.outage)))?;
     let clients = Clients::new(group.addresses(), group.token().to_owned());
-    let log = Workload::start(&group, args.seed)
-        .map_err(|error| group.failed(&format!("before any fault: {error}")))?;
+    let log =
+        Workload::start(&group, args).map_err(|error| group.failed(&format!("before any fault: {error}")))?;
     let mut rounds = Rounds { log, group, clients: &clients, outage, summary: Summary::default() };
     let (mut faults, mut rng) = (Faults::new(args.seed, kinds), SeededRng::new(!args.seed));
     thread::scope(|scope| {
         for server in rounds.group.addresses() {
             for role in ROLES {
                 let (clients, rng) = (&clients, SeededRng::new(rng.next_u64()));
-                scope.spawn(move || clients.run(server, role, rng));
+                scope.spawn(move || clients.run(server, role, args.slowdown, rng));
             }
         }
         // Faults begin once clients are at work.
         let is_at_work = clients.await_write();
         let outcome = if is_at_work {
             (1..=args.rounds).try_for_each(|round| {
-                let fault = faults.next();
+                let fault = if args.failover {
+                    Fault { kind: Kind::Kill, victim: Victim::Leader }
+                } else {
+                    faults.next()
+                };
+                let is_full = round == args.rounds || round.is_multiple_of(FULL_CHECK_ROUNDS);
                 let what = |error| format!("seed {}, round {round}, {fault}: {error}", args.seed);
                 rounds
-                    .play(fault, rng.next_u64(), round == args.rounds)
+                    .play(fault, rng.next_u64(), is_full)
                     .map_err(|error| BenchError::Unexpected(what(error)))
             })
         } else {
@@ -199,9 +215,15 @@ struct Rounds<'a> {
 
 impl Rounds<'_> {
     /// Injects one fault, and then checks all servers.
-    fn play(&mut self, fault: Fault, choice: u64, is_last: bool) -> Result<(), BenchError> {
+    fn play(&mut self, fault: Fault, choice: u64, is_full: bool) -> Result<(), BenchError> {
         let began = Instant::now();
-        self.group.inject(fault, choice, self.outage)?;
+        if fault.kind == Kind::ServiceRestore {
+            let _paused = self.clients.pause();
+            let restored = self.log.restore(&mut self.group);
+            restored.map_err(|error| self.group.failed(&error.to_string()))?;
+        } else {
+            self.group.inject(fault, choice, self.outage)?;
+        }
         self.group.restart_ended()?;
         if !self.clients.await_write() {
             return Err(self.group.failed("no server accepts a write"));
@@ -210,12 +232,13 @@ impl Rounds<'_> {
         // The pause holds all clients up until the slowest has its answer, which is no gap of the servers.
         let round = began..Instant::now();
         let paused = self.clients.pause();
-        let rows = self.group.agree()?;
+        let rows = self.group.agree(Database::Registry)?;
         if !self.clients.read_all() {
             return Err(self.group.failed("a server does not answer"));
         }
         let Observations { histories, acknowledged: writes, unclear } = self.clients.learnt();
-        let append_gap = self.log.check(is_last).map_err(|error| self.group.failed(&error.to_string()))?;
+        let append_gap =
+            self.log.check(&self.group, is_full).map_err(|error| self.group.failed(&error.to_string()))?;
         drop(paused);
         self.summary.log = self.log.counts();
         let gap = longest_gap(&writes, &round);
@@ -229,6 +252,7 @@ impl Rounds<'_> {
         }
         *self.summary.faults.entry(fault).or_default() += 1;
         (self.summary.acknowledged, self.summary.unclear) = (writes.len(), unclear);
+        self.group.check_no_loss()?;
         self.check_kept(&writes, &rows)?;
         self.check_order(&histories)
     }

@@ -7,7 +7,7 @@ use meetpoint_lab::Process;
 
 use super::RECOVERY_TIMEOUT;
 use super::fault::{FAKETIME, Kind};
-use super::group::Group;
+use super::group::{Group, Server};
 use crate::{BenchError, run_command};
 
 /// Root, and a user whose files the servers can't read.
@@ -79,7 +79,7 @@ impl Group {
         run_command(give.args(["-R", owner]).arg(seen)).map(drop)
     }
 
-    fn back_up(&self, victim: usize) -> Result<(), BenchError> {
+    pub(super) fn back_up(&self, victim: usize) -> Result<(), BenchError> {
         let (token, backup) = (self.beside(ADMIN_TOKEN), self.beside(BACKUP));
         std::fs::write(&token, self.token()).map_err(BenchError::io("the admin token"))?;
         let _ = std::fs::remove_file(&backup);
@@ -97,21 +97,41 @@ impl Group {
     /// Restores a backup on one server, which has to refuse it: only all servers together can go back. Then its operator gives it
     /// an empty directory.
     fn restore(&mut self, victim: usize) -> Result<(), BenchError> {
-        let backup = self.beside(BACKUP);
-        let server = &mut self.servers[victim];
-        server.end()?;
-        let data = server.disk.data();
-        let mut restore = server.disk.command(&server.host, &self.program);
-        run_command(restore.args(["restore", "--force"]).arg(backup).arg("--data").arg(&data))?;
-        server.disk.await_detached()?;
+        self.servers[victim].end()?;
+        self.load_backup(victim)?;
         let refused = Process::spawn("a restored server", &mut self.serve(victim))?.wait(RECOVERY_TIMEOUT)?;
         if refused.code() != Some(2) {
             return Err(self.failed(&format!("a restored server is to be refused, but: {refused}")));
         }
-        let server = &self.servers[victim];
-        server.disk.await_detached()?;
-        run_command(server.disk.command(&server.host, Path::new("rm")).arg("-rf").arg(data))?;
-        server.disk.await_detached()?;
+        self.wipe(victim)?;
         self.run(victim)
+    }
+
+    /// Takes the whole service back to the last backup, as the manual describes.
+    pub(super) fn restore_service(&mut self) -> Result<(), BenchError> {
+        self.servers.iter_mut().try_for_each(Server::kill)?;
+        self.load_backup(0)?;
+        (1..self.servers.len()).try_for_each(|number| self.wipe(number))?;
+        // Each server joins those before it, so the first one has no `--join`.
+        for (number, server) in std::mem::take(&mut self.servers).into_iter().enumerate() {
+            self.servers.push(server);
+            self.run(number)?;
+        }
+        self.await_all()
+    }
+
+    fn load_backup(&self, number: usize) -> Result<(), BenchError> {
+        let Server { disk, host, .. } = &self.servers[number];
+        let mut restore = disk.command(host, &self.program);
+        restore.args(["restore", "--force"]).arg(self.beside(BACKUP));
+        run_command(restore.arg("--data").arg(disk.data()))?;
+        disk.await_detached()
+    }
+
+    fn wipe(&self, number: usize) -> Result<(), BenchError> {
+        let Server { disk, host, .. } = &self.servers[number];
+        disk.await_detached()?;
+        run_command(disk.command(host, Path::new("rm")).arg("-rf").arg(disk.data()))?;
+        disk.await_detached()
     }
 }

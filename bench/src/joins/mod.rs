@@ -6,6 +6,7 @@
 //! cluster is effectively PRIVATE.
 
 mod disk;
+mod import;
 mod node;
 mod stats;
 
@@ -22,6 +23,7 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 
 use self::disk::Disk;
+use self::import::Import;
 use self::node::{Node, Server};
 use self::stats::JoinStats;
 use super::histogram::Histogram;
@@ -56,6 +58,9 @@ pub struct JoinsArgs {
     /// Other servers that have the same registry.
     #[arg(long, default_value_t = 0, value_name = "SERVERS")]
     pub followers: usize,
+    /// Import into a log at full rate during the first joins.
+    #[arg(long)]
+    pub import: bool,
     /// Meetpoint's program. Without it the one beside this program.
     #[arg(long, value_name = "PROGRAM")]
     pub meetpoint: Option<PathBuf>,
@@ -99,6 +104,7 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
         })
         .collect();
     let calls = starting.iter().filter(|node| node.is_caller()).count();
+    let import = if args.import { Some(Import::start(&host.server).await) } else { None };
     let disk = Disk::watch(host.data.path());
     let begun = Instant::now();
     for (number, node) in (0..).zip(starting) {
@@ -113,6 +119,9 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     if args.followers > 0 {
         let cost = (host.cpu_of_all()? - cpu_of_all).as_secs_f64() * 1e6;
         figures.push(figure("CPU us each, all servers", cost / f64::from(args.nodes), 0));
+    }
+    if let Some(import) = import {
+        figures.push(figure("imported MB/s", import.finish().await? / 1e6, 1));
     }
     print_figures("first joins", &figures);
 

@@ -85,6 +85,7 @@ fn joins_are_measured() {
     let data = tempfile::tempdir().unwrap();
     let args = JoinsArgs {
         followers: 0,
+        import: false,
         nodes: 20,
         rate: 200.0,
         tls: true,

@@ -106,7 +106,7 @@ impl Reader {
     ///
     /// # Errors
     /// After [`LogError::Missed`] the reader goes on. It ends with [`LogError::NodeEnded`], or with [`LogError::Refused`] if the log was
-    /// deleted.
+    /// deleted or restored from a backup.
     pub async fn next(&mut self) -> Result<Entry, LogError> {
         self.advance(true).await?.ok_or_else(unexpected)
     }

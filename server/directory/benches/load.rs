@@ -1,7 +1,7 @@
 //! Benchmark of the directory: durable updates, reads during them, disk and memory use.
 //!
 //! `cargo bench -p meetpoint-directory -- BLOCKS` (default 100,000). Each block gets three holders, which report one after the
-//! other, so the store has to read the block again each time. The last holder's updates are also replicated to a follower.
+//! other, so the store has to read the block again each time.
 
 use std::fmt::Write;
 use std::fs;
@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use meetpoint_directory::{Commits, Directory, RawBatch, Settings};
+use meetpoint_directory::{Directory, RawBatch, Settings};
 use meetpoint_proto::{ClusterName, NodeId};
 use tokio::task::JoinSet;
 
@@ -24,16 +24,11 @@ const READING: Duration = Duration::from_secs(5);
 fn main() {
     let blocks = std::env::args().filter_map(|argument| argument.parse().ok()).next().unwrap_or(100_000);
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
-    let directory = Directory::open(folder.path(), Settings::default(), NOW_MS).expect("a directory");
+    let directory = Directory::open(folder.path(), Settings::default()).expect("a directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let follower = runtime.block_on(async {
-        let mut follower = None;
+    runtime.block_on(async {
         for holder in 0..HOLDERS {
-            let mut label = format!("locations, holder {} of {HOLDERS}", holder + 1);
-            if holder + 1 == HOLDERS {
-                label.push_str(", followed");
-                follower = Some(tokio::spawn(follow(directory.follow().await.expect("a follower").1)));
-            }
+            let label = format!("locations, holder {} of {HOLDERS}", holder + 1);
             send(&directory, &label, holder, blocks, |block| {
                 format!(r#"{{"type":"LOCATION","blockId":"films/{block:016}","data":{{"held":true}}}}"#)
             })
@@ -45,11 +40,8 @@ fn main() {
         })
         .await;
         read(&directory, blocks).await;
-        follower
     });
     drop(directory);
-    let followed = runtime.block_on(follower.expect("the last holder is followed")).expect("no panic");
-    println!("followed: {} MiB", followed >> 20);
     let (files, journals) = disk_bytes(folder.path());
     let each = files as f64 / (blocks * usize::from(HOLDERS)) as f64;
     println!("disk: {each:.0} bytes a location, and {} MiB of journals, 256 at most", journals >> 20);
@@ -84,15 +76,6 @@ async fn send(directory: &Directory, label: &str, from: u8, blocks: usize, updat
     let rate = blocks as f64 / began.elapsed().as_secs_f64();
     let each = (processor_time() - worked) / u32::try_from(blocks).expect("a number of blocks");
     println!("{label}: {rate:.0} a second, {each:?} of processor time each");
-}
-
-/// Receives all commits, and returns their total size in bytes.
-async fn follow(mut commits: Commits) -> usize {
-    let mut len = 0;
-    while let Some(commit) = commits.next().await {
-        len += commit.len();
-    }
-    len
 }
 
 /// Reads blocks from the whole key range at a steady rate.

@@ -1,6 +1,7 @@
 //! Answers programs that keep a copy of metadata or temperatures, from a snapshot of the store.
 
 use std::ops::Bound;
+use std::time::Duration;
 
 use fjall::{Readable, Slice, Snapshot};
 use meetpoint_proto::ClusterName;
@@ -73,16 +74,23 @@ impl<'a> ChangeReader<'a> {
 }
 
 pub(crate) fn metadata(
-    store: &Store,
+    store: Option<&Store>,
     cluster: &ClusterName,
     question: &MetadataQuestion,
 ) -> Result<MetadataAnswer, DirectoryError> {
+    check(&question.ranges)?;
+    let Some(store) = store else {
+        let empty = VersionDigest::default().finish();
+        let differing = question.ranges.iter().filter(|asked| asked.digest != empty);
+        let whole = differing.map(|asked| asked.range).collect();
+        let stale = question.ranges.is_empty() && question.after.is_some_and(|after| after.0 > 0);
+        return Ok(MetadataAnswer { stale, whole, ..MetadataAnswer::default() });
+    };
     let mut reading = ChangeReader::new(store, cluster);
     let versions =
         Versions::read(reading.snapshot.get(store.space(Space::Lists), keys::VERSIONS)?.as_deref())?;
     let answer = MetadataAnswer { next: Version(versions.last), ..MetadataAnswer::default() };
     if !question.ranges.is_empty() {
-        check(&question.ranges)?;
         return reading.compare(&question.ranges, answer);
     }
     match question.after {
@@ -175,19 +183,20 @@ impl ChangeReader<'_> {
 }
 
 pub(crate) fn temperatures(
-    store: &Store,
+    store: Option<&Store>,
+    half_life: Duration,
     cluster: &ClusterName,
     question: &TemperatureQuestion,
     now_ms: u64,
 ) -> Result<TemperatureAnswer, DirectoryError> {
-    let reading = ChangeReader::new(store, cluster);
-    let half_life = store.settings.half_life;
     let half_life_ms = u64::try_from(half_life.as_millis()).unwrap_or(u64::MAX);
     let begin =
         |at_ms| HeatPlace { minute: keys::minute(at_ms).saturating_sub(WRITE_LAG_MINUTES), block: [0; 16] };
     let warm_ms = now_ms.saturating_sub(half_life_ms.saturating_mul(HALF_LIVES.into()));
     let after = question.after.unwrap_or_else(|| begin(question.since.unwrap_or(0).max(warm_ms)));
     let mut answer = TemperatureAnswer { items: Vec::new(), next: begin(now_ms), more: false, half_life_ms };
+    let Some(store) = store else { return Ok(answer) };
+    let reading = ChangeReader::new(store, cluster);
     let Some(cluster) = reading.cluster else { return Ok(answer) };
     let first = keys::used(cluster, after.minute, &after.block);
     let last = keys::used(cluster, u32::MAX, &[u8::MAX; 16]);

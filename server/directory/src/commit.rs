@@ -1,4 +1,4 @@
-//! The thread that makes finished write batches durable. Meanwhile the [writer](crate::writer) builds the next one.
+//! The thread that stores finished write batches. Meanwhile the [writer](crate::writer) builds the next one.
 
 use std::sync::{Arc, mpsc};
 use std::thread::{Builder, JoinHandle};
@@ -8,17 +8,16 @@ use fjall::{PersistMode, Slice};
 use crate::error::DirectoryError;
 use crate::overlay::QuickMap;
 use crate::store::{Space, Store};
-use crate::writes::Write;
 
 /// The changes of a write batch, by key. `None` removes the key.
 pub(crate) type Changes = QuickMap<(Space, Slice), Option<Slice>>;
 type Outcome = Result<(), DirectoryError>;
-type OnDurable = Box<dyn FnOnce(Outcome) + Send>;
+type OnStored = Box<dyn FnOnce(Outcome) + Send>;
 
 /// The writer's handle to the commit thread. At most one commit is in progress.
 pub(crate) struct Committer {
     /// `None` only during drop.
-    commits: Option<mpsc::Sender<(Arc<Changes>, OnDurable)>>,
+    commits: Option<mpsc::Sender<(Arc<Changes>, PersistMode, OnStored)>>,
     outcomes: mpsc::Receiver<Outcome>,
     under_way: Option<Arc<Changes>>,
     /// The error of the last commit, if it failed. The store then accepts no more writes.
@@ -36,11 +35,11 @@ impl Drop for Committer {
 
 impl Committer {
     pub(crate) fn start(store: Arc<Store>) -> Result<Self, DirectoryError> {
-        let (commits, begun) = mpsc::channel::<(Arc<Changes>, OnDurable)>();
+        let (commits, begun) = mpsc::channel::<(Arc<Changes>, PersistMode, OnStored)>();
         let (sender, outcomes) = mpsc::channel();
         let run = move || {
-            for (changes, answer) in begun {
-                let outcome = write(&store, &changes);
+            for (changes, mode, answer) in begun {
+                let outcome = write(&store, &changes, mode);
                 answer(outcome.clone());
                 // The writer may have ended.
                 drop(sender.send(outcome));
@@ -70,42 +69,34 @@ impl Committer {
         self.broken.clone()
     }
 
-    /// Starts to commit changes that build on all earlier ones. `answer` is called when they are durable or the commit has failed.
-    pub(crate) fn begin(&mut self, changes: Changes, answer: impl FnOnce(Outcome) + Send + 'static) {
+    /// Starts to commit changes that build on all earlier ones. `answer` is called when they are stored or the commit has failed.
+    pub(crate) fn begin(
+        &mut self,
+        changes: Changes,
+        mode: PersistMode,
+        answer: impl FnOnce(Outcome) + Send + 'static,
+    ) {
         if let Err(error) = self.settle() {
             return answer(Err(error));
         }
         let changes = Arc::new(changes);
         self.under_way = Some(Arc::clone(&changes));
         // If the thread has ended, the next wait for it reports that.
-        drop(self.commits.as_ref().map(|commits| commits.send((changes, Box::new(answer)))));
+        drop(self.commits.as_ref().map(|commits| commits.send((changes, mode, Box::new(answer)))));
     }
 }
 
-/// Writes the changes atomically. They are durable when this returns.
-fn write(store: &Store, changes: &Changes) -> Outcome {
-    if changes.is_empty() {
-        return Ok(());
-    }
+/// Writes the changes atomically.
+fn write(store: &Store, changes: &Changes, mode: PersistMode) -> Outcome {
     // Sorted by key, for locality in memory.
     let mut writes: Vec<_> = changes.iter().collect();
     writes.sort_unstable_by_key(|(place, _)| *place);
-    let followers = store.followers.begin_commit();
-    let encoded = followers.encode(writes.iter().map(|((space, key), value)| Write {
-        space: *space,
-        key,
-        value: value.as_deref(),
-    }));
-    let mut batch = store.db.batch().durability(Some(PersistMode::SyncData));
+    let mut batch = store.db.batch().durability(Some(mode));
     for ((space, key), value) in writes {
         match value {
             Some(value) => batch.insert(store.space(*space), key.clone(), value.clone()),
             None => batch.remove(store.space(*space), key.clone()),
         }
     }
-    batch.commit()?;
-    if let Some(encoded) = encoded {
-        followers.send(&encoded);
-    }
-    Ok(())
+    Ok(batch.commit()?)
 }

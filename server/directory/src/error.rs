@@ -1,5 +1,6 @@
 //! The errors of the directory. Their messages say what to do.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use meetpoint_proto::directory::MAX_UPDATES;
 use meetpoint_proto::directory::copy::{HashPrefix, MAX_RANGES};
 use thiserror::Error;
 
-/// Why an operation of the directory failed. A failed batch has no effect, and can be sent again.
+/// Why an operation of the directory failed. A failed batch can be sent again.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum DirectoryError {
@@ -44,7 +45,7 @@ pub enum DirectoryError {
     Broken,
     /// The files can't be read or written.
     #[error("the files of the directory can't be read or written: {0}")]
-    Io(Arc<std::io::Error>),
+    Io(Arc<io::Error>),
     /// The files are corrupt.
     #[error(
         "the files of the directory are damaged ({0}): restore the folder, or delete it and let the nodes report again"
@@ -58,6 +59,38 @@ pub enum DirectoryError {
     /// The writer thread could not start, or has ended.
     #[error("the directory has stopped: restart the server")]
     Stopped,
+    /// The servers can't agree at the moment. A write may still take effect.
+    #[error("the directory is unavailable ({0}): try again")]
+    Unavailable(String),
+    /// An export or import has ended early.
+    #[error("the transfer of the directory was interrupted: check the connection between the servers")]
+    Interrupted,
+    /// A command or an exported part has an unknown format.
+    #[error("another server's data for the directory can't be read ({0}): update this server")]
+    Format(String),
+}
+
+impl From<postcard::Error> for DirectoryError {
+    fn from(error: postcard::Error) -> Self {
+        Self::Format(error.to_string())
+    }
+}
+
+impl From<io::Error> for DirectoryError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(Arc::new(error))
+    }
+}
+
+impl From<DirectoryError> for io::Error {
+    fn from(error: DirectoryError) -> Self {
+        let kind = match &error {
+            DirectoryError::Full { .. } => io::ErrorKind::StorageFull,
+            DirectoryError::Io(cause) => cause.kind(),
+            _ => io::ErrorKind::Other,
+        };
+        Self::new(kind, error)
+    }
 }
 
 impl From<fjall::Error> for DirectoryError {

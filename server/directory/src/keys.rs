@@ -57,7 +57,9 @@ pub(crate) const NOW: &[u8] = b"xnow";
 pub(crate) const TIDIED: &[u8] = b"xtidied";
 /// The [versions](crate::versions::Versions) of metadata.
 pub(crate) const VERSIONS: &[u8] = b"xversions";
-/// Whether the store is a [copy](crate::replica) of another server's. Each server has its own.
+/// The position of the last command in the Raft log. Empty on a single server.
+pub(crate) const POSITION: &[u8] = b"xposition";
+/// Earlier releases marked a follower's copy by this key: 1 if it is whole, 0 if it is partial.
 pub(crate) const COPY: &[u8] = b"xcopy";
 /// The redundancy for which the index of under-replicated blocks was built.
 pub(crate) const REDUNDANCY: &[u8] = b"xredundancy";

@@ -3,14 +3,14 @@
 //! This crate is the store and its rules; it has no HTTP and no sockets, and takes the time from its callers. The terms are
 //! defined in [`meetpoint_proto::directory`].
 //!
-//! * [`Directory::apply`] takes a batch. `report` parses and validates it, `rules` decides its effects, and `write_batch`
-//!   collects the changes. `writer` is the thread that does so for all queued batches, and `commit` the thread that makes them
-//!   durable.
+//! * [`Directory::apply`] takes a batch. `report` parses and validates it, and `proposer` puts waiting batches into a `command`.
+//!   `rules` decides its effects, and `write_batch` collects the changes. `writer` is the thread that does so, and `commit` the
+//!   thread that stores them.
 //! * [`Directory::block`], [`Directory::compare`], [`Directory::totals`] and [`Directory::missing`] read, in `reader`.
 //! * [`Directory::changed_metadata`] and [`Directory::changed_temperatures`] are for programs that keep a copy: `versions`
 //!   maintains the lists of changes, and `changes` reads them.
 //! * [`Directory::forget`] and [`Directory::tidy`] remove obsolete data, in `sweep`.
-//! * A [`Replica`] is a copy on another server: `followers` sends, `replica` receives, and `writes` is the format between them.
+//! * A [`Replica`] is one server's copy, to which a Raft group applies the commands. `transfer` sends it to another server.
 //! * `keys` has the layout of the store.
 //!
 //! # Rules
@@ -20,14 +20,15 @@
 //! * A block that no node has keeps its metadata and temperature for a day.
 
 mod changes;
+mod command;
 mod commit;
 mod decay;
 mod error;
-mod followers;
 mod keys;
 mod locations;
 mod names;
 mod overlay;
+mod proposer;
 mod read_latency;
 mod reader;
 mod recent;
@@ -36,38 +37,36 @@ mod report;
 mod rules;
 mod store;
 mod sweep;
+mod transfer;
 mod under_replicated;
 mod values;
 mod versions;
 mod write_batch;
 mod writer;
-mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use fjall::Slice;
 use meetpoint_proto::directory::copy::{
     MetadataAnswer, MetadataQuestion, TemperatureAnswer, TemperatureQuestion,
 };
 use meetpoint_proto::directory::sync::{Answer, Question};
 use meetpoint_proto::directory::{Accepted, BlockId, Metadata};
 use meetpoint_proto::{ClusterName, NodeId};
-use tokio::sync::{mpsc, oneshot};
+use meetpoint_raft_types::Replication;
 use tokio::task::spawn_blocking;
 
+use crate::command::Action;
 pub use crate::error::{BatchError, DirectoryError, QuestionError};
-pub use crate::followers::{Commits, Comparison};
+use crate::proposer::Proposer;
 pub use crate::replica::Replica;
 pub use crate::report::RawBatch;
 use crate::report::Report;
-use crate::store::Store;
-use crate::sweep::Step;
-use crate::write_batch::WriteBatch;
-use crate::writer::{Job, Sweep};
+use crate::store::{MIN_FREE_BYTES, MIN_FREE_BYTES_FOR_TIDY, Store, check_free_space};
+use crate::writer::Writer;
 
 /// The settings of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,39 +136,55 @@ pub struct Totals {
     pub nodes: BTreeMap<NodeId, u64>,
 }
 
-/// The directory of all clusters of a server. Clones are handles to the same directory, which closes when the last one is dropped.
+/// The role of a server, which decides how its writes are stored.
+pub enum Role {
+    /// The only server applies them directly.
+    Single,
+    /// The leader of several servers proposes them to their group.
+    Leader(Arc<dyn Replication>),
+    /// A server without a leader refuses them.
+    Leaderless,
+}
+
+/// The directory of all clusters of a server. Clones are handles to the same directory.
 #[derive(Clone)]
 pub struct Directory {
-    inner: Arc<Inner>,
-}
-
-struct Inner {
-    store: Arc<Store>,
-    /// `None` only during drop.
-    jobs: Option<mpsc::Sender<Job>>,
-    writer: Option<JoinHandle<()>>,
-}
-
-impl Drop for Inner {
-    fn drop(&mut self) {
-        self.jobs = None;
-        // The writer ends after the queued jobs at the latest; then the folder can be opened again. A panic has already been printed.
-        drop(self.writer.take().map(JoinHandle::join));
-        self.store.followers.end();
-    }
+    inner: Arc<Proposer>,
 }
 
 impl Directory {
-    /// Opens the directory in a folder, which is created if it is missing. Replays the last writes, so it may take seconds. If
-    /// the folder holds a [`Replica`], this server takes it over.
+    /// The directory in a server's copy. The first use opens it, which replays the last writes and may take seconds.
+    #[must_use]
+    pub fn new(replica: Replica, role: Role) -> Self {
+        Self { inner: Arc::new(Proposer::new(replica, role)) }
+    }
+
+    /// Opens or creates a directory that no other server shares, at once. It closes when the last clone is dropped.
     ///
     /// # Errors
     /// If the folder is in use, or can't be read or written.
-    pub fn open(folder: &Path, settings: Settings, now_ms: u64) -> Result<Self, DirectoryError> {
-        let store = Arc::new(Store::open_own(folder, settings, now_ms)?);
-        let (jobs, writer) = writer::start(store.clone())?;
-        let (jobs, writer) = (Some(jobs), Some(writer));
-        Ok(Self { inner: Arc::new(Inner { store, jobs, writer }) })
+    pub fn open(folder: &Path, settings: Settings) -> Result<Self, DirectoryError> {
+        let writer = Writer::start(Store::open(folder, settings.clone())?)?;
+        Ok(Self::new(Replica::with(folder, settings, writer.into()), Role::Single))
+    }
+
+    /// Waits until reads show all acknowledged writes. Without a leader or a founded group, they show this server's copy as it is.
+    ///
+    /// # Errors
+    /// [`DirectoryError::Unavailable`]
+    pub async fn catch_up(&self) -> Result<&Self, DirectoryError> {
+        let Role::Leader(group) = &self.inner.role else { return Ok(self) };
+        match group.catch_up().await {
+            Err(error) if error.kind() != ErrorKind::Unsupported => {
+                Err(DirectoryError::Unavailable(error.to_string()))
+            }
+            _ => Ok(self),
+        }
+    }
+
+    /// Whether [`Self::tidy`] and [`Self::forget`] should be called: the store is open, and this server may write.
+    pub async fn needs_upkeep(&self) -> bool {
+        !matches!(self.inner.role, Role::Leaderless) && self.inner.replica.is_open().await
     }
 
     /// Applies a node's batch, which is durable when this returns. Invalid updates are reported by their index, and the others are applied.
@@ -184,12 +199,16 @@ impl Directory {
         batch: RawBatch,
     ) -> Result<Accepted, DirectoryError> {
         let cluster = cluster.clone();
-        let report = blocking(move || Ok(Report::read(cluster, node, now_ms, &batch)?)).await?;
-        if report.changes.is_empty() {
-            // The id is not recorded, so the node can send a corrected batch under it.
-            return Ok(report.accepted());
-        }
-        self.write(|reply| Job::Report(report, reply)).await
+        let folder = self.inner.replica.0.folder.clone();
+        let (report, accepted) = blocking(move || {
+            let parsed = Report::read(cluster, node, now_ms, &batch)?;
+            check_free_space(&folder, MIN_FREE_BYTES)?;
+            Ok(parsed)
+        })
+        .await?;
+        // The id of a batch without valid updates is not recorded, so the node can send a corrected batch under it.
+        let repeated = !report.changes.is_empty() && self.inner.report(report).await?;
+        Ok(if repeated { Accepted { repeated, ..Accepted::default() } } else { accepted })
     }
 
     /// Looks up a block. `None` if no node has it and it has no metadata, or if it has expired.
@@ -208,24 +227,31 @@ impl Directory {
             store.read_latency.record(began, Instant::now());
             block
         };
-        let store = &self.inner.store;
-        if store.read_latency.expects_fast_read(Instant::now()) {
-            return timed(store, cluster, id);
+        match self.inner.replica.existing().await?.get() {
+            None => return Ok(None),
+            Some(writer) if writer.store.read_latency.expects_fast_read(Instant::now()) => {
+                return timed(&writer.store, cluster, id);
+            }
+            Some(_) => {}
         }
-        let (store, cluster, id) = (store.clone(), cluster.clone(), id.clone());
-        blocking(move || timed(&store, &cluster, &id)).await
+        let id = id.clone();
+        self.read(cluster, move |store, cluster| timed(store, cluster, &id)).await
     }
 
     /// The settings that the directory was opened with.
     #[must_use]
     pub fn settings(&self) -> &Settings {
-        &self.inner.store.settings
+        &self.inner.replica.0.settings
     }
 
     /// The clusters whose nodes have reported, in any order.
-    #[must_use]
-    pub fn clusters(&self) -> Vec<ClusterName> {
-        self.inner.store.names().clusters().map(|cluster| cluster.name.clone()).collect()
+    ///
+    /// # Errors
+    /// If the store can't be opened.
+    pub async fn clusters(&self) -> Result<Vec<ClusterName>, DirectoryError> {
+        let access = self.inner.replica.existing().await?;
+        let Some(writer) = access.get() else { return Ok(Vec::new()) };
+        Ok(writer.store.names().clusters().map(|cluster| cluster.name.clone()).collect())
     }
 
     /// Returns the differences between the blocks that a node has and those recorded for it. Takes time for each of these.
@@ -238,8 +264,7 @@ impl Directory {
         node: NodeId,
         question: Question,
     ) -> Result<Answer, DirectoryError> {
-        let (store, cluster) = (self.inner.store.clone(), cluster.clone());
-        blocking(move || reader::compare(&store, &cluster, node, question)).await
+        self.read(cluster, move |store, cluster| reader::compare(store, cluster, node, question)).await
     }
 
     /// Returns the changes of metadata, for a program that keeps a copy. Comparing ranges takes time for each block in them.
@@ -251,8 +276,8 @@ impl Directory {
         cluster: &ClusterName,
         question: MetadataQuestion,
     ) -> Result<MetadataAnswer, DirectoryError> {
-        let (store, cluster) = (self.inner.store.clone(), cluster.clone());
-        blocking(move || changes::metadata(&store, &cluster, &question)).await
+        let cluster = cluster.clone();
+        self.inner.replica.read(move |store| changes::metadata(store, &cluster, &question)).await
     }
 
     /// Returns the blocks that were used, for a program that keeps a copy.
@@ -265,16 +290,21 @@ impl Directory {
         question: TemperatureQuestion,
         now_ms: u64,
     ) -> Result<TemperatureAnswer, DirectoryError> {
-        let (store, cluster) = (self.inner.store.clone(), cluster.clone());
-        blocking(move || changes::temperatures(&store, &cluster, &question, now_ms)).await
+        let cluster = cluster.clone();
+        let half_life = self.settings().half_life;
+        self.inner
+            .replica
+            .read(move |store| changes::temperatures(store, half_life, &cluster, &question, now_ms))
+            .await
     }
 
     /// Blocks, locations, and blocks of each node; from counters, not from a scan.
     ///
     /// # Errors
-    /// None today.
+    /// If the store can't be opened.
     pub async fn totals(&self, cluster: &ClusterName) -> Result<Totals, DirectoryError> {
-        Ok(reader::totals(&self.inner.store, cluster))
+        let access = self.inner.replica.existing().await?;
+        Ok(access.get().map(|writer| reader::totals(&writer.store, cluster)).unwrap_or_default())
     }
 
     /// Blocks with fewer holders among the `present` nodes than they should have, `limit` at most, in a stable order after
@@ -289,8 +319,10 @@ impl Directory {
         after: Option<BlockId>,
         limit: usize,
     ) -> Result<Vec<Missing>, DirectoryError> {
-        let (store, cluster) = (self.inner.store.clone(), cluster.clone());
-        blocking(move || reader::missing(&store, &cluster, &present, after.as_ref(), limit)).await
+        self.read(cluster, move |store, cluster| {
+            reader::missing(store, cluster, &present, after.as_ref(), limit)
+        })
+        .await
     }
 
     /// Forgets the locations of a node, and returns how many there were. For nodes that were removed, or away for longer than
@@ -299,8 +331,7 @@ impl Directory {
     /// # Errors
     /// If the store can't be written. Some locations may be forgotten then.
     pub async fn forget(&self, cluster: &ClusterName, node: NodeId) -> Result<u64, DirectoryError> {
-        let cluster = cluster.clone();
-        self.sweep(move |write_batch, last| write_batch.forget(&cluster, node, last)).await
+        self.sweep(|last| Action::Forget { cluster: cluster.clone(), node, last }).await
     }
 
     /// Removes expired blocks, old batch ids, and the remains of blocks without holders. Call it about once a minute.
@@ -308,26 +339,19 @@ impl Directory {
     /// # Errors
     /// If the store can't be written. The next call goes on.
     pub async fn tidy(&self, now_ms: u64) -> Result<(), DirectoryError> {
-        self.sweep(move |write_batch, last| write_batch.tidy_due(now_ms, last)).await?;
-        self.sweep(move |write_batch, last| write_batch.tidy_batches(now_ms, last)).await?;
+        self.sweep(|last| Action::TidyDue { now_ms, last }).await?;
+        self.sweep(|last| Action::TidyBatches { now_ms, last }).await?;
         Ok(())
     }
-}
 
-impl Directory {
     /// Repeats a step of a sweep until it has come to the end. Returns how many locations were forgotten.
-    async fn sweep(
-        &self,
-        step: impl Fn(&mut WriteBatch<'_>, Option<&Slice>) -> Result<Step, DirectoryError>
-        + Clone
-        + Send
-        + 'static,
-    ) -> Result<u64, DirectoryError> {
-        let (mut locations, mut last) = (0, None);
+    async fn sweep(&self, step: impl Fn(Option<Vec<u8>>) -> Action) -> Result<u64, DirectoryError> {
+        let mut locations = 0;
+        let mut last = None;
         loop {
-            let step = step.clone();
-            let sweep: Sweep = Box::new(move |write_batch| step(write_batch, last.as_ref()));
-            let done = self.write(|reply| Job::Sweep(sweep, reply)).await?;
+            let folder = self.inner.replica.0.folder.clone();
+            blocking(move || check_free_space(&folder, MIN_FREE_BYTES_FOR_TIDY)).await?;
+            let done = self.inner.submit(step(last)).await?;
             locations += done.locations;
             match done.last {
                 Some(key) => last = Some(key),
@@ -336,15 +360,15 @@ impl Directory {
         }
     }
 
-    /// Submits a job to the writer, and waits for its result.
-    async fn write<T>(
+    /// Reads on a blocking thread. A store without files gives the default.
+    async fn read<T: Default + Send + 'static>(
         &self,
-        job: impl FnOnce(oneshot::Sender<Result<T, DirectoryError>>) -> Job,
+        cluster: &ClusterName,
+        read: impl FnOnce(&Store, &ClusterName) -> Result<T, DirectoryError> + Send + 'static,
     ) -> Result<T, DirectoryError> {
-        let (reply, answer) = oneshot::channel();
-        let jobs = self.inner.jobs.as_ref().ok_or(DirectoryError::Stopped)?;
-        jobs.send(job(reply)).await.map_err(|_| DirectoryError::Stopped)?;
-        answer.await.map_err(|_| DirectoryError::Stopped)?
+        let cluster = cluster.clone();
+        let replica = &self.inner.replica;
+        replica.read(move |store| store.map_or_else(|| Ok(T::default()), |store| read(store, &cluster))).await
     }
 }
 

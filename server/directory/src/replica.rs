@@ -1,209 +1,264 @@
-//! The receiving side of replication: a copy of another server's store. [`followers`](crate::followers) is the sending side.
-//!
-//! The copy always equals the other store at some moment, because the differences that a comparison finds are written atomically.
-//! Only if they do not fit in memory, for example the first time, are they written in parts; the copy is then unusable until the
-//! last part is written.
+//! One server's copy of the directory: its folder, which is opened on demand, and its side of the Raft group.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::{fs, io};
 
-use fjall::Snapshot;
-use parking_lot::Mutex;
+use bytes::Bytes;
+use fjall::PersistMode;
+use futures_util::future::BoxFuture;
+use meetpoint_raft_types::StoreState;
+use tokio::sync::{Mutex, Notify, OwnedRwLockReadGuard, RwLock, mpsc};
 
+use crate::command::{Action, Applied, Command};
 use crate::error::DirectoryError;
-use crate::store::{CopyState, MIN_FREE_BYTES, Space, Store};
-use crate::values::Reader;
-use crate::writes::{self, Position, Write, decode_bytes, digest};
-use crate::{Settings, blocking, keys};
+use crate::store::{MIN_FREE_BYTES, MIN_FREE_BYTES_FOR_TIDY, Store, check_free_space};
+use crate::writer::{Job, Writer};
+use crate::{Settings, blocking, transfer};
 
-/// Bytes of entries that are compared by one digest. If one of them differs, all are sent.
-const RANGE_LEN: usize = 1 << 10;
-/// The most ranges in one question: about 100 KB of digests.
-const MAX_RANGES: usize = 4_096;
-/// The most bytes of differences that are buffered until the comparison ends.
-const MAX_FOUND_LEN: usize = 64 << 20;
-/// A small cache suffices: a replica seldom reads the same data twice.
-const CACHE_BYTES: u64 = 16 << 20;
+/// The extension of the sibling folder that an import fills. Without a running import it is a leftover.
+const SCRATCH: &str = "tmp";
+/// The extension that the folder has while an import replaces it.
+const REPLACED: &str = "replaced";
 
-/// A copy of another server's directory. Clones are handles to the same replica.
+/// Keeps the store open. It is empty if the store has no files.
+type Access = OwnedRwLockReadGuard<OnceLock<Writer>>;
+
+/// One server's copy of the directory. The first write creates its files and threads. Clones are handles to the same copy.
 #[derive(Clone)]
-pub struct Replica(Arc<Mutex<Option<ReplicaState>>>);
+pub struct Replica(pub(crate) Arc<Shared>);
 
-struct ReplicaState {
-    store: Store,
-    /// The store when the comparison began.
-    snapshot: Snapshot,
-    /// All entries before this position have been compared.
-    position: Position,
-    /// The encoded writes to apply when the comparison ends.
-    found: Vec<u8>,
+pub(crate) struct Shared {
+    pub(crate) folder: PathBuf,
+    pub(crate) settings: Settings,
+    /// Each operation holds this lock for reading. Only closing takes it for writing.
+    writer: Arc<RwLock<OnceLock<Writer>>>,
+    opening: parking_lot::Mutex<()>,
+    importing: Arc<Mutex<()>>,
+    /// Ends exports, so that closing does not wait for another server.
+    closing: Notify,
 }
 
 impl Replica {
-    /// Opens the copy in a folder, which is created if it is missing.
-    ///
-    /// # Errors
-    /// As [`Directory::open`](crate::Directory::open).
-    pub async fn open(folder: &Path) -> Result<Self, DirectoryError> {
-        let folder = folder.to_owned();
-        blocking(move || {
-            let store = Store::open(&folder, Settings { cache_bytes: CACHE_BYTES, ..Settings::default() })?;
-            let (snapshot, position) = (store.db.snapshot(), Position::begin_of(0));
-            let copying = ReplicaState { store, snapshot, position, found: Vec::new() };
-            Ok(Self(Arc::new(Mutex::new(Some(copying)))))
-        })
-        .await
+    /// The copy in a folder, which need not exist.
+    #[must_use]
+    pub fn new(folder: &Path) -> Self {
+        Self::with(folder, Settings::default(), OnceLock::new())
     }
 
-    /// Closes the folder after the current operation has finished.
-    ///
-    /// # Errors
-    /// None today.
-    pub async fn close(&self) -> Result<(), DirectoryError> {
-        let copying = Arc::clone(&self.0);
-        blocking(move || {
-            drop(copying.lock().take());
-            Ok(())
-        })
-        .await
+    pub(crate) fn with(folder: &Path, settings: Settings, writer: OnceLock<Writer>) -> Self {
+        Self(Arc::new(Shared {
+            folder: folder.to_owned(),
+            settings,
+            writer: Arc::new(RwLock::new(writer)),
+            opening: parking_lot::Mutex::default(),
+            importing: Arc::default(),
+            closing: Notify::new(),
+        }))
     }
 
-    /// Whether the replica can replace the other store: it has blocks, and is not a partial copy.
-    ///
-    /// # Errors
-    /// If the store can't be read.
-    pub async fn is_whole(&self) -> Result<bool, DirectoryError> {
-        self.with(|copying| copying.store.is_whole()).await
+    /// Closes the folder after the current operations. A later operation opens it again.
+    pub async fn close(&self) {
+        // This fails only after a panic, which has already been printed.
+        drop(self.while_closed(|_| Ok(())).await);
     }
 
-    /// Starts a full comparison with the other store.
-    ///
-    /// # Errors
-    /// [`DirectoryError::Stopped`]
-    pub async fn begin(&self) -> Result<(), DirectoryError> {
-        self.with(|copying| {
-            copying.snapshot = copying.store.db.snapshot();
-            copying.position = Position::begin_of(0);
-            copying.found.clear();
-            Ok(())
-        })
-        .await
+    pub(crate) async fn is_open(&self) -> bool {
+        self.0.writer.read().await.get().is_some()
     }
 
-    /// The next question for [`Comparison::answer`](crate::Comparison::answer). `None` if the comparison is complete.
-    ///
-    /// # Errors
-    /// If the store can't be read.
-    pub async fn question(&self) -> Result<Option<Vec<u8>>, DirectoryError> {
-        self.with(|copying| copying.question()).await
+    /// Opens the store if it has files.
+    pub(crate) async fn existing(&self) -> Result<Access, DirectoryError> {
+        self.access(false).await
     }
 
-    /// Applies the answer to the last question.
-    ///
-    /// # Errors
-    /// If the store can't be read or written, or the answer is malformed.
-    pub async fn answer(&self, answer: Vec<u8>) -> Result<(), DirectoryError> {
-        self.with(move |copying| copying.answer(&answer)).await
+    async fn access(&self, creates: bool) -> Result<Access, DirectoryError> {
+        let access = Arc::clone(&self.0.writer).read_owned().await;
+        if access.get().is_some() {
+            return Ok(access);
+        }
+        let shared = Arc::clone(&self.0);
+        blocking(move || shared.open(&access, creates).map(|()| access)).await
     }
 
-    /// Applies a commit of the other server. Call it only after the comparison is complete.
-    ///
-    /// # Errors
-    /// If the store can't be written, or the writes are malformed.
-    pub async fn commit(&self, writes: Vec<u8>) -> Result<(), DirectoryError> {
-        self.with(move |copying| {
-            copying.store.check_free_space(MIN_FREE_BYTES)?;
-            copying.store.write(&writes)
-        })
-        .await
-    }
-
-    async fn with<T: Send + 'static>(
+    /// Reads on a blocking thread. `read` gets `None` if the store has no files.
+    pub(crate) async fn read<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut ReplicaState) -> Result<T, DirectoryError> + Send + 'static,
+        read: impl FnOnce(Option<&Store>) -> Result<T, DirectoryError> + Send + 'static,
     ) -> Result<T, DirectoryError> {
-        let copying = Arc::clone(&self.0);
+        let access = self.existing().await?;
+        blocking(move || read(access.get().map(|writer| &*writer.store))).await
+    }
+
+    pub(crate) async fn write(
+        &self,
+        position: Vec<u8>,
+        command: Command,
+        mode: PersistMode,
+    ) -> Result<Applied, DirectoryError> {
+        let access = self.access(true).await?;
+        let writer = access.get().ok_or(DirectoryError::Stopped)?;
+        writer.run(Job::Apply { position, command, mode }).await
+    }
+
+    /// Closes the store, and works on its folder. Other operations wait until that is done, even if this future is dropped.
+    async fn while_closed(
+        &self,
+        work: impl FnOnce(&Path) -> io::Result<()> + Send + 'static,
+    ) -> Result<(), DirectoryError> {
+        self.0.closing.notify_waiters();
+        let mut writer = Arc::clone(&self.0.writer).write_owned().await;
+        let folder = self.0.folder.clone();
         blocking(move || {
-            let mut copying = copying.lock();
-            work(copying.as_mut().ok_or(DirectoryError::Stopped)?)
+            drop(writer.take());
+            Ok(work(&folder)?)
         })
         .await
     }
 }
 
-impl ReplicaState {
-    fn question(&self) -> Result<Option<Vec<u8>>, DirectoryError> {
-        if self.position.is_end() {
-            return Ok(None);
+impl Shared {
+    fn open(&self, writer: &OnceLock<Writer>, creates: bool) -> Result<(), DirectoryError> {
+        let _opening = self.opening.lock();
+        if writer.get().is_some() {
+            return Ok(());
         }
-        let (mut question, mut entries, mut ranges) = (Vec::new(), Vec::new(), 0);
-        self.position.encode(&mut question);
-        let mut end_range = |last: &Position, entries: &mut Vec<u8>| {
-            last.encode(&mut question);
-            question.extend(digest(entries));
-            entries.clear();
-        };
-        let (space, end) = (Space::of(self.position.space)?, Position::begin_of(self.position.space + 1));
-        for entry in self.store.entries(&self.snapshot, &self.position, &end)? {
-            let (key, value) = entry?;
-            Write { space, key: &key, value: Some(&value) }.encode(&mut entries);
-            if entries.len() >= RANGE_LEN {
-                end_range(&Position { space: self.position.space, key: key.to_vec() }, &mut entries);
-                ranges += 1;
-                if ranges == MAX_RANGES {
-                    return Ok(Some(question));
-                }
+        recover(&self.folder)?;
+        if let Ok(_importing) = self.importing.try_lock() {
+            remove(&self.folder.with_extension(SCRATCH))?;
+        }
+        while creates || self.folder.try_exists()? {
+            let store = Store::open(&self.folder, self.settings.clone())?;
+            if !store.is_partial_copy()? {
+                sync_parent(&self.folder)?;
+                return writer.set(Writer::start(store)?).map_err(|_| DirectoryError::Stopped);
             }
+            drop(store);
+            remove(&self.folder)?;
         }
-        end_range(&end, &mut entries);
-        Ok(Some(question))
-    }
-
-    fn answer(&mut self, answer: &[u8]) -> Result<(), DirectoryError> {
-        let mut answer = Reader(answer);
-        let reached = Position::decode(&mut answer)?;
-        while !answer.0.is_empty() {
-            let (after, last) = (Position::decode(&mut answer)?, Position::decode(&mut answer)?);
-            self.replace(&after, &last, decode_bytes(&mut answer)?)?;
-        }
-        self.position = reached;
-        match self.position.is_end() {
-            true => self.write_found(CopyState::Whole),
-            false if self.found.len() >= MAX_FOUND_LEN => self.write_found(CopyState::Partial),
-            false => Ok(()),
-        }
-    }
-
-    /// Buffers the writes that make a range contain exactly these entries.
-    fn replace(&mut self, after: &Position, last: &Position, entries: &[u8]) -> Result<(), DirectoryError> {
-        let space = Space::of(after.space)?;
-        let mut wanted = BTreeMap::new();
-        for entry in writes::decode(entries) {
-            let Write { key, value, .. } = entry?;
-            wanted.insert(key, value);
-        }
-        for entry in self.store.entries(&self.snapshot, after, last)? {
-            let (key, value) = entry?;
-            match wanted.get(&*key) {
-                Some(wanted_value) if *wanted_value == Some(&*value) => {
-                    wanted.remove(&*key);
-                }
-                Some(_) => {}
-                None => Write { space, key: &key, value: None }.encode(&mut self.found),
-            }
-        }
-        wanted.iter().for_each(|(key, value)| Write { space, key, value: *value }.encode(&mut self.found));
         Ok(())
     }
+}
 
-    fn write_found(&mut self, now: CopyState) -> Result<(), DirectoryError> {
-        self.store.check_free_space(MIN_FREE_BYTES)?;
-        let state = [now as u8];
-        let mark = Write { space: Space::Lists, key: keys::COPY, value: Some(&state) };
-        mark.encode(&mut self.found);
-        self.store.write(&self.found)?;
-        self.found = Vec::new();
-        Ok(())
+impl meetpoint_raft_types::Store for Replica {
+    fn state(&self) -> BoxFuture<'_, io::Result<Option<StoreState>>> {
+        Box::pin(async move {
+            if self.sync().await.is_err() {
+                // After a failed write the engine accepts nothing until it is opened again.
+                self.close().await;
+            }
+            Ok(self.read(|store| store.map_or(Ok(None), Store::state)).await?)
+        })
     }
+
+    fn has_room(&self) -> bool {
+        !self.0.folder.exists() || check_free_space(&self.0.folder, MIN_FREE_BYTES).is_ok()
+    }
+
+    fn admit(&self, _command: &[u8]) -> io::Result<()> {
+        Ok(check_free_space(&self.0.folder, MIN_FREE_BYTES_FOR_TIDY)?)
+    }
+
+    fn apply(&self, position: Vec<u8>, command: Bytes) -> BoxFuture<'_, io::Result<Vec<u8>>> {
+        Box::pin(async move {
+            let command = postcard::from_bytes(&command).map_err(DirectoryError::from)?;
+            let applied = self.write(position, command, PersistMode::Buffer).await?;
+            Ok(postcard::to_allocvec(&applied).map_err(DirectoryError::from)?)
+        })
+    }
+
+    fn adopt(&self, position: Vec<u8>) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            self.write(position, Command { session: 0, action: Action::Adopt }, PersistMode::SyncData)
+                .await?;
+            Ok(())
+        })
+    }
+
+    fn sync(&self) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let access = self.existing().await?;
+            if let Some(writer) = access.get() {
+                writer.run(Job::Sync).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn export(&self, parts: mpsc::Sender<Vec<u8>>) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let (sender, receiver) = mpsc::channel(1);
+            let read = self.read(move |store| transfer::export(store, &sender));
+            let both = futures_util::future::try_join(read, transfer::forward(receiver, parts));
+            let outcome = tokio::select! {
+                outcome = both => outcome.map(drop),
+                () = self.0.closing.notified() => Err(DirectoryError::Interrupted),
+            };
+            Ok(outcome?)
+        })
+    }
+
+    fn import(&self, parts: mpsc::Receiver<Vec<u8>>) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let importing = Arc::clone(&self.0.importing).lock_owned().await;
+            let scratch = self.0.folder.with_extension(SCRATCH);
+            let (sender, receiver) = mpsc::channel(1);
+            let fill = blocking(move || {
+                remove(&scratch)?;
+                transfer::import(&scratch, receiver).inspect_err(|_| drop(remove(&scratch)))?;
+                Ok(importing)
+            });
+            // Forwarding fails only if filling does, which knows the cause.
+            let (filled, _) = tokio::join!(fill, transfer::forward(parts, sender));
+            let importing = filled?;
+            self.while_closed(move |folder| {
+                let _importing = importing;
+                swap(folder)
+            })
+            .await?;
+            self.sync().await
+        })
+    }
+
+    fn move_into<'a>(&'a self, folder: &'a Path) -> BoxFuture<'a, io::Result<()>> {
+        let target = folder.to_owned();
+        let moved = self.while_closed(move |own| {
+            fs::create_dir_all(&target)?;
+            rename(own, &target.join(own.file_name().unwrap_or_default()))?;
+            sync_parent(own)
+        });
+        Box::pin(async move { Ok(moved.await?) })
+    }
+}
+
+/// Replaces the folder by the imported one. Either may be missing.
+fn swap(folder: &Path) -> io::Result<()> {
+    let scratch = folder.with_extension(SCRATCH);
+    let replaced = folder.with_extension(REPLACED);
+    recover(folder)?;
+    rename(folder, &replaced)?;
+    rename(&scratch, folder)?;
+    // A folder that is half removed must not have a name under which it is recovered.
+    rename(&replaced, &scratch)?;
+    remove(&scratch)
+}
+
+/// Completes or undoes an interrupted [`swap`].
+fn recover(folder: &Path) -> io::Result<()> {
+    let replaced = folder.with_extension(REPLACED);
+    if folder.try_exists()? { remove(&replaced) } else { rename(&replaced, folder) }
+}
+
+/// Renames a folder durably, if it exists.
+fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    if from.try_exists()? { fs::rename(from, to).and_then(|()| sync_parent(to)) } else { Ok(()) }
+}
+
+fn remove(folder: &Path) -> io::Result<()> {
+    if folder.try_exists()? { fs::remove_dir_all(folder) } else { Ok(()) }
+}
+
+fn sync_parent(folder: &Path) -> io::Result<()> {
+    // Windows can't sync a folder.
+    if cfg!(unix) { fs::File::open(folder.with_file_name("."))?.sync_all() } else { Ok(()) }
 }

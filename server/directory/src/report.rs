@@ -51,21 +51,33 @@ impl From<Batch> for RawBatch {
 }
 
 /// A parsed and validated batch.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
+    #[serde(with = "cluster_name")]
     pub(crate) cluster: ClusterName,
     pub(crate) node: NodeId,
     pub(crate) now_ms: u64,
     pub(crate) batch: BatchKey,
     pub(crate) stamp_ms: u64,
     pub(crate) changes: Vec<Change>,
-    pub(crate) rejected: Vec<Rejected>,
-    /// The length of all metadata.
-    pub(crate) metadata_len: usize,
+}
+
+/// A cluster's name in a command.
+pub(crate) mod cluster_name {
+    use meetpoint_proto::ClusterName;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub(crate) fn serialize<S: Serializer>(name: &ClusterName, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(name.as_str())
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<ClusterName, D::Error> {
+        String::deserialize(from)?.parse().map_err(serde::de::Error::custom)
+    }
 }
 
 /// One validated update of a block.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Change {
     pub(crate) key: BlockKey,
     pub(crate) id: BlockId,
@@ -73,11 +85,11 @@ pub(crate) struct Change {
 }
 
 /// The content of an update: uses, a location, or metadata.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ChangeKind {
     Used(f64),
     Held(bool),
-    Metadata { redundancy: Option<u32>, expires_ms: u64, json: Vec<u8> },
+    Metadata { redundancy: Option<u32>, expires_ms: u64, json: String },
 }
 
 /// An update as it is sent. [`Update`](meetpoint_proto::directory::Update) would copy all of it first, to find its type.
@@ -100,6 +112,8 @@ enum Kind {
 }
 
 impl Report {
+    /// Returns the report, and the answer for a batch that is new.
+    ///
     /// # Errors
     /// If the batch as a whole is invalid.
     pub(crate) fn read(
@@ -107,7 +121,7 @@ impl Report {
         node: NodeId,
         now_ms: u64,
         batch: &RawBatch,
-    ) -> Result<Self, BatchError> {
+    ) -> Result<(Self, Accepted), BatchError> {
         if batch.cluster.as_ref().is_some_and(|named| named != cluster.as_str()) {
             return Err(BatchError::Cluster);
         }
@@ -123,11 +137,17 @@ impl Report {
             }
         }
         let batch = keys::batch(&batch.batch_id);
-        Ok(Self { cluster, node, now_ms, batch, stamp_ms, changes, rejected, metadata_len })
+        let accepted = Accepted { repeated: false, accepted: changes.len(), rejected };
+        Ok((Self { cluster, node, now_ms, batch, stamp_ms, changes }, accepted))
     }
 
-    pub(crate) fn accepted(&self) -> Accepted {
-        Accepted { repeated: false, accepted: self.changes.len(), rejected: self.rejected.clone() }
+    /// The approximate length in a command: that of the texts, and an allowance for the other fields.
+    pub(crate) fn estimated_len(&self) -> usize {
+        let lens = self.changes.iter().map(|change| match &change.what {
+            ChangeKind::Metadata { json, .. } => 32 + change.id.as_str().len() + json.len(),
+            _ => 24 + change.id.as_str().len(),
+        });
+        128 + lens.sum::<usize>()
     }
 }
 
@@ -199,7 +219,7 @@ fn known(metadata: &Metadata, stamp_ms: u64) -> Result<ChangeKind, String> {
     Ok(ChangeKind::Metadata {
         redundancy: metadata.redundancy,
         expires_ms: metadata.expires.unwrap_or(keys::MAX_TIME_MS),
-        json: serde_json::to_vec(metadata).map_err(|error| error.to_string())?,
+        json: serde_json::to_string(metadata).map_err(|error| error.to_string())?,
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use meetpoint_proto::directory::{Accepted, BlockId};
+use meetpoint_proto::directory::BlockId;
 
 use crate::decay::Heat;
 use crate::error::DirectoryError;
@@ -15,16 +15,16 @@ use crate::write_batch::WriteBatch;
 /// The most batch ids remembered for one node: about 5 MB on disk.
 pub(crate) const MAX_BATCHES: u64 = 65_536;
 /// Concurrent batches may be applied out of order by at most this time.
-const MAX_DISORDER_MS: u64 = 1_000;
+pub(crate) const MAX_DISORDER_MS: u64 = 1_000;
 
 impl WriteBatch<'_> {
-    /// Applies a batch, unless the node has sent it before.
-    pub(crate) fn apply(&mut self, report: &Report) -> Result<Accepted, DirectoryError> {
+    /// Applies a batch, unless the node has sent it before. Returns whether it has.
+    pub(crate) fn apply(&mut self, report: &Report) -> Result<bool, DirectoryError> {
         self.now_ms = report.now_ms;
         let cluster = self.cluster(&report.cluster)?;
         let node = self.node(cluster, report.node)?;
         if self.get(Space::Lists, &keys::sent(node, &report.batch))?.is_some() {
-            return Ok(Accepted { repeated: true, ..Accepted::default() });
+            return Ok(true);
         }
         self.remember_batch(node, &report.batch)?;
         for Change { key, id, what } in &report.changes {
@@ -32,12 +32,13 @@ impl WriteBatch<'_> {
                 ChangeKind::Used(uses) => self.heat(cluster, key, id, *uses, report.stamp_ms)?,
                 ChangeKind::Held(held) => self.locate(cluster, key, id, node, *held, report.stamp_ms)?,
                 ChangeKind::Metadata { redundancy, expires_ms, json } => {
+                    let json = json.as_bytes();
                     let known = StoredMetadata { stamp_ms: report.stamp_ms, expires_ms: *expires_ms, json };
                     self.know(cluster, key, id, *redundancy, &known)?;
                 }
             }
         }
-        Ok(report.accepted())
+        Ok(false)
     }
 
     /// Prefetches the blocks that the batches name, in key order for locality in memory and on disk.

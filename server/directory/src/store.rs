@@ -1,19 +1,21 @@
 //! The store's files: opening them, and the state that the writer and the readers share.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use fjall::compaction::Leveled;
 use fjall::config::FilterPolicy;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use meetpoint_raft_types::StoreState;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use serde::{Deserialize, Serialize};
 
 use crate::Settings;
 use crate::error::DirectoryError;
-use crate::followers::Followers;
 use crate::keys;
 use crate::names::{Cluster, Names, Node};
 use crate::read_latency::ReadLatency;
+use crate::rules::MAX_DISORDER_MS;
 use crate::under_replicated;
 use crate::values::Reader;
 use crate::versions::Versions;
@@ -21,7 +23,7 @@ use crate::versions::Versions;
 /// Updates stop while the disk has less free space. The engine needs space to merge its files, and after a failed write it
 /// accepts nothing until it is opened again.
 pub(crate) const MIN_FREE_BYTES: u64 = 256 << 20;
-/// Sweeps free space, so they continue down to this lower limit.
+/// Sweeps free space, so they continue down to this lower limit. So does a server that follows the leader.
 pub(crate) const MIN_FREE_BYTES_FOR_TIDY: u64 = 64 << 20;
 /// Size limit of the journals, which hold the writes that are not merged yet and are replayed when the store is opened.
 const JOURNAL_BYTES: u64 = 256 << 20;
@@ -35,18 +37,11 @@ const MAX_UNMERGED_INDEX_FILES: u8 = 12;
 const MERGING_THREADS: usize = 1;
 
 /// The keyspace of a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Space {
     Blocks,
     Index,
     Lists,
-}
-
-/// Whether the store is a copy of another server's, and whether that copy is complete.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CopyState {
-    Partial,
-    Whole,
 }
 
 /// The open database with its three keyspaces, and the state kept in memory beside it.
@@ -57,42 +52,26 @@ pub(crate) struct Store {
     index: Keyspace,
     lists: Keyspace,
     names: RwLock<Names>,
-    folder: PathBuf,
-    pub(crate) followers: Followers,
     pub(crate) read_latency: ReadLatency,
 }
 
 impl Store {
-    /// Opens the store for this server's own writes. It takes over a copy of another server's store if the folder holds one.
-    pub(crate) fn open_own(folder: &Path, settings: Settings, now_ms: u64) -> Result<Self, DirectoryError> {
-        let store = Self::open(folder, settings.clone())?;
-        match store.space(Space::Lists).get(keys::COPY)?.as_deref() {
-            None => Ok(store),
-            Some([state]) if *state == CopyState::Whole as u8 => store.take_over(now_ms),
-            Some(_) => {
-                // A partial copy is inconsistent, so it is discarded. The nodes will report again.
-                drop(store);
-                std::fs::remove_dir_all(folder).map_err(|error| DirectoryError::Io(Arc::new(error)))?;
-                Self::open(folder, settings)
-            }
+    /// Whether an earlier release left an incomplete copy, which is inconsistent.
+    pub(crate) fn is_partial_copy(&self) -> Result<bool, DirectoryError> {
+        Ok(self.lists.get(keys::COPY)?.is_some_and(|mark| *mark != [1_u8]))
+    }
+
+    /// `None` before the first commit. Stores to which a node has reported rank first, and then by the time of their last commit.
+    pub(crate) fn state(&self) -> Result<Option<StoreState>, DirectoryError> {
+        if !self.lists.contains_key(keys::NOW)? {
+            return Ok(None);
         }
-    }
-
-    /// Whether the store has blocks and is not a partial copy.
-    pub(crate) fn is_whole(&self) -> Result<bool, DirectoryError> {
-        let copied = self.space(Space::Lists).get(keys::COPY)?;
-        let is_part = copied.is_some_and(|state| *state != [CopyState::Whole as u8]);
-        Ok(!is_part && !self.blocks.is_empty()?)
-    }
-
-    fn take_over(self, now_ms: u64) -> Result<Self, DirectoryError> {
-        let versions = self.names().versions.take_over(now_ms);
-        let mut batch = self.db.batch().durability(Some(PersistMode::SyncData));
-        batch.insert(&self.lists, keys::VERSIONS, versions.encode());
-        batch.remove(&self.lists, keys::COPY);
-        batch.commit()?;
-        self.names_mut().versions = versions;
-        Ok(self)
+        let position = self.lists.get(keys::POSITION)?.map(|position| position.to_vec()).unwrap_or_default();
+        // A leader's store is never behind its copies, although its last batch may have an earlier time.
+        let advantage_ms = if self.lists.contains_key(keys::COPY)? { 0 } else { MAX_DISORDER_MS };
+        let has_reports = self.names().next_number > 0;
+        let rank = vec![u64::from(has_reports), self.time(keys::NOW)? + advantage_ms];
+        Ok(Some(StoreState { position, rank }))
     }
 
     pub(crate) fn open(folder: &Path, settings: Settings) -> Result<Self, DirectoryError> {
@@ -116,17 +95,7 @@ impl Store {
         let index = db.keyspace("index", index)?;
         let lists = db.keyspace("lists", || options(MAX_UNMERGED_FILES))?;
         let names = RwLock::new(read_names(&lists)?);
-        let store = Self {
-            settings,
-            db,
-            blocks,
-            index,
-            lists,
-            names,
-            folder: folder.to_owned(),
-            followers: Followers::default(),
-            read_latency: ReadLatency::default(),
-        };
+        let store = Self { settings, db, blocks, index, lists, names, read_latency: ReadLatency::default() };
         under_replicated::rebuild_index(&store)?;
         Ok(store)
     }
@@ -152,17 +121,15 @@ impl Store {
         let time = self.lists.get(key)?;
         time.map_or(Ok(0), |time| Reader(&time).time().ok_or(DirectoryError::Unreadable("time")))
     }
+}
 
-    /// # Errors
-    /// If the disk has less free space than `needed`.
-    pub(crate) fn check_free_space(&self, needed: u64) -> Result<(), DirectoryError> {
-        let free = fs4::available_space(&self.folder).map_err(|error| DirectoryError::Io(Arc::new(error)))?;
-        if free >= needed {
-            return Ok(());
-        }
-        let folder = self.folder.clone();
-        Err(DirectoryError::Full { folder, free_mib: free >> 20, needed_mib: needed >> 20 })
+/// Fails if the disk of a folder, which need not exist yet, has less free space than `needed`.
+pub(crate) fn check_free_space(folder: &Path, needed: u64) -> Result<(), DirectoryError> {
+    let free = fs4::available_space(folder).or_else(|_| fs4::available_space(folder.with_file_name(".")))?;
+    if free >= needed {
+        return Ok(());
     }
+    Err(DirectoryError::Full { folder: folder.to_owned(), free_mib: free >> 20, needed_mib: needed >> 20 })
 }
 
 fn read_names(lists: &Keyspace) -> Result<Names, DirectoryError> {

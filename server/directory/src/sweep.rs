@@ -7,6 +7,7 @@ use std::ops::Bound;
 use fjall::Slice;
 use meetpoint_proto::{ClusterName, NodeId};
 
+use crate::command::Applied;
 use crate::error::DirectoryError;
 use crate::keys::{self, BlockKey, Due, LocationKey};
 use crate::report::MAX_AGE_MS;
@@ -23,15 +24,6 @@ const MAX_STEP_BATCHES_PER_NODE: usize = 100;
 /// A due item may be stored this long after its time, because its batch waited to be written.
 const MAX_WRITE_LAG_MS: u64 = 10 * 60 * 1_000;
 
-/// The result of one step of a sweep.
-#[derive(Debug, Default)]
-pub(crate) struct Step {
-    /// The number of locations removed.
-    pub(crate) locations: u64,
-    /// The last key examined, if there may be more.
-    pub(crate) last: Option<Slice>,
-}
-
 impl WriteBatch<'_> {
     /// The stored keys of a list, without those that this write batch has added.
     fn list(&self, space: Space, after: &[u8], until: &[u8]) -> Result<Vec<Slice>, DirectoryError> {
@@ -45,14 +37,15 @@ impl WriteBatch<'_> {
         &mut self,
         cluster: &ClusterName,
         node: NodeId,
-        last: Option<&Slice>,
-    ) -> Result<Step, DirectoryError> {
+        last: Option<&[u8]>,
+    ) -> Result<Applied, DirectoryError> {
         let names = self.store.names();
         let known = names.cluster(cluster).and_then(|cluster| names.node(cluster.number, node));
-        let Some(node) = known.map(|node| node.number) else { return Ok(Step::default()) };
+        let Some(node) = known.map(|node| node.number) else { return Ok(Applied::default()) };
         drop(names);
         let first = node.to_be_bytes();
-        let after = last.map_or(first.as_slice(), |last| last);
+        // The node has another number if it was forgotten and has reported since the previous step.
+        let after = last.filter(|last| last.starts_with(&first)).unwrap_or(first.as_slice());
         let held = self.list(Space::Index, after, &keys::listed(node, &[u8::MAX; 16]))?;
         for key in &held {
             let block = keys::listed_block(key).ok_or(DirectoryError::Unreadable("list"))?;
@@ -69,15 +62,15 @@ impl WriteBatch<'_> {
             self.remove_node(node)?;
         }
         let last = held.last().map_or(after, |key| key);
-        Ok(Step { locations: held.len() as u64, last: (!is_over).then(|| last.into()) })
+        Ok(Applied::step(held.len(), (!is_over).then(|| last.into())))
     }
 
     /// Handles the items that have become due since the last sweep. Keys removed earlier are not scanned again.
-    pub(crate) fn tidy_due(&mut self, now_ms: u64, last: Option<&Slice>) -> Result<Step, DirectoryError> {
+    pub(crate) fn tidy_due(&mut self, now_ms: u64, last: Option<&[u8]>) -> Result<Applied, DirectoryError> {
         self.now_ms = now_ms;
         let since_ms = self.store.time(keys::TIDIED)?.min(now_ms);
         let first = keys::due_from(since_ms.saturating_sub(MAX_WRITE_LAG_MS));
-        let mut after = last.map_or(first.as_slice(), |last| last);
+        let mut after = last.unwrap_or(first.as_slice());
         let due = self.list(Space::Lists, after, &keys::due_from(self.now_ms))?;
         let mut locations = 0;
         for key in &due {
@@ -88,7 +81,7 @@ impl WriteBatch<'_> {
             }
             if locations == MAX_STEP_ENTRIES {
                 // The block may have more holders, so the next step begins with it again.
-                return Ok(Step { locations: locations as u64, last: Some(after.into()) });
+                return Ok(Applied::step(locations, Some(after.into())));
             }
             self.remove(Space::Lists, key);
             after = key;
@@ -97,7 +90,7 @@ impl WriteBatch<'_> {
         if is_over {
             self.put(Space::Lists, keys::TIDIED, &keys::time(now_ms));
         }
-        Ok(Step { locations: locations as u64, last: (!is_over).then(|| after.into()) })
+        Ok(Applied::step(locations, (!is_over).then(|| after.into())))
     }
 
     /// Removes a tombstone once no older batch can arrive any more.
@@ -155,7 +148,11 @@ impl WriteBatch<'_> {
     }
 
     /// Forgets old ids of batches, a few of each node.
-    pub(crate) fn tidy_batches(&mut self, now_ms: u64, last: Option<&Slice>) -> Result<Step, DirectoryError> {
+    pub(crate) fn tidy_batches(
+        &mut self,
+        now_ms: u64,
+        last: Option<&[u8]>,
+    ) -> Result<Applied, DirectoryError> {
         self.now_ms = now_ms;
         let last = last.and_then(|key| key.last_chunk().copied()).map(u32::from_be_bytes);
         let nodes: Vec<_> =
@@ -171,6 +168,6 @@ impl WriteBatch<'_> {
             }
         }
         let last = nodes.last().filter(|_| nodes.len() == MAX_STEP_NODES);
-        Ok(Step { locations: 0, last: last.map(|node| keys::node(*node).into()) })
+        Ok(Applied::step(0, last.map(|node| keys::node(*node).into())))
     }
 }

@@ -91,12 +91,6 @@ impl<'a> Reader<'a> {
         Some(u64::from_be_bytes([0, 0, a, b, c, d, e, f]))
     }
 
-    pub(crate) fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (first, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(first)
-    }
-
     fn rest(self) -> &'a [u8] {
         self.0
     }

@@ -1,6 +1,9 @@
 //! The change lists for programs that keep a copy: metadata by version, and used blocks by time.
 //!
 //! Metadata is in two lists: by the version of its last change, and by block. Forgotten metadata stays in them for a day.
+//!
+//! A server can't know whether its store was set back or deleted. So each session, which is one run of a single server or of a leader,
+//! begins its versions at a number that follows from the time. The versions of a lost history then lie in a gap or after the last one.
 
 use meetpoint_proto::directory::copy::Version;
 
@@ -11,26 +14,26 @@ use crate::store::Space;
 use crate::values::{Reader, Record, Versioned};
 use crate::write_batch::WriteBatch;
 
+/// The most gaps that are remembered. A copy from before them has to compare.
+const MAX_GAPS: usize = 16;
+
 /// The range of versions from which a copy can be updated incrementally.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Versions {
     /// The newest version.
     pub(crate) last: u64,
-    /// The newest version whose entry was dropped from the lists, a day after its block was forgotten.
+    /// The oldest usable version. Forgotten blocks or gaps before it are no longer listed.
     dropped: u64,
-    /// The newest version that this server had when it took over. Versions between this and `begun` may be another server's.
-    before: u64,
-    begun: u64,
+    /// Pairs of versions between which this history has none, the newest first.
+    gaps: [[u64; 2]; MAX_GAPS],
+    /// The session that issued the newest version, or 0.
+    pub(crate) session: u64,
 }
 
 impl Versions {
-    pub(crate) fn encode(self) -> [u8; 32] {
-        let numbers = [self.last, self.dropped, self.before, self.begun];
-        let mut bytes = [0; 32];
-        bytes.chunks_exact_mut(8).zip(numbers).for_each(|(place, number)| {
-            place.copy_from_slice(&number.to_be_bytes());
-        });
-        bytes
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let numbers = [self.last, self.dropped].into_iter().chain(self.gaps.into_iter().flatten());
+        numbers.chain([self.session]).flat_map(u64::to_be_bytes).collect()
     }
 
     /// Decodes the stored value, which is absent before the first change.
@@ -41,20 +44,32 @@ impl Versions {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader(bytes);
-        let mut number = || reader.u64();
-        Some(Self { last: number()?, dropped: number()?, before: number()?, begun: number()? })
+        let last = reader.u64()?;
+        let dropped = reader.u64()?;
+        // The value of earlier releases ends after one gap.
+        let mut number = || reader.u64().unwrap_or(0);
+        let gaps = std::array::from_fn(|_| [number(), number()]);
+        Some(Self { last, dropped, gaps, session: number() })
     }
 
     /// Whether all changes after a version are still in the lists.
     pub(crate) fn covers(self, Version(version): Version) -> bool {
-        let is_own = version <= self.before || version >= self.begun;
+        let is_own = self.gaps.iter().all(|&[before, begun]| version <= before || version >= begun);
         is_own && (self.dropped..=self.last).contains(&version)
     }
 
-    /// The versions after this server takes over at `now_ms`. No other server that took over has issued the versions that follow.
-    pub(crate) fn take_over(self, now_ms: u64) -> Self {
-        let begun = ((now_ms / 1_000) << 32).max(self.last + 1);
-        Self { last: begun, begun, before: self.last, ..self }
+    /// Issues the next version.
+    fn issue(&mut self, session: u64, now_ms: u64) -> u64 {
+        if self.session != session {
+            let begun = (((now_ms / 1_000) << 32) | ((now_ms % 1_000) << 22)).max(self.last + 1);
+            self.gaps.rotate_right(1);
+            let [_, oldest] = std::mem::replace(&mut self.gaps[0], [self.last, begun]);
+            self.dropped = self.dropped.max(oldest);
+            self.last = begun;
+            self.session = session;
+        }
+        self.last += 1;
+        self.last
     }
 }
 
@@ -69,8 +84,8 @@ impl WriteBatch<'_> {
         if let Some(before) = self.versioned(cluster, block)? {
             self.remove(Space::Lists, &keys::change(cluster, before.version, block));
         }
-        self.versions.last += 1;
-        let now = Versioned { version: self.versions.last, is_forgotten };
+        let version = self.versions.issue(self.session, self.now_ms);
+        let now = Versioned { version, is_forgotten };
         self.put(Space::Lists, &keys::versioned(cluster, block), &now.encode());
         self.put(Space::Lists, &keys::change(cluster, now.version, block), &[]);
         if is_forgotten {
@@ -113,17 +128,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_of_another_server_are_not_covered() {
-        let old = Versions { last: 105, dropped: 3, before: 0, begun: 0 };
-        assert_eq!(Versions::decode(&old.encode()), Some(old));
-        let covers = |versions: Versions, version| versions.covers(Version(version));
-        assert_eq!([2, 3, 105, 106].map(|version| covers(old, version)), [false, true, true, false]);
-        let new = old.take_over(1_800_000_000_000);
-        let next = Versions { last: new.last + 1, ..new };
-        // The former server may have issued 106.
-        let table = [(105, true), (106, false), (new.last, true), (next.last, true), (next.last + 1, false)];
-        for (version, expect) in table {
-            assert_eq!(covers(next, version), expect, "{version}");
+    fn versions_of_another_history_are_never_covered() {
+        let released = [105, 3, 50, 60].map(u64::to_be_bytes).concat();
+        let mut versions = Versions::decode(&released).expect("versions");
+        for session in 1..40 {
+            let last = versions.issue(session, 1_800_000_000_000 + session);
+            assert_eq!(Versions::decode(&versions.encode()), Some(versions));
+            let covers = |version| versions.covers(Version(version));
+            assert_eq!([2, 55, 106, last, last + 1].map(covers), [false, false, false, true, false]);
+            assert_eq!(covers(105), session <= MAX_GAPS as u64);
         }
     }
 }

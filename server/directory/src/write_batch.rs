@@ -25,6 +25,8 @@ pub(crate) struct WriteBatch<'a> {
     recent: &'a mut Recent,
     /// The time that the most recent caller passed in.
     pub(crate) now_ms: u64,
+    /// The session of the command.
+    pub(crate) session: u64,
     writes: Changes,
     records: Overlay<BlockKey, Record>,
     clusters: Overlay<u32, Cluster>,
@@ -52,6 +54,7 @@ impl<'a> WriteBatch<'a> {
             before,
             recent,
             now_ms,
+            session: 0,
             writes: Changes::default(),
             records: Overlay::default(),
             clusters: Overlay::default(),
@@ -158,9 +161,6 @@ impl<'a> WriteBatch<'a> {
     pub(crate) fn finish(mut self) -> Result<Changes, DirectoryError> {
         let records = self.write_records()?;
         let (clusters, nodes) = self.write_names();
-        if self.writes.is_empty() {
-            return Ok(self.writes);
-        }
         self.put(Space::Lists, keys::NOW, &keys::time(self.now_ms));
         let mut names = self.store.names_mut();
         names.next_number = self.next_number;

@@ -1,4 +1,4 @@
-//! Batches: the commands that all servers apply in the same order, and the positions in that order.
+//! Batches: the commands that all servers apply in the same order.
 //!
 //! Batches are stored and sent in postcard's format. Fields never change, new variants go at the end, and a changed rule needs a
 //! new variant: servers of two releases apply the same batches.
@@ -10,64 +10,35 @@ use serde::{Deserialize, Serialize};
 /// The most commands of a batch.
 pub(crate) const MAX_COMMANDS: usize = 8_192;
 
-/// One leader's period. Later epochs are greater, and no two leaders have the same epoch, even after a disk was rolled back.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Epoch(pub(crate) u64);
-
-impl Epoch {
-    /// The next epoch: a counter in the upper half, and `random` in the lower one.
-    pub(crate) fn next(self, random: u32) -> Self {
-        Self((((self.0 >> 32) + 1) << 32) | u64::from(random))
-    }
+/// A number that only this command of the batch with this number has.
+pub(crate) fn serial(batch: u64, command: usize) -> u64 {
+    batch * MAX_COMMANDS as u64 + command as u64
 }
 
-/// The identity of a batch. Two servers that have applied the same position have the same state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Position {
-    /// The epoch in which the batch was first proposed.
-    pub(crate) epoch: Epoch,
-    /// Counts batches, from 1.
-    pub(crate) number: u64,
-}
-
-impl Position {
-    /// A number that only this command of this batch has.
-    pub(crate) fn serial(self, command: usize) -> u64 {
-        self.number * MAX_COMMANDS as u64 + command as u64
-    }
-}
-
-/// A batch as it is stored and sent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Batch {
-    /// The batch that this one follows.
-    pub(crate) prev: Position,
-    pub(crate) epoch: Epoch,
-    /// The batch has entries or messages, so a server whose disk is nearly full does not take it.
-    pub(crate) has_payloads: bool,
-    /// The encoded [`Body`].
-    pub(crate) body: Bytes,
-}
-
-impl Batch {
-    pub(crate) fn new(prev: Position, epoch: Epoch, body: &Body) -> Self {
-        let has_payloads = body.commands.iter().any(|command| command.action.payload_len().is_some());
-        Self { prev, epoch, has_payloads, body: encode(body).into() }
-    }
-
-    pub(crate) fn position(&self) -> Position {
-        Position { epoch: self.epoch, number: self.prev.number + 1 }
-    }
-}
-
-/// The content of a batch, with all that its rules depend on besides the stored state.
+/// Commands, with all that their rules depend on besides the stored state.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Body {
+pub(crate) struct Batch {
     /// The leader's time, in milliseconds since 1970.
     pub(crate) at_ms: u64,
     /// The leader's limit for the bytes of one cluster.
     pub(crate) quota: u64,
     pub(crate) commands: Vec<Command>,
+}
+
+impl Batch {
+    /// The command for the Raft group. Its first byte says whether the batch has entries or messages, which a full disk does not take.
+    pub(crate) fn to_command(&self) -> Bytes {
+        let has_payloads = self.commands.iter().any(|command| command.action.payload_len().is_some());
+        encode(&(has_payloads, self)).into()
+    }
+
+    pub(crate) fn from_command(command: &[u8]) -> postcard::Result<Self> {
+        postcard::from_bytes::<(bool, Self)>(command).map(|(_, batch)| batch)
+    }
+
+    pub(crate) fn has_payloads(command: &[u8]) -> bool {
+        postcard::from_bytes(command) == Ok(true)
+    }
 }
 
 /// Identifies a cluster. A cluster that is deleted and added again under its name has another key, and so none of the old logs.

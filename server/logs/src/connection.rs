@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::batch::{Action, Command, Ticket};
 use crate::logs::{Caller, Logs, Role};
 use crate::reader::{Join, Reader};
-use crate::term::Answer;
+use crate::term::{Answer, Lane};
 
 /// The silence after which a connection without groups ends.
 const IDLE_TIMEOUT: Duration = IDLE_PING_INTERVAL.saturating_mul(5);
@@ -58,6 +58,7 @@ impl Logs {
             caller,
             role,
             responses,
+            lane: self.new_lane(),
             writer: None,
             open: VecDeque::new(),
             unsent: Vec::new(),
@@ -93,6 +94,7 @@ struct LogConnection {
     caller: Caller,
     role: Role,
     responses: mpsc::Sender<Vec<Response>>,
+    lane: Lane,
     writer: Option<u64>,
     /// In the order of the leader's queue, which is that of its answers.
     open: VecDeque<Open>,
@@ -165,7 +167,7 @@ impl LogConnection {
     async fn store_all(&self, actions: Vec<Action>) {
         let Ok(term) = self.role.term() else { return };
         for action in actions {
-            drop(term.submit(Some(action.into())).await);
+            drop(term.submit(self.lane, Some(action.into())).await);
         }
     }
 
@@ -194,9 +196,13 @@ impl LogConnection {
             }
             Operation::Join { log, group, settings, holding } => {
                 check_room(self.readers.len())?;
-                let reader =
-                    Reader::join(logs, self.role.term()?, Join { cluster, log, group, settings, holding })
-                        .await?;
+                let reader = Reader::join(
+                    logs,
+                    self.role.term()?,
+                    self.lane,
+                    Join { cluster, log, group, settings, holding },
+                )
+                .await?;
                 self.readers.insert(id, reader);
                 self.unsent.push(Response { id, result: Ok(Reply::Done) });
             }
@@ -242,7 +248,7 @@ impl LogConnection {
     }
 
     async fn submit(&mut self, id: u64, is_change: bool, command: Command) -> Result<(), Refusal> {
-        let answer = self.role.term()?.submit(Some(command)).await;
+        let answer = self.role.term()?.submit(self.lane, Some(command)).await;
         self.open.push_back(Open { id, is_change, answer });
         Ok(())
     }

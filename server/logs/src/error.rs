@@ -1,11 +1,9 @@
-//! Why a server can't store, lead or follow.
+//! Why a server can't store or lead.
 
 use std::io;
 
 use rusqlite::ErrorCode;
 use thiserror::Error;
-
-use crate::batch::Epoch;
 
 /// A failure of the store or of replication. A write that fails changes nothing.
 #[derive(Debug, Error)]
@@ -23,25 +21,12 @@ pub(crate) enum Error {
     Format,
     #[error("the disk is nearly full")]
     NoRoom,
-    #[error("another server leads")]
-    Superseded(Epoch),
-    #[error("the update does not follow what this server has")]
-    Gap,
-    #[error("too few servers answer{0}")]
-    NoMajority(String),
-    /// A connection to another server, or the registry.
+    /// A failure of the Raft group.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
-
-impl Error {
-    /// Whether this server's own disk is the cause.
-    pub(crate) fn is_of_disk(&self) -> bool {
-        matches!(self, Self::Sqlite(_) | Self::Damaged(_) | Self::Folder(_) | Self::Format | Self::NoRoom)
-    }
-}
 
 impl From<rusqlite::Error> for Error {
     fn from(error: rusqlite::Error) -> Self {
@@ -55,11 +40,5 @@ impl From<rusqlite::Error> for Error {
 impl From<postcard::Error> for Error {
     fn from(_: postcard::Error) -> Self {
         Self::Format
-    }
-}
-
-impl From<tokio::time::error::Elapsed> for Error {
-    fn from(error: tokio::time::error::Elapsed) -> Self {
-        Self::Io(error.into())
     }
 }

@@ -10,8 +10,8 @@ use tokio::time::sleep_until;
 
 use crate::claims::{Claims, ReaderId};
 use crate::error::Result;
-use crate::replica::{Replica, millis};
-use crate::store::{LogKey, read};
+use crate::replica::Replica;
+use crate::store::{LogKey, millis, read};
 
 pub(crate) struct Group {
     pub(crate) id: u64,

@@ -1,32 +1,33 @@
 //! The logs of a running server: its terms as their leader, and the calls of the REST interface.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use meetpoint_proto::logs::{
     Change, DeadLetter, LogInfo, MAX_PAGE_ENTRIES, Outcome, Page, Read, Refusal, Source,
 };
-use meetpoint_raft::RETRY_INTERVAL;
+use meetpoint_raft_types::{Replication, Store as _};
 use rusqlite::Connection;
 use thiserror::Error;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
-use tracing::{debug, info, warn};
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
 
 use crate::batch::{Action, ClusterKey, Command, Member};
 use crate::error::{Error, Result};
-use crate::leader::{Context, Counters, Leader};
-use crate::replica::{Replica, millis};
-use crate::servers::Servers;
-use crate::store::LogKey;
+use crate::leader::{Counters, Leader};
+use crate::replica::Replica;
 use crate::store::read::{self, Described, LIST_LEN, MailboxInfo, Totals};
-use crate::term::Term;
+use crate::store::{LogKey, millis, standing, unix_ms};
+use crate::term::{Lane, SHARED_LANE, Term};
 
 /// How long a caller waits for a takeover before it is told that the logs can only be read.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a leader's own disk may fail before another server is asked to lead.
-const DISK_FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause between two attempts to lead.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// A copy of this age is behind. A leader sends several heartbeats in that time.
+const MAX_CURRENT_AGE: Duration = Duration::from_secs(2);
 
 /// Who asks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,6 +94,7 @@ pub struct Metrics {
 pub(crate) enum Role {
     TakingOver,
     Leading(Arc<Term>),
+    Following,
     /// The logs can only be read, for this reason.
     Reading(String),
 }
@@ -104,6 +106,7 @@ impl Role {
             Self::TakingOver => {
                 Err(Refusal::Unavailable("this server is getting them from the others".to_owned()))
             }
+            Self::Following => Err(Refusal::Unavailable("another server leads".to_owned())),
             Self::Reading(reason) => Err(Refusal::Unavailable(reason.clone())),
         }
     }
@@ -113,6 +116,9 @@ impl Role {
 #[derive(Clone)]
 pub struct Logs {
     pub(crate) replica: Replica,
+    /// `None` on a single server.
+    replication: Option<Arc<dyn Replication>>,
+    last_lane: Arc<AtomicU64>,
     quota: u64,
     role: watch::Sender<Role>,
     counters: Arc<Counters>,
@@ -121,8 +127,29 @@ pub struct Logs {
 impl Logs {
     /// The logs of a server that is to [`lead`](Self::lead). `quota` limits the bytes of each cluster.
     #[must_use]
-    pub fn new(replica: Replica, quota: u64) -> Self {
-        Self { replica, quota, role: watch::Sender::new(Role::TakingOver), counters: Arc::default() }
+    pub fn new(replica: Replica, replication: Option<Arc<dyn Replication>>, quota: u64) -> Self {
+        let role = watch::Sender::new(Role::TakingOver);
+        Self { replica, replication, last_lane: Arc::default(), quota, role, counters: Arc::default() }
+    }
+
+    /// The logs of a server that does not lead. It reads its own copy, after a read index.
+    #[must_use]
+    pub fn following(replica: Replica, replication: Arc<dyn Replication>) -> Self {
+        Self { role: watch::Sender::new(Role::Following), ..Self::new(replica, Some(replication), 0) }
+    }
+
+    /// Whether this server's copy has lately had all changes.
+    #[must_use]
+    pub fn is_current(&self) -> bool {
+        self.age().is_some_and(|age| age < MAX_CURRENT_AGE)
+    }
+
+    fn age(&self) -> Option<Duration> {
+        self.replication.as_ref().map_or(Some(Duration::ZERO), |group| group.age())
+    }
+
+    pub(crate) fn new_lane(&self) -> Lane {
+        self.last_lane.fetch_add(1, Relaxed) + 1
     }
 
     /// Makes the logs read-only, for this reason. Reads then report the age of this server's copy.
@@ -141,66 +168,32 @@ impl Logs {
     }
 
     /// Leads the logs, and begins again after each failure. Never returns.
-    pub async fn lead(&self, servers: Arc<dyn Servers>) {
-        let context = Context {
-            replica: self.replica.clone(),
-            servers,
-            quota: self.quota,
-            counters: self.counters.clone(),
-        };
-        let mut disk_fails_since = None;
+    pub async fn lead(&self) {
         loop {
-            let Err(error) = self.lead_term(&context).await;
-            if let Error::Superseded(later) = error {
-                self.replica.note_epoch(later);
-                self.role.send_if_modified(|role| {
-                    let was_leading = matches!(role, Role::Leading(_));
-                    if was_leading {
-                        *role = Role::TakingOver;
-                    }
-                    was_leading
-                });
-                debug!("another server has led the logs; asking who leads now");
-                continue;
-            }
+            let Err(error) = self.lead_term().await;
             if !matches!(*self.role.borrow(), Role::Reading(_)) {
                 warn!(%error, "the logs can only be read; trying again");
-                disk_fails_since = None;
             }
             self.only_read(&error.to_string());
-            if error.is_of_disk()
-                && disk_fails_since.get_or_insert_with(Instant::now).elapsed() > DISK_FAILURE_TIMEOUT
-            {
-                context.servers.hand_over().await;
-            }
             sleep(RETRY_INTERVAL).await;
         }
     }
 
-    async fn lead_term(&self, context: &Context) -> Result<std::convert::Infallible> {
-        let holders = context.servers.holders().await?;
-        let (term, mut queue) = Term::new();
-        let mut first = None;
-        let is_unused = holders.is_empty() && !self.replica.exists();
-        if is_unused {
-            // Nothing is stored or sent until the first change.
-            self.role.send_replace(Role::Leading(term.clone()));
-            while let Some(item) = queue.recv().await {
-                if item.command.is_some() {
-                    first = Some(item);
-                    break;
-                }
-                let _ = item.answer.send(Ok(Outcome::Done));
-            }
-            if !context.servers.holders().await?.is_empty() {
-                return Err(Error::Superseded(self.replica.newest_epoch()));
-            }
+    async fn lead_term(&self) -> Result<std::convert::Infallible> {
+        let replica = &self.replica;
+        let replication = self.replication.as_deref();
+        match replication {
+            Some(group) => group.lead().await?,
+            None if replica.exists() => replica.adopt(Vec::new()).await?,
+            None => {}
         }
-        let leader = Leader::begin(context, &term, holders).await?;
-        if !is_unused && matches!(self.role.send_replace(Role::Leading(term.clone())), Role::Reading(_)) {
+        let (term, queue) = Term::new(replica.read(standing).await?.0.number);
+        if matches!(self.role.send_replace(Role::Leading(term.clone())), Role::Reading(_)) {
             info!("the logs can be changed again");
         }
-        leader.run(&mut queue, first).await
+        Leader { replica, replication, quota: self.quota, counters: &self.counters, term: &term }
+            .run(queue)
+            .await
     }
 
     /// The present role, after a short wait for a takeover. The receiver tells when the role has changed.
@@ -214,7 +207,7 @@ impl Logs {
     }
 
     async fn submit(&self, command: Option<Command>) -> Result<Outcome, ChangeError> {
-        let answer = self.role().await.0.term()?.submit(command).await;
+        let answer = self.role().await.0.term()?.submit(SHARED_LANE, command).await;
         Ok(answer.await.map_err(|_| ChangeError::Unknown)??)
     }
 
@@ -241,12 +234,17 @@ impl Logs {
 
     /// Waits until this server has applied every acknowledged change. If it can't know that, returns the age of its copy in milliseconds.
     async fn catch_up(&self) -> Result<Option<u64>, Refusal> {
-        if self.submit(None).await.is_ok() {
+        let follows = matches!(*self.role.borrow(), Role::Following);
+        let is_confirmed = match &self.replication {
+            Some(group) if follows => group.catch_up().await.is_ok(),
+            _ => self.submit(None).await.is_ok(),
+        };
+        if is_confirmed {
             return Ok(None);
         }
-        // The age is known once the store is open.
-        self.query(|_| Ok(())).await?;
-        Ok(Some(millis(self.replica.age())))
+        let changed_ms = self.query(standing).await?.0.at_ms;
+        let since_change = if changed_ms == 0 { 0 } else { unix_ms().saturating_sub(changed_ms) };
+        Ok(Some(self.age().map_or(since_change, millis)))
     }
 
     pub(crate) async fn query<T: Send + 'static>(
@@ -331,7 +329,7 @@ impl Logs {
         let key = caller.key(&read.source)?;
         let mut changes = self.replica.watch(&key);
         let (role, _) = self.role().await;
-        let mut is_confirmed = !read.waits || role.term().is_err();
+        let mut is_confirmed = !read.waits || matches!(role, Role::TakingOver | Role::Reading(_));
         let mut age_ms = if is_confirmed { self.catch_up().await? } else { None };
         if key.is_mailbox() && age_ms.is_some() {
             // An old copy may have messages that were taken since.

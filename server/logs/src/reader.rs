@@ -13,7 +13,7 @@ use crate::claims::ReaderId;
 use crate::group::Group;
 use crate::logs::{Logs, unreadable};
 use crate::store::{LogKey, read};
-use crate::term::Term;
+use crate::term::{Lane, Term};
 
 /// The longest time for which a reader can postpone an entry.
 const MAX_DELAY: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -35,15 +35,15 @@ pub(crate) struct Join {
 }
 
 impl Reader {
-    /// Joins a group. Its stored state is read after all earlier commands, so that no entry is given out whose acknowledgement is on its way.
-    pub(crate) async fn join(logs: &Logs, term: &Term, join: Join) -> Result<Self, Refusal> {
+    /// Joins a group. Its stored state is read after the lane's earlier commands, so that no entry is given out whose acknowledgement is on its way.
+    pub(crate) async fn join(logs: &Logs, term: &Term, lane: Lane, join: Join) -> Result<Self, Refusal> {
         let Join { cluster, log, group, settings, holding } = join;
         check_name("log", &log).and(check_name("group", &group))?;
         settings.as_ref().map_or(Ok(()), GroupSettings::check)?;
         let (key, name) = (LogKey::log(cluster, &log), group.clone());
         let create = settings.map(|settings| Action::ConfigureGroup { cluster, log, group, settings }.into());
         let ended = |_| Refusal::Unavailable("this server has stopped leading".to_owned());
-        term.submit(create).await.await.map_err(ended)??;
+        term.submit(lane, create).await.await.map_err(ended)??;
         let asked = (key.clone(), name.clone());
         let stored = logs.query(move |db| read::group(db, &asked.0, &asked.1)).await??;
         let group = term.open_group(key, &name, stored.id);

@@ -4,7 +4,7 @@
 //! the proof is bound to the TLS session's keys, which rules out a man in the middle. After the proof both sides announce their releases.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::secret::SecretKey;
 use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
@@ -20,10 +20,14 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::codec::{failed, from_bytes, to_bytes};
-use crate::release::{ALPN, Release, TERMINATES_CLIENTS};
+use crate::release::{ALPN, Release, STORE_GROUPS, TERMINATES_CLIENTS};
 
 /// The time limit for connecting, the TLS handshake and the proofs together.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit for an answer or a report of progress. Some disks need most of a second for a sync now and then.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The interval of those reports, which are empty frames, while a request arrives.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// The idle time before a TCP keepalive, and between two of them.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long keepalives or data may stay unacknowledged.
@@ -68,8 +72,8 @@ fn handshake<D: SideData>(tls: &ConnectionCommon<D>) -> io::Result<(ChannelBindi
     Ok((exported.map(ChannelBinding::from_bytes).map_err(failed)?, tells_release))
 }
 
-/// Has the system notice a connection that a firewall has forgotten. Only Raft's requests have timeouts; the connections for clients, STUN
-/// and blocks would stay dead while the same server leads.
+/// Has the system notice a connection that a firewall has forgotten. Only Raft's requests have timeouts; the connections for clients and
+/// STUN would stay dead while the same server leads.
 fn configure(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
@@ -132,6 +136,47 @@ impl Channel {
         Ok(self)
     }
 
+    /// Sends a request, and receives its answer. That may take any time while the other server reports progress.
+    pub(crate) async fn call<T: DeserializeOwned>(
+        &mut self,
+        request: &impl Serialize,
+        on_progress: impl Fn(),
+    ) -> io::Result<T> {
+        let (read, write) = tokio::io::split(&mut self.stream);
+        let mut read = Channel::on(read);
+        let mut write = Channel::on(write);
+        let answer = async {
+            loop {
+                match timeout(ANSWER_TIMEOUT, read.receive_frame()).await?? {
+                    frame if frame.is_empty() => on_progress(),
+                    frame => return from_bytes(&frame),
+                }
+            }
+        };
+        Ok(tokio::try_join!(write.send(request), answer)?.1)
+    }
+
+    /// Receives the request of a [`call`](Self::call), and reports progress meanwhile.
+    pub(crate) async fn receive_request<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        let len = self.frame_len(MAX_FRAME_LEN).await? as usize;
+        let mut body = vec![0; len];
+        let mut reported = Instant::now();
+        // Each part is about one record of TLS.
+        for part in body.chunks_mut(16 << 10) {
+            if reported.elapsed() > PROGRESS_INTERVAL && self.speaks(STORE_GROUPS) {
+                self.send_frame(&[]).await?;
+                reported = Instant::now();
+            }
+            self.stream.read_exact(part).await?;
+        }
+        from_bytes(&body)
+    }
+
+    /// Whether the other server knows this version of the messages.
+    pub(crate) fn speaks(&self, version: u32) -> bool {
+        self.release().speaks(version)
+    }
+
     /// The release of the other server.
     pub(crate) fn release(&self) -> Release {
         self.release.clone().unwrap_or_else(Release::first)
@@ -140,7 +185,7 @@ impl Channel {
     /// Whether the other server takes clients whose TLS this one has ended, and control connections that this one holds.
     #[must_use]
     pub fn takes_terminated_clients(&self) -> bool {
-        self.release().speaks(TERMINATES_CLIENTS)
+        self.speaks(TERMINATES_CLIENTS)
     }
 
     /// The stream, for bytes that follow without frames.
@@ -200,11 +245,16 @@ impl<S: AsyncRead + Unpin> Channel<S> {
         self.frame_at_most(MAX_FRAME_LEN).await
     }
 
-    async fn frame_at_most(&mut self, max_len: u32) -> io::Result<Vec<u8>> {
+    async fn frame_len(&mut self, max_len: u32) -> io::Result<u32> {
         let len = self.stream.read_u32_le().await?;
         if len > max_len {
             return Err(failed(format!("a frame of {len} bytes is too long")));
         }
+        Ok(len)
+    }
+
+    async fn frame_at_most(&mut self, max_len: u32) -> io::Result<Vec<u8>> {
+        let len = self.frame_len(max_len).await?;
         let mut body = Vec::new();
         (&mut self.stream).take(len.into()).read_to_end(&mut body).await?;
         if body.len() < len as usize {

@@ -5,8 +5,8 @@
 //! asks them for its own. Until it has the answer, it accepts no entry and gives no vote.
 //!
 //! A server that lacks entries keeps its identity: it votes as if it had them, so only for servers that do, and can't be elected until the
-//! leader has sent them. So it never helps to lose an entry that it had confirmed, and two of three servers continue even if one of them
-//! was rolled back.
+//! leader has sent them. So it never helps to lose an entry that it had confirmed. It asks a majority of the *other* voters, since it
+//! has forgotten its own part.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,14 +14,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::errors::NetworkError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use openraft::type_config::alias::VoteOf;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::codec::failed;
-use crate::rpc::Response;
+use crate::rpc::{Appended, Response};
 use crate::types::{Confirmed, LogId, Membership, Metrics, Types};
 
 /// How long a request waits for this server to learn its own confirmations. The leader repeats the request.
@@ -90,12 +90,12 @@ impl Confirmations {
     }
 
     /// Records a follower's answer to an append request. `asked` is the confirmation that a full success means.
-    pub(crate) fn note_answer(&self, server: u64, asked: &Confirmed, answer: &AppendEntriesResponse<Types>) {
+    pub(crate) fn note_answer(&self, server: u64, asked: &Confirmed, answer: &Appended) {
         let last = match answer {
-            AppendEntriesResponse::Success => asked.last,
-            AppendEntriesResponse::PartialSuccess(last) => *last,
-            AppendEntriesResponse::Conflict => None,
-            AppendEntriesResponse::HigherVote(_) => return,
+            Appended::Success => asked.last,
+            Appended::PartialSuccess(last) => *last,
+            Appended::Conflict => None,
+            Appended::HigherVote(_) => return,
         };
         self.note(server, &Confirmed { last, ..asked.clone() });
     }
@@ -106,12 +106,13 @@ impl Confirmations {
     }
 
     /// Waits until this server knows its own confirmation.
-    pub(crate) async fn ready(&self) -> io::Result<()> {
+    pub(crate) async fn ready(&self) -> io::Result<Confirmed> {
         let mut own = self.own.subscribe();
-        let known = timeout(READY_TIMEOUT, own.wait_for(Option::is_some)).await;
-        known
-            .map(drop)
-            .map_err(|_| failed("it does not know yet what it had confirmed before it was started"))
+        let known = timeout(READY_TIMEOUT, own.wait_for(Option::is_some))
+            .await
+            .ok()
+            .and_then(|own| own.ok()?.clone());
+        known.ok_or_else(|| failed("it does not know yet what it had confirmed before it was started"))
     }
 
     /// Whether a log that ends at `last` has all entries that this server had confirmed.
@@ -157,20 +158,16 @@ mod tests {
     #[test]
     fn only_accepted_entries_count_as_confirmed() {
         let confirmations = Confirmations::default();
-        confirmations.note_answer(2, &sent(log_id(3, 9)), &AppendEntriesResponse::Success);
+        confirmations.note_answer(2, &sent(log_id(3, 9)), &Appended::Success);
         assert_eq!(confirmations.of(2), sent(log_id(3, 9)));
         assert!(confirmations.take_unstored().is_some());
         // Server 2 answers the same once more, has less, or follows another server.
-        confirmations.note_answer(2, &sent(log_id(3, 9)), &AppendEntriesResponse::Success);
-        confirmations.note_answer(2, &sent(log_id(3, 12)), &AppendEntriesResponse::Conflict);
-        let higher = AppendEntriesResponse::HigherVote(VoteOf::<Types>::new(4, 1));
+        confirmations.note_answer(2, &sent(log_id(3, 9)), &Appended::Success);
+        confirmations.note_answer(2, &sent(log_id(3, 12)), &Appended::Conflict);
+        let higher = Appended::HigherVote(VoteOf::<Types>::new(4, 1));
         confirmations.note_answer(2, &sent(log_id(3, 12)), &higher);
         assert_eq!((confirmations.of(2), confirmations.take_unstored()), (sent(log_id(3, 9)), None));
-        confirmations.note_answer(
-            2,
-            &sent(log_id(3, 12)),
-            &AppendEntriesResponse::PartialSuccess(Some(log_id(3, 10))),
-        );
+        confirmations.note_answer(2, &sent(log_id(3, 12)), &Appended::PartialSuccess(Some(log_id(3, 10))));
         assert_eq!(confirmations.of(2).last, Some(log_id(3, 10)));
     }
 

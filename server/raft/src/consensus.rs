@@ -3,19 +3,22 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
+use meetpoint_io::file::sync_folder;
 use meetpoint_proto::ClusterSecret;
 use thiserror::Error;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
-use tracing::{error, warn};
+use tracing::error;
 
 use crate::channel::{Channel, Credentials};
 use crate::codec::failed;
-use crate::handle::{Raft, state, until_leader};
+use crate::group::{Group, StoreSettings};
+use crate::handle::{Raft, state};
 use crate::log::Log;
-use crate::peer::Network;
+use crate::machine::Machine;
+use crate::network::Network;
+use crate::participant::Participant;
 use crate::proposer::Proposer;
 use crate::registry::{Registry, RegistryLock};
 use crate::restart::Restart;
@@ -23,7 +26,7 @@ use crate::rpc::{Request, SiteAddresses};
 use crate::state_machine::{Draft, StateMachine};
 use crate::tasks::Tasks;
 use crate::types::Address;
-use crate::{ID, LOG_FILE, duplicate_id};
+use crate::{ID, LOG_FILE, Replication, duplicate_id};
 
 /// The interval of the leader's heartbeats. Far more than a disk usually needs for a sync.
 const HEARTBEAT_INTERVAL_MS: u64 = 100;
@@ -37,6 +40,10 @@ const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 5_000;
 pub struct Settings {
     /// The folder of the log and the snapshots. It has to exist.
     pub folder: PathBuf,
+    /// The folder for copies with changes that the other servers have lost.
+    pub diverged: PathBuf,
+    /// The stores that have a group of their own.
+    pub stores: Vec<StoreSettings>,
     /// This server's name and role, and the address that it listens on.
     pub address: Address,
     /// The address at which the others reach this server, if that is another one (`--raft-advertise`).
@@ -71,6 +78,8 @@ pub enum Ended {
     Removed,
     /// This server has founded a service of its own, at an address that the servers of another service know.
     SecondService,
+    /// The others have lost changes of this server's registry. It can start again after [`Consensus::give_up_registry`].
+    Diverged,
 }
 
 /// One server's part in the consensus. Clones share their state.
@@ -86,8 +95,10 @@ pub struct Consensus {
     pub(crate) address: Address,
     pub(crate) advertise: Option<String>,
     pub(crate) join: Arc<[String]>,
-    /// Counts the append requests, heartbeats included, of all leaders.
-    pub(crate) appends_received: Arc<AtomicU64>,
+    /// The registry's group, to which `raft` and `network` belong.
+    pub(crate) registry: Arc<Participant>,
+    pub(crate) groups: Vec<Arc<Group>>,
+    diverged: PathBuf,
     pub(crate) restart: Restart,
     /// Cancelled if this server has founded a second service.
     pub(crate) second_service: CancellationToken,
@@ -107,20 +118,23 @@ impl Consensus {
         let credentials = Credentials::new(&settings.secret, registry.schema())?;
         let (id, machine, network) =
             open(&settings, credentials, registry).await.map_err(StartError::Data)?;
-        let raft = Raft::new(id, raft_config()?, network.clone(), machine.log.clone(), machine.clone())
-            .await
-            .map_err(failed)?;
-        let _ = network.raft.set(raft.clone()); // The cell is empty until here.
-        let Settings { address, advertise, join, started_ms, .. } = settings;
+        let registry =
+            Participant::start(id, raft_config(), network.clone(), Machine::Registry(machine.clone()))
+                .await?;
+        let registry = Arc::new(registry);
+        let Settings { folder, diverged, stores, address, advertise, join, started_ms, .. } = settings;
+        let group = |store| Arc::new(Group::new(store, registry.clone(), &folder, diverged.clone()));
         Ok(Self {
-            raft,
+            raft: registry.raft.clone(),
+            groups: stores.into_iter().map(group).collect(),
             machine,
             network,
             id,
             address,
             advertise,
             join: join.into(),
-            appends_received: Arc::default(),
+            registry,
+            diverged,
             restart: Restart::new(started_ms, tasks.clone()),
             second_service: CancellationToken::new(),
             tasks,
@@ -147,27 +161,65 @@ impl Consensus {
 
     /// Does the background work without which this server neither votes nor accepts entries. Returns when the server has to end.
     pub async fn run(&self) -> Ended {
-        tokio::select! {
-            () = self.wait_for_failure() => Ended::Failed,
-            never = self.correct_entry() => match never {},
-            ended = self.track_confirmations() => ended,
-            () = self.second_service.cancelled() => Ended::SecondService,
+        let mut groups = tokio::task::JoinSet::new();
+        for group in self.groups.clone() {
+            groups.spawn(async move { group.run().await });
         }
-    }
-
-    /// Waits for the consensus to end by itself, for example because its log can't be written.
-    async fn wait_for_failure(&self) {
-        // Only the end of the consensus ends this wait.
-        let _ = until_leader(&self.raft, |_| false).await;
-        error!(reason = ?state(&self.raft).running_state.err(), "the consensus has ended");
+        let confirm = async {
+            self.registry.recall(|| state(&self.raft).membership_config.membership().clone()).await?;
+            Ok(self.registry.store_confirmations().await)
+        };
+        let reason = tokio::select! {
+            error = self.registry.failure() => error,
+            Err(error) = confirm => error,
+            Some(Err(panic)) = groups.join_next() => failed(panic),
+            never = self.correct_entry() => match never {},
+            never = self.lead_groups() => match never {},
+            () = self.registry.removed() => return Ended::Removed,
+            _ = self.registry.loss.wait() => return Ended::Diverged,
+            () = self.second_service.cancelled() => return Ended::SecondService,
+        };
+        error!(%reason, "the consensus has ended");
+        Ended::Failed
     }
 
     /// Ends the consensus and closes the registry. A [`RegistryLock`] has to be dropped first.
     pub async fn shutdown(&self) {
-        if let Err(error) = self.raft.shutdown().await {
-            warn!(%error, "the consensus did not end cleanly");
+        self.registry.shutdown().await;
+        for group in &self.groups {
+            group.shutdown().await;
         }
         let _ = self.machine.writer.lock().await.close().await;
+    }
+
+    /// After [`Ended::Diverged`] and the shutdown: keeps a copy of the registry under this name, and empties the log. At its next
+    /// start the server gets the registry of the others.
+    ///
+    /// # Errors
+    /// The copy or the log can't be written.
+    pub async fn give_up_registry(&self, name: &str) -> io::Result<()> {
+        let Some(loss) = self.registry.loss.get() else { return Ok(()) };
+        let folder = loss.report(&self.diverged, "registry")?;
+        let copy = folder.join(name);
+        self.machine.registry.snapshot(&copy).await?;
+        std::fs::File::options().write(true).open(copy)?.sync_all()?;
+        sync_folder(&folder)?;
+        self.machine.log.forget(loss.leader_applied, Vec::new()).await
+    }
+
+    /// The group of the store with this name in [`Settings::stores`].
+    ///
+    /// # Errors
+    /// There is no such store.
+    pub fn replication(&self, store: &str) -> io::Result<Arc<dyn Replication>> {
+        Ok(self.group(store)?.clone())
+    }
+
+    pub(crate) fn group(&self, store: &str) -> io::Result<&Arc<Group>> {
+        self.groups
+            .iter()
+            .find(|group| group.settings.name == store)
+            .ok_or_else(|| failed("it has no such store"))
     }
 
     /// Makes the proposer of this server's changes. A server needs only one.
@@ -240,33 +292,6 @@ impl Consensus {
         channel.send(&Request::Stun(self.id)).await?;
         Ok(channel)
     }
-
-    /// Opens the connection on which this server, as the leader, replicates the logs to another one.
-    ///
-    /// # Errors
-    /// The server can't be reached, or is of a release without logs.
-    pub async fn connect_logs(&self, server: u64) -> io::Result<Channel> {
-        let address = self.address_of(server).ok_or_else(|| failed("it is removed"))?;
-        let mut channel = self.network.reach(server, &address).await?;
-        if !channel.release().speaks(Request::Logs.since()) {
-            return Err(io::Error::new(
-                io::ErrorKind::Unsupported,
-                "it is of a release without logs: upgrade it",
-            ));
-        }
-        channel.send(&Request::Logs).await?;
-        Ok(channel)
-    }
-
-    /// Opens the connection on which the leader sends the changes of the block directory.
-    ///
-    /// # Errors
-    /// The leader can't be reached.
-    pub async fn connect_blocks(&self, leader: &Address) -> io::Result<Channel> {
-        let mut channel = self.network.connect(leader).await?;
-        channel.send(&Request::Blocks).await?;
-        Ok(channel)
-    }
 }
 
 /// Opens the log, finds this server's id, and reconciles log, registry and snapshots.
@@ -279,7 +304,7 @@ async fn open(
     let own = advertise.as_ref().unwrap_or(&address.raft);
     let path = folder.join(LOG_FILE);
     let log = Log::open(&path).await.map_err(|error| failed(format!("{}: {error}", path.display())))?;
-    let network = Network::new(tls.clone(), credentials, registry.clone(), log.confirmations.clone(), join);
+    let network = Network::new(tls.clone(), credentials, registry.clone(), log.clone(), join);
     let mut machine = StateMachine::new(log, registry, folder);
     let id = own_id(&machine.log).await?;
     let id = duplicate_id::resolve((id, own), !join.is_empty(), &mut machine, &network).await?;
@@ -297,20 +322,14 @@ async fn own_id(log: &Log) -> io::Result<u64> {
     Ok(id)
 }
 
-pub(crate) fn raft_config() -> io::Result<Arc<openraft::Config>> {
-    let config = openraft::Config {
-        cluster_name: "meetpoint".to_owned(),
+pub(crate) fn raft_config() -> openraft::Config {
+    openraft::Config {
         heartbeat_interval: HEARTBEAT_INTERVAL_MS,
         election_timeout_min: ELECTION_TIMEOUT_MS.0,
         election_timeout_max: ELECTION_TIMEOUT_MS.1,
         enable_pre_vote: Some(true),
-        // A leader whose disk was rolled back would resume its term, and reuse log ids that the others have for other entries.
-        enable_leader_restore: Some(false),
-        // The leader resends entries that a follower has lost.
-        allow_log_reversion: Some(true),
         snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(ENTRIES_PER_SNAPSHOT),
         max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,
         ..openraft::Config::default()
-    };
-    config.validate().map(Arc::new).map_err(failed)
+    }
 }

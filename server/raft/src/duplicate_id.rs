@@ -6,13 +6,12 @@
 use std::io;
 use std::time::Duration;
 
-use openraft::storage::RaftStateMachine as _;
 use tokio::time::timeout;
 use tracing::warn;
 
 use crate::ID;
 use crate::codec::to_bytes;
-use crate::peer::Network;
+use crate::network::Network;
 use crate::state_machine::StateMachine;
 
 /// How long to wait for the other server. A server that has moved waits this long if nothing answers at its former address.

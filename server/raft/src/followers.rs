@@ -1,7 +1,6 @@
-//! The followers that answer this server while it leads, and the leader lease that results. openraft itself counts only answers that come
-//! within a tenth of a second, which a busy machine may need for each of them.
+//! The followers that answer this server while it leads, and the leader lease that results.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,6 +22,10 @@ pub(crate) struct Followers(Arc<Mutex<HashMap<u64, Follower>>>);
 struct Follower {
     /// The time at which the last request was sent that the server answered as a follower.
     asked: Option<Instant>,
+    /// When the server last received a part of an entry or of a snapshot.
+    progressed: Option<Instant>,
+    /// Why it has not stored the last entries or snapshot.
+    refusal: Option<String>,
     /// The start of the server's process, in milliseconds since 1970.
     started_ms: Option<i64>,
     /// The reason why the last connection to the server failed.
@@ -31,7 +34,10 @@ struct Follower {
 
 impl Followers {
     pub(crate) fn note(&self, server: u64, asked: Instant) {
-        self.0.lock().entry(server).or_default().asked = Some(asked);
+        let mut all = self.0.lock();
+        let follower = all.entry(server).or_default();
+        // Heartbeats overtake long requests.
+        follower.asked = follower.asked.max(Some(asked));
     }
 
     /// Records that a server was reached, and the start of its process in milliseconds since 1970.
@@ -43,6 +49,35 @@ impl Followers {
 
     pub(crate) fn note_failure(&self, server: u64, failure: String) {
         self.0.lock().entry(server).or_default().failure = Some(failure);
+    }
+
+    pub(crate) fn note_progress(&self, server: u64) {
+        self.0.lock().entry(server).or_default().progressed = Some(Instant::now());
+    }
+
+    /// Records the outcome of sending entries or a snapshot.
+    pub(crate) fn note_stored<T>(&self, server: u64, outcome: &std::io::Result<T>) {
+        let mut all = self.0.lock();
+        let follower = all.entry(server).or_default();
+        follower.progressed = outcome.is_ok().then(Instant::now).or(follower.progressed);
+        follower.refusal = outcome.as_ref().err().map(ToString::to_string);
+    }
+
+    pub(crate) fn has_progressed(&self, server: u64, within: Duration) -> bool {
+        self.0
+            .lock()
+            .get(&server)
+            .and_then(|follower| follower.progressed)
+            .is_some_and(|at| at.elapsed() < within)
+    }
+
+    /// The names of the servers that have not stored what they were sent last, with the reasons.
+    pub(crate) fn refusals(&self, now: &Metrics) -> BTreeMap<String, String> {
+        let all = self.0.lock();
+        let servers = now.membership_config.nodes();
+        servers
+            .filter_map(|(id, address)| Some((address.name.clone(), all.get(id)?.refusal.clone()?)))
+            .collect()
     }
 
     pub(crate) fn started_ms(&self, server: u64) -> Option<i64> {

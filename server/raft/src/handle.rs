@@ -6,11 +6,11 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::codec::failed;
-use crate::state_machine::StateMachine;
+use crate::machine::Machine;
 use crate::types::{Metrics, Types};
 
 /// This server's part in the consensus.
-pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
+pub(crate) type Raft = openraft::Raft<Types, Machine>;
 
 /// The present state of the consensus.
 pub(crate) fn state(raft: &Raft) -> Metrics {

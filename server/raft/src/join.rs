@@ -12,8 +12,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use meetpoint_io::http;
-use openraft::raft::VoteRequest;
-use openraft::type_config::alias::VoteOf;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -21,8 +19,8 @@ use tracing::{info, warn};
 use crate::channel::Channel;
 use crate::codec::failed;
 use crate::handle::state;
-use crate::rpc::{Request, Response};
-use crate::types::{Address, Metrics, Types};
+use crate::rpc::{Ballot, Request, Response};
+use crate::types::{Address, Metrics, Vote};
 use crate::{Consensus, RETRY_INTERVAL, membership};
 
 /// The time limit for resolving a name, and for probing whether an address speaks HTTP.
@@ -202,8 +200,7 @@ impl Consensus {
                     return Ok(JoinAnswer::New);
                 }
                 Response::NotLeading(None) => return Err(failed("no server leads at the moment")),
-                Response::Failed(why) => return Err(failed(why)),
-                _ => return Err(failed("the server's answer does not fit")),
+                answer => return Err(answer.refusal()),
             }
         }
         Err(failed("the leading server has just changed"))
@@ -212,10 +209,10 @@ impl Consensus {
 
 /// Whether a server belongs to no service. The answer to a pre-vote names the server's newest entry, and a pre-vote changes nothing there.
 async fn is_new(channel: &mut Channel) -> io::Result<bool> {
-    channel.send(&Request::PreVote(VoteRequest::new(VoteOf::<Types>::new(0, 0), None))).await?;
+    channel.send(&Request::PreVote(Ballot { vote: Vote::new(0, 0), last: None, is_transfer: false })).await?;
     match channel.receive().await? {
         Response::Voted(answer) => Ok(answer.last_log_id.is_none()),
-        _ => Err(failed("the server's answer does not fit")),
+        answer => Err(answer.refusal()),
     }
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::select_ok;
+use futures_util::future::{join_all, select_ok};
 use openraft::ReadPolicy;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -20,8 +20,10 @@ use crate::{Consensus, RETRY_INTERVAL};
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a leader waits for another server to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long other servers may take to say whether they have the block directory. Clients wait meanwhile.
-const BLOCKS_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long other servers may take to say whether they could lead. Clients wait meanwhile.
+const FITNESS_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The number of polls for which a leader may be unable to lead a store before it hands over.
+const UNFIT_POLLS: u32 = 6;
 /// The time between two checks of the leader lease, which expires without an event.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of polls without an append request after which the leader counts as lost. An election takes a second at most.
@@ -67,7 +69,7 @@ impl Consensus {
         let (mut last, mut silent) = (0, 0);
         while silent < SILENT_POLLS {
             sleep(POLL_INTERVAL).await;
-            let heard = self.appends_received.load(Ordering::Relaxed);
+            let heard = self.registry.appends_received.load(Ordering::Relaxed);
             silent = if heard == last { silent + 1 } else { 0 };
             last = heard;
         }
@@ -75,8 +77,8 @@ impl Consensus {
 
     /// Waits until a server leads, maybe this one.
     pub async fn leader_found(&self) {
-        let before = self.appends_received.load(Ordering::Relaxed);
-        while self.appends_received.load(Ordering::Relaxed) == before
+        let before = self.registry.appends_received.load(Ordering::Relaxed);
+        while self.registry.appends_received.load(Ordering::Relaxed) == before
             && !self.network.followers.has_leader_lease(&state(&self.raft))
         {
             sleep(POLL_INTERVAL).await;
@@ -172,20 +174,45 @@ impl Consensus {
         true
     }
 
-    /// Transfers leadership to a follower that has a complete copy of the block directory. `false` if none has, or none took over.
-    pub async fn hand_over_to_block_holder(&self) -> bool {
-        let now = state(&self.raft);
-        match self.first_with_blocks(&now, &self.network.followers.of(&now)).await {
-            Some(other) => self.hand_over_to(other).await,
-            None => false,
+    /// Leads the groups of the stores whenever this server leads the registry.
+    pub(crate) async fn lead_groups(&self) -> Infallible {
+        loop {
+            self.leadership_gained().await;
+            let groups: Vec<_> = self.groups.iter().map(|group| group.keep_leading()).collect();
+            tokio::select! {
+                () = self.leadership_lost() => {}
+                _ = async { tokio::join!(join_all(groups), self.hand_over_when_unfit()) } => {}
+            }
         }
     }
 
-    /// The first of these servers to answer that it has the block directory.
-    async fn first_with_blocks(&self, now: &Metrics, servers: &[u64]) -> Option<u64> {
+    /// Whether this server could lead all stores.
+    pub(crate) fn is_fit(&self) -> bool {
+        self.groups.iter().all(|group| group.is_fit())
+    }
+
+    async fn hand_over_when_unfit(&self) {
+        let mut unfit = 0;
+        loop {
+            sleep(POLL_INTERVAL).await;
+            unfit = if self.is_fit() { 0 } else { unfit + 1 };
+            let now = state(&self.raft);
+            if unfit >= UNFIT_POLLS
+                && let Some(other) = self.first_fit(&now, &self.network.followers.of(&now)).await
+            {
+                warn!(
+                    "this server's disk is nearly full or fails, or its copies are far behind: another server leads"
+                );
+                self.hand_over_to(other).await;
+            }
+        }
+    }
+
+    /// The first of these servers to answer that it could lead all stores.
+    async fn first_fit(&self, now: &Metrics, servers: &[u64]) -> Option<u64> {
         let ask = async |id: &u64| {
             let address = now.membership_config.get_node(id).ok_or_else(|| failed("it is gone"))?;
-            timeout(BLOCKS_ANSWER_TIMEOUT, self.network.request(*id, address, &Request::HasBlocks)).await??;
+            timeout(FITNESS_ANSWER_TIMEOUT, self.network.ask(*id, address, &Request::IsFit)).await??;
             io::Result::Ok(*id)
         };
         let asked: Vec<_> = servers.iter().map(|id| Box::pin(ask(id))).collect();
@@ -197,7 +224,7 @@ impl Consensus {
     pub async fn hand_over(&self) -> bool {
         let now = state(&self.raft);
         let others = self.network.followers.of(&now);
-        match self.first_with_blocks(&now, &others).await.or_else(|| others.first().copied()) {
+        match self.first_fit(&now, &others).await.or_else(|| others.first().copied()) {
             Some(other) => self.hand_over_to(other).await,
             None => false,
         }

@@ -5,18 +5,21 @@
 //! registry's file. [`Consensus`] is one server's part in all this; [`Recovery`] lets a server continue alone after a majority is lost for
 //! good.
 //!
+//! Each further [`Store`], such as that of the logs, has a Raft group of its own, whose entries are commands ([`Replication`]).
+//!
 //! The algorithm is the library openraft. No other crate depends on it, and none of its types appears in this crate's interface.
 //!
 //! * `consensus`: start and end. `join`: founding or joining a service. `duplicate_id`: two servers started from one data directory.
 //! * `types`: the replicated entries. `log`: entries and votes on disk. `state_machine`, `registry`: applying entries, and snapshots.
-//! * `handle`: the running openraft instance. `codec`: serialisation.
+//! * `group`, `survey`, `store_machine`: a store's group, its founding, and its state machine.
+//! * `participant`, `machine`: the parts that all groups share. `handle`: the running openraft instance. `codec`: serialisation.
 //! * `proposer`, `handover`: the leader's own changes. `leadership`: waiting for, confirming and transferring leadership. `followers`: the
 //!   leader lease.
 //! * `takeover`: the early election after the leader's process has exited.
-//! * `confirmations`, `rollback`: protection against a server whose disk was rolled back.
+//! * `confirmations`, `rollback`, `history`: protection against a server whose disk was rolled back.
 //! * `membership`, `restart`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
-//! * `channel`, `release`, `rpc`: connections and messages between servers. `peer`, `rpc_server`: their client and server side.
-//! * `tasks`, `accept`: the owner of listeners' and connections' tasks, and the accept loop. A request to another server belongs to its `peer`.
+//! * `channel`, `release`, `rpc`: connections and messages between servers. `network`, `peer`, `rpc_server`: their client and server side.
+//! * `tasks`, `accept`: the owner of listeners' and connections' tasks, and the accept loop.
 //!
 //! Deliberately absent: the registry's schema, HTTP, and the content of the connections that a [`Handler`] serves.
 
@@ -27,12 +30,17 @@ mod confirmations;
 mod consensus;
 mod duplicate_id;
 mod followers;
+mod group;
 mod handle;
 mod handover;
+mod history;
 mod join;
 mod leadership;
 mod log;
+mod machine;
 mod membership;
+mod network;
+mod participant;
 mod peer;
 mod proposer;
 mod recover;
@@ -45,6 +53,8 @@ mod rollback;
 mod rpc;
 mod rpc_server;
 mod state_machine;
+mod store_machine;
+mod survey;
 mod takeover;
 mod tasks;
 #[cfg(test)]
@@ -58,9 +68,11 @@ use std::time::Duration;
 pub use accept::{MAX_CONNECTIONS, accept_each};
 pub use channel::{Channel, Transport};
 pub use consensus::{Consensus, Ended, Settings, StartError};
+pub use group::StoreSettings;
 pub use leadership::LEADER_LOST_TIMEOUT;
 pub use meetpoint_raft_types::{
-    Agreed, Changeset, FIRST_SCHEMA, LOG_FILE, ProcessResponse, RemoveError, ServerState, TableChanges, Value,
+    Agreed, Changeset, FIRST_SCHEMA, LOG_FILE, LOSS_NOTE, ProcessResponse, RemoveError, Replication,
+    ServerState, Store, StoreState, TableChanges, Value,
 };
 pub use proposer::{NotLeading, Proposer};
 pub use recover::Recovery;

@@ -11,20 +11,22 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryStreamExt as _;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::type_config::alias::{EntryOf, VoteOf};
-use openraft::{OptionalSend, RaftTypeConfig};
+use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
 use sqlx::{ConnectOptions as _, SqliteConnection, SqlitePool};
 
-use crate::ID;
 use crate::codec::{failed, from_bytes, to_bytes};
 use crate::confirmations::Confirmations;
-use crate::types::{LogId, Types};
+use crate::history::History;
+use crate::types::{Confirmed, LogId, Types, size};
+use crate::{HAD, ID};
 
 /// The size of the pool: the replication to each other server reads, and the consensus writes.
 const MAX_SQLITE_CONNECTIONS: u32 = 8;
@@ -34,7 +36,14 @@ const PURGED: &str = "purged";
 const CONFIRMED: &str = "confirmed";
 
 /// The number of entries that are also kept in memory: each is read for every other server, and again to be applied.
-const MAX_CACHED_ENTRIES: usize = 256;
+const MAX_CACHED_ENTRIES: usize = 64;
+const MAX_CACHED_BYTES: usize = 4 << 20;
+/// A request to another server ends with the entry that reaches this many bytes.
+const REQUEST_BYTES: usize = 1 << 20;
+/// The number of changes of the leader that the [`History`] has.
+const MAX_BOUNDARIES: u32 = 256;
+/// The file is rewritten if it has more free pages, as after a server has caught up for long: 256 MiB.
+const MAX_FREE_PAGES: i64 = 65_536;
 
 /// The log of changes and votes. Clones are the same log.
 #[derive(Debug, Clone)]
@@ -60,6 +69,7 @@ impl Log {
             .pragma("fullfsync", "ON")
             // The system's temporary folder may be full.
             .pragma("temp_store", "MEMORY")
+            .row_buffer_size(4)
             .busy_timeout(BUSY_TIMEOUT)
             .disable_statement_logging();
         // A connection to a file needs no test, which would cost each entry a round trip to the connection's thread.
@@ -73,6 +83,7 @@ impl Log {
         };
         for sql in [
             "CREATE TABLE IF NOT EXISTS entries (place INTEGER PRIMARY KEY, entry BLOB NOT NULL) STRICT",
+            "CREATE TABLE IF NOT EXISTS boundaries (place INTEGER PRIMARY KEY, ids BLOB NOT NULL) STRICT",
             "CREATE TABLE IF NOT EXISTS notes (name TEXT PRIMARY KEY, value BLOB NOT NULL) STRICT, WITHOUT ROWID",
         ] {
             sqlx::query(sql).execute(&log.pool).await.map_err(failed)?;
@@ -121,22 +132,92 @@ impl Log {
 
     /// The newest entry that this log has, or had.
     pub(crate) async fn newest(&self) -> io::Result<Option<LogId>> {
+        if let Some((_, cached)) = self.recent.lock().last_key_value() {
+            return Ok(Some(cached.log_id));
+        }
         Ok(self.last().await?.or(self.note(PURGED).await?))
     }
 
-    /// Restarts the log after this id, with these notes. The server's id and vote stay.
+    /// Restarts the log after this id, with these notes.
     pub(crate) async fn begin_at(&self, place: LogId, notes: Vec<Note>) -> io::Result<()> {
-        let own =
-            async |name: &'static str| io::Result::Ok(self.raw_note(name).await?.map(|value| (name, value)));
-        let kept = [own(ID).await?, own(VOTE).await?, Some((PURGED, to_bytes(&place)?))];
-        self.begin_anew(&[notes, kept.into_iter().flatten().collect()].concat()).await
+        self.clear((PURGED, to_bytes(&place)?), notes).await
+    }
+
+    /// Empties the log, except for these notes. The server then votes as if it had the entry `had`.
+    pub(crate) async fn forget(&self, had: Option<LogId>, notes: Vec<Note>) -> io::Result<()> {
+        self.clear((HAD, to_bytes(&Confirmed { leader: None, last: had })?), notes).await
+    }
+
+    /// As [`begin_anew`](Self::begin_anew), but the server's id and vote stay.
+    async fn clear(&self, first: Note, mut notes: Vec<Note>) -> io::Result<()> {
+        notes.push(first);
+        for name in [ID, VOTE] {
+            notes.extend(self.raw_note(name).await?.map(|value| (name, value)));
+        }
+        self.begin_anew(&notes).await
+    }
+
+    /// What this server had confirmed, if it has ever lacked that.
+    pub(crate) async fn had(&self) -> io::Result<Confirmed> {
+        Ok(self.note(HAD).await?.unwrap_or_default())
+    }
+
+    pub(crate) async fn close(&self) {
+        self.pool.close().await;
+    }
+
+    /// The log's part of the history, for the comparison at this entry.
+    pub(crate) async fn history(&self, at: LogId) -> io::Result<History> {
+        let query =
+            sqlx::query_scalar("SELECT ids FROM boundaries ORDER BY place DESC LIMIT ?").bind(MAX_BOUNDARIES);
+        let boundaries: Vec<Vec<u8>> = query.fetch_all(&self.pool).await.map_err(failed)?;
+        let boundaries = boundaries.iter().map(|ids| from_bytes(ids)).collect::<io::Result<_>>()?;
+        let proposal = self.entry(at).await?.map(|entry| match entry.payload {
+            EntryPayload::Normal(change) => change.proposal,
+            _ => 0,
+        });
+        Ok(History { boundaries, proposal, last: self.newest().await?, ..History::default() })
+    }
+
+    async fn entry(&self, id: LogId) -> io::Result<Option<EntryOf<Types>>> {
+        Ok(self.read(id.index, id.index + 1, usize::MAX).await?.pop().filter(|entry| entry.log_id == id))
+    }
+
+    /// The entries from `first` to before `end`, up to the one that reaches `max_bytes`.
+    async fn read(&self, first: u64, end: u64, max_bytes: usize) -> io::Result<Vec<EntryOf<Types>>> {
+        let mut bytes = 0;
+        let mut fits = |entry: &EntryOf<Types>| {
+            bytes += size(entry);
+            bytes - size(entry) < max_bytes
+        };
+        {
+            let recent = self.recent.lock();
+            if recent.first_key_value().is_some_and(|(oldest, _)| *oldest <= first) {
+                return Ok(recent
+                    .range(first..end.max(first))
+                    .map(|(_, entry)| entry.clone())
+                    .take_while(fits)
+                    .collect());
+            }
+        }
+        let query = sqlx::query_scalar::<_, Vec<u8>>(
+            "SELECT entry FROM entries WHERE place >= ? AND place < ? ORDER BY place",
+        );
+        let mut rows = query.bind(first.cast_signed()).bind(end.cast_signed()).fetch(&self.pool);
+        let mut entries = Vec::new();
+        while let Some(row) = rows.try_next().await.map_err(failed)?
+            && let Some(entry) = Some(from_bytes(&row)?).filter(&mut fits)
+        {
+            entries.push(entry);
+        }
+        Ok(entries)
     }
 
     /// Replaces all entries and notes by these notes.
     pub(crate) async fn begin_anew(&self, notes: &[Note]) -> io::Result<()> {
         self.recent.lock().clear();
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
-        for sql in ["DELETE FROM entries", "DELETE FROM notes"] {
+        for sql in ["DELETE FROM entries", "DELETE FROM boundaries", "DELETE FROM notes"] {
             sqlx::query(sql).execute(&mut *tx).await.map_err(failed)?;
         }
         for note in notes {
@@ -147,8 +228,16 @@ impl Log {
 
     /// Adds entries and syncs them to disk.
     pub(crate) async fn store(&self, entries: Vec<EntryOf<Types>>) -> io::Result<()> {
+        let mut last = self.newest().await?;
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
         for entry in &entries {
+            if let Some(before) =
+                last.replace(entry.log_id).filter(|before| before.leader_id != entry.log_id.leader_id)
+            {
+                let insert = sqlx::query("REPLACE INTO boundaries VALUES (?, ?)")
+                    .bind(entry.log_id.index.cast_signed());
+                insert.bind(to_bytes(&(before, entry.log_id))?).execute(&mut *tx).await.map_err(failed)?;
+            }
             sqlx::query("INSERT OR REPLACE INTO entries (place, entry) VALUES (?, ?)")
                 .bind(entry.log_id().index.cast_signed())
                 .bind(to_bytes(entry)?)
@@ -162,8 +251,11 @@ impl Log {
         tx.commit().await.map_err(failed)?;
         let mut recent = self.recent.lock();
         recent.extend(entries.into_iter().map(|entry| (entry.log_id().index, entry)));
-        while recent.len() > MAX_CACHED_ENTRIES {
-            recent.pop_first();
+        let mut bytes: usize = recent.values().map(size).sum();
+        while (recent.len() > MAX_CACHED_ENTRIES || bytes > MAX_CACHED_BYTES)
+            && let Some((_, oldest)) = recent.pop_first()
+        {
+            bytes -= size(&oldest);
         }
         Ok(())
     }
@@ -204,20 +296,11 @@ impl RaftLogReader<Types> for Log {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => i64::MAX.unsigned_abs(),
         };
-        {
-            let recent = self.recent.lock();
-            if recent.first_key_value().is_some_and(|(oldest, _)| *oldest <= first) {
-                return Ok(recent.range(first..end.max(first)).map(|(_, entry)| entry.clone()).collect());
-            }
-        }
-        let entries: Vec<Vec<u8>> =
-            sqlx::query_scalar("SELECT entry FROM entries WHERE place >= ? AND place < ? ORDER BY place")
-                .bind(first.cast_signed())
-                .bind(end.cast_signed())
-                .fetch_all(&self.pool)
-                .await
-                .map_err(failed)?;
-        entries.iter().map(|entry| from_bytes(entry)).collect()
+        self.read(first, end, usize::MAX).await
+    }
+
+    async fn limited_get_log_entries(&mut self, first: u64, end: u64) -> io::Result<Vec<EntryOf<Types>>> {
+        self.read(first, end, REQUEST_BYTES).await
     }
 
     async fn read_vote(&mut self) -> Result<Option<VoteOf<Types>>, io::Error> {
@@ -254,19 +337,29 @@ impl RaftLogStorage<Types> for Log {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         self.recent.lock().retain(|place, _| last.is_some_and(|last| *place <= last.index));
-        match last {
-            Some(last) => self.remove("DELETE FROM entries WHERE place > ?", last.index).await,
-            None => self.remove("DELETE FROM entries WHERE place >= ?", 0).await,
-        }
+        let first = last.map_or(0, |last| last.index + 1);
+        self.remove("DELETE FROM boundaries WHERE place >= ?", first).await?;
+        self.remove("DELETE FROM entries WHERE place >= ?", first).await
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
+        // If a snapshot replaces the log, its last boundaries may never have been committed.
+        let kept = if self.entry(upto).await?.is_some() { MAX_BOUNDARIES } else { 0 };
+        self.remove("DELETE FROM boundaries WHERE place NOT IN (SELECT place FROM boundaries ORDER BY place DESC LIMIT ?)", kept.into()).await?;
         self.recent.lock().retain(|place, _| *place > upto.index);
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
         set(&mut tx, &(PURGED, to_bytes(&upto)?)).await?;
         let covered = sqlx::query("DELETE FROM entries WHERE place <= ?").bind(upto.index.cast_signed());
         covered.execute(&mut *tx).await.map_err(failed)?;
-        tx.commit().await.map_err(failed)
+        let free: i64 =
+            sqlx::query_scalar("PRAGMA freelist_count").fetch_one(&mut *tx).await.map_err(failed)?;
+        let all: i64 = sqlx::query_scalar("PRAGMA page_count").fetch_one(&mut *tx).await.map_err(failed)?;
+        tx.commit().await.map_err(failed)?;
+        if free > MAX_FREE_PAGES && all - free < MAX_FREE_PAGES / 2 {
+            // If this fails, the next purge tries again.
+            let _ = sqlx::query("VACUUM").execute(&self.pool).await;
+        }
+        Ok(())
     }
 }
 

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::codec::failed;
 use crate::consensus::Consensus;
 use crate::handle::{Raft, state};
-use crate::rpc::Request;
+use crate::rpc::{Request, Response};
 use crate::types::{Address, Metrics, Types};
 use crate::{ProcessResponse, RemoveError, ServerState};
 
@@ -45,7 +45,8 @@ impl Consensus {
     #[must_use]
     pub fn servers(&self) -> Vec<ServerState> {
         let now = state(&self.raft);
-        let voters: BTreeSet<u64> = now.membership_config.voter_ids().collect();
+        let votes = |id: &u64| !self.groups.iter().any(|group| group.lacks_voter(*id));
+        let voters: BTreeSet<u64> = now.membership_config.voter_ids().filter(votes).collect();
         let last = now.last_log_index.unwrap_or(0);
         let followers = &self.network.followers;
         // Only the leading server answers clients, and each one while none leads.
@@ -88,8 +89,14 @@ impl Consensus {
     pub async fn ask_process(&self, server: u64, path: &str) -> io::Result<ProcessResponse> {
         let now = state(&self.raft);
         let address = now.membership_config.get_node(&server).ok_or_else(|| failed("it is removed"))?;
-        let asked = self.network.ask_process(server, address, path);
-        timeout(ANSWER_TIMEOUT, asked).await?
+        match timeout(ANSWER_TIMEOUT, self.network.ask(server, address, &Request::Process(path.to_owned())))
+            .await??
+        {
+            Response::Process { status, media_type, body } => {
+                Ok(ProcessResponse { status, media_type, body })
+            }
+            answer => Err(answer.refusal()),
+        }
     }
 
     /// Removes a server for good, by its name or its address.
@@ -101,6 +108,15 @@ impl Consensus {
         let (id, _) = find(&now, server)?;
         if now.current_leader == Some(id) {
             return Err(RemoveError::Leads);
+        }
+        // The server may have the only copy of a store. A group that is not founded may be waiting for this removal.
+        for group in &self.groups {
+            if let Err(error) = group.leading().await
+                && error.kind() != io::ErrorKind::Unsupported
+            {
+                let name = group.settings.name;
+                return Err(RemoveError::Refused(format!("the others may not have all {name} yet: {error}")));
+            }
         }
         remove_member(&self.raft, &now, id).await
     }
@@ -116,8 +132,12 @@ impl Consensus {
             self.restart.begin();
             return Ok(());
         }
-        let asked = timeout(ANSWER_TIMEOUT, self.network.request(id, &address, &Request::Restart)).await;
-        asked.map_err(io::Error::from).flatten().map_err(|error| RemoveError::Refused(error.to_string()))
+        let asked = timeout(ANSWER_TIMEOUT, self.network.ask(id, &address, &Request::Restart)).await;
+        asked
+            .map_err(io::Error::from)
+            .flatten()
+            .map(drop)
+            .map_err(|error| RemoveError::Refused(error.to_string()))
     }
 }
 

@@ -93,6 +93,8 @@ mod tests {
     use super::*;
     use crate::handle::until;
     use crate::log::Log;
+    use crate::machine::Machine;
+    use crate::participant::Participant;
     use crate::state_machine::StateMachine;
     use crate::types::Address;
     use crate::{LOG_FILE, testing};
@@ -103,9 +105,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let log = Log::open(&dir.path().join(LOG_FILE)).await.expect("a log");
         let machine = StateMachine::new(log.clone(), testing::registry(dir.path()), dir.path());
-        let network = testing::network(machine.registry.clone(), log.confirmations.clone());
-        let config = crate::consensus::raft_config().expect("a configuration");
-        let raft = Raft::new(1, config, network, log, machine.clone()).await.expect("a server");
+        let network = testing::network(machine.registry.clone(), log);
+        let started = Participant::start(
+            1,
+            crate::consensus::raft_config(),
+            network,
+            Machine::Registry(machine.clone()),
+        );
+        let raft = started.await.expect("a server").raft;
         let proposer = Proposer::new(raft.clone(), machine.handover.clone());
         let proposer = proposer.expect("the leading side");
         let agree = async || proposer.agree(Changeset::new()).await;

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use openraft::EntryPayload;
-use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftStateMachine as _};
+use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use openraft::type_config::alias::{EntryOf, VoteOf};
 
 use crate::codec::failed;
@@ -60,12 +60,18 @@ impl Recovery {
     }
 
     /// Makes this server the only one, and describes the changes of its log that the registry refuses. `audited` describes the audit
-    /// entries in a changeset: after the first refusal, all changesets that have some are left out too.
+    /// entries in a changeset: after the first refusal, all changesets that have some are left out too. `amend` changes the registry
+    /// before it becomes the snapshot.
     ///
     /// # Errors
     /// A file can't be read or written; the recovery can be repeated.
-    pub async fn finish(mut self, audited: fn(&Changeset) -> Vec<String>) -> io::Result<Vec<String>> {
+    pub async fn finish(
+        mut self,
+        audited: fn(&Changeset) -> Vec<String>,
+        amend: impl Future<Output = io::Result<()>>,
+    ) -> io::Result<Vec<String>> {
         let left_out = self.apply_log(audited).await?;
+        amend.await?;
         self.replace_log().await?;
         Ok(left_out)
     }
@@ -162,7 +168,7 @@ mod tests {
             let survivor = Recovery::open(dir.path(), testing::registry(dir.path())).await.expect("its log");
             let survivor = survivor.expect("one of several servers");
             assert_eq!(survivor.others(), others);
-            assert_eq!(survivor.finish(actions).await.expect("it goes on"), left_out);
+            assert_eq!(survivor.finish(actions, async { Ok(()) }).await.expect("it goes on"), left_out);
         }
     }
 }

@@ -13,6 +13,8 @@ use crate::FIRST_SCHEMA;
 pub const ALPN: &[u8] = b"meetpoint-servers";
 /// The version of the messages since which a server ends the TLS of the clients that it passes on, and holds control connections.
 pub(crate) const TERMINATES_CLIENTS: u32 = 4;
+/// The version since which stores have Raft groups, histories are compared, and a receiver reports its progress.
+pub(crate) const STORE_GROUPS: u32 = 5;
 
 /// A server's version, and the messages and the schema that it knows. Further fields may be appended: older servers ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +32,7 @@ pub(crate) struct Release {
 impl Release {
     /// The release of this server.
     pub(crate) fn own(schema: i64) -> Self {
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: 4, schema }
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: STORE_GROUPS, schema }
     }
 
     /// The release of servers that do not announce one.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use openraft::testing::{blank_ent, log_id};
 use openraft::type_config::alias::{EntryOf, VoteOf};
 use openraft::{EntryPayload, Membership as Members};
@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{from_bytes, to_bytes};
-use crate::rpc::{Request, Response};
+use crate::rpc::{Appended, Request, Response};
 use crate::types::{Address, Change, Types};
 use crate::{Changeset, TableChanges, Value};
 
@@ -29,7 +29,7 @@ fn members() -> Members<u64, Address> {
     Members::new(vec![BTreeSet::from([1, 2])], nodes).expect("members")
 }
 
-fn entry(index: u64, payload: EntryPayload<Change, u64, Address>) -> EntryOf<Types> {
+fn entry(index: u64, payload: EntryPayload<Change, Members<u64, Address>>) -> EntryOf<Types> {
     EntryOf::<Types> { log_id: log_id::<Types>(3, 1, index), payload }
 }
 
@@ -39,7 +39,7 @@ fn changeset() -> Changeset {
         Value::Integer(-1),
         Value::Real(0.5),
         Value::Text("ä".into()),
-        Value::Blob(vec![0, 255]),
+        Value::Blob(vec![0, 255].into()),
     ];
     let columns = ["a", "b", "c", "d", "e"].map(str::to_owned).to_vec();
     vec![TableChanges {
@@ -91,7 +91,7 @@ impl Bytes {
 fn messages_and_log_are_those_of_the_first_release() {
     let mut bytes = Bytes::default();
     bytes.add("append", &Request::Append(Box::new(append())));
-    bytes.add("appended", &Response::Appended(AppendEntriesResponse::Success));
+    bytes.add("appended", &Response::Appended(Appended::Success));
     bytes.add("entry", &append().entries[1]);
     bytes.are_recorded();
 }

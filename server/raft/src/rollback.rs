@@ -3,21 +3,22 @@
 //! The task also stores the [`Confirmations`](crate::confirmations::Confirmations) of the other servers at intervals.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use openraft::raft::VoteRequest;
-use openraft::type_config::alias::VoteOf;
 use tokio::time::{sleep, timeout};
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
-use crate::RETRY_INTERVAL;
 use crate::codec::failed;
-use crate::consensus::{Consensus, Ended};
 use crate::handle::state;
-use crate::types::{Confirmed, LogId, Membership, Metrics, Types};
+use crate::participant::Participant;
+use crate::types::{Confirmed, Members, Membership, Vote};
+use crate::{HAD, RETRY_INTERVAL};
 
 /// How long to wait for each other server, even one that is not needed for a majority: it may know of more than the others.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,6 +26,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The answers of other servers to the question for this server's confirmation.
+#[derive(Default)]
 struct Answers {
     by: BTreeSet<u64>,
     /// The newest confirmation of this server that any of them knows.
@@ -33,90 +35,96 @@ struct Answers {
     members: Membership,
 }
 
-impl Consensus {
-    /// Learns this server's own confirmation, then keeps storing those of the others. Returns if this server was removed, or fails.
-    pub(crate) async fn track_confirmations(&self) -> Ended {
-        match self.track_until_removed().await {
-            Ok(()) => Ended::Removed,
-            Err(error) => {
-                error!(%error, "this server can't find out what it had confirmed to the others");
-                Ended::Failed
-            }
-        }
-    }
-
-    async fn track_until_removed(&self) -> io::Result<()> {
-        // openraft's core answers this, so afterwards the metrics show the state from the disk.
-        self.raft.is_initialized().await.map_err(failed)?;
-        let mut heard = self.no_answers();
-        heard.had = self.machine.log.note(crate::HAD).await?.unwrap_or_default();
-        while !self.ask_all(&mut heard).await {
-            sleep(RETRY_INTERVAL).await;
-        }
-        if self.is_removed(&heard) {
-            return Ok(());
-        }
-        let mut lacks = self.recall(heard.had).await?;
-        let mut appends = self.appends_received.load(Ordering::Relaxed);
+impl Participant {
+    /// Learns this server's own confirmation from the `servers`, after which it takes part in the group.
+    pub(crate) async fn recall(&self, servers: impl Fn() -> Members) -> io::Result<()> {
+        let id = state(&self.raft).id;
+        let store = self.network.store.map_or("registry", |(name, _)| name);
+        let has = self.log().newest().await?;
+        let mut heard = Answers { had: self.log().had().await?, ..Answers::default() };
+        let known = has.max(heard.had.last);
+        // A store that is ahead of the log shows that the log has lost entries.
+        heard.had.last = heard.had.last.max(self.stored());
+        let mut has_forgotten = false;
+        let mut limit = ANSWER_TIMEOUT;
         loop {
-            sleep(POLL_INTERVAL).await;
-            if let Err(error) = self.machine.log.store_confirmed().await {
-                warn!(%error, "what other servers have confirmed can't be stored; trying again");
+            let servers = servers();
+            self.ask_all(&servers, &mut heard, limit).await;
+            if heard.had.last > known && !std::mem::replace(&mut has_forgotten, true) {
+                warn!(
+                    store,
+                    newest = has.map(|log_id| log_id.index),
+                    confirmed = heard.had.last.map(|log_id| log_id.index),
+                    "this server's disk is older than what it had confirmed to the others, for example because it comes from a backup: it \
+                     waits for a majority of the others, gets the changes that it lacks, and can't lead before"
+                );
             }
-            let now = state(&self.raft);
-            if lacks.take_if(|last| now.last_applied >= Some(*last)).is_some() {
-                info!("this server has all changes again that it had confirmed");
+            if is_enough(id, &servers, &heard.by, has_forgotten) {
+                break;
             }
-            let before = std::mem::replace(&mut appends, self.appends_received.load(Ordering::Relaxed));
-            if appends == before && !self.network.followers.has_leader_lease(&now) {
-                let mut heard = self.no_answers();
-                self.ask_all(&mut heard).await;
-                if self.is_removed(&heard) {
-                    return Ok(());
-                }
-            }
+            sleep(RETRY_INTERVAL).await;
+            // Distant servers need longer for a connection.
+            limit = 3 * ANSWER_TIMEOUT;
         }
-    }
-
-    /// Lets this server take part in the consensus. Returns the newest entry that it had confirmed, if it lacks that entry.
-    async fn recall(&self, had: Confirmed) -> io::Result<Option<LogId>> {
-        let log = &self.machine.log;
-        let has = log.newest().await?;
-        if let Some(leader) = had.leader.filter(|leader| *leader > state(&self.raft).vote.leader_id) {
+        if let Some(leader) = heard.had.leader.filter(|leader| *leader > state(&self.raft).vote.leader_id) {
             // Repeats the vote that the disk has lost.
-            let again =
-                VoteRequest::new(VoteOf::<Types>::new(leader.term, leader.node_id), has.max(had.last));
+            let again = VoteRequest::new(Vote::new(leader.term, leader.node_id), has.max(heard.had.last));
+            let again = VoteRequest { leadership_transfer_from: Some(state(&self.raft).vote), ..again };
             self.raft.vote(again).await.map_err(failed)?;
         }
-        let lacks = had.last.filter(|last| Some(*last) > has);
-        if let Some(last) = lacks {
-            log.set_note(crate::HAD, &had).await?;
-            warn!(
-                newest = has.map(|log_id| log_id.index),
-                confirmed = last.index,
-                "this server's disk is older than what it had confirmed to the others, for example because it comes from a backup: it gets \
-                 the changes that it lacks, and can't lead before"
-            );
+        if has_forgotten {
+            self.log().set_note(HAD, &heard.had).await?;
         }
-        self.network.confirmations.begin(had);
-        Ok(lacks)
+        self.log().confirmations.begin(heard.had);
+        Ok(())
     }
 
-    fn no_answers(&self) -> Answers {
-        let members = Membership::clone(&state(&self.raft).membership_config);
-        Answers { by: BTreeSet::from([self.id]), had: Confirmed::default(), members }
+    /// Keeps storing the confirmations of the others. To be called after [`recall`](Self::recall).
+    pub(crate) async fn store_confirmations(&self) -> Infallible {
+        let confirmations = &self.log().confirmations;
+        let mut lacks = self.log().newest().await.is_ok_and(|has| !confirmations.is_met_by(has));
+        loop {
+            sleep(POLL_INTERVAL).await;
+            if let Err(error) = self.log().store_confirmed().await {
+                warn!(%error, "what other servers have confirmed can't be stored; trying again");
+            }
+            if lacks && confirmations.is_met_by(state(&self.raft).last_applied) {
+                lacks = false;
+                info!(
+                    store = self.network.store.map(|(name, _)| name),
+                    "this server has all changes again that it had confirmed"
+                );
+            }
+        }
     }
 
-    /// Asks the servers that have not answered yet. True if no more answers are needed.
-    async fn ask_all(&self, heard: &mut Answers) -> bool {
-        let now = state(&self.raft);
-        let others = now.membership_config.nodes().filter(|(id, _)| !heard.by.contains(id));
-        let asks = others.map(async |(id, address)| {
-            let answer = timeout(ANSWER_TIMEOUT, self.network.recall(*id, address, self.id)).await;
-            (*id, answer.map_err(io::Error::from).flatten())
-        });
-        for (id, answer) in join_all(asks).await {
-            if let Ok((confirmed, members)) = answer {
+    /// Waits until the others have removed this server. They are asked whenever no leader is heard.
+    pub(crate) async fn removed(&self) {
+        let mut appends = 0;
+        loop {
+            let before = std::mem::replace(&mut appends, self.appends_received.load(Ordering::Relaxed));
+            if appends == before && !self.has_lease() {
+                let mut heard = Answers::default();
+                self.ask_all(state(&self.raft).membership_config.membership(), &mut heard, ANSWER_TIMEOUT)
+                    .await;
+                let now = state(&self.raft);
+                if was_removed(now.id, &now.membership_config, &heard.members) {
+                    return;
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Asks the servers that have not answered yet.
+    async fn ask_all(&self, servers: &Members, heard: &mut Answers, limit: Duration) {
+        let own = state(&self.raft).id;
+        let mut asked = FuturesUnordered::new();
+        for (id, address) in servers.nodes().filter(|(id, _)| **id != own && !heard.by.contains(id)) {
+            asked.push(async move { (*id, timeout(limit, self.network.recall(*id, address, own)).await) });
+        }
+        while let Some((id, answer)) = asked.next().await {
+            if let Ok(Ok((confirmed, members))) = answer {
                 heard.by.insert(id);
                 heard.had.raise(&confirmed);
                 if members.log_id() > heard.members.log_id() {
@@ -124,11 +132,6 @@ impl Consensus {
                 }
             }
         }
-        is_majority(&now, &heard.by) || self.address.is_edge
-    }
-
-    fn is_removed(&self, heard: &Answers) -> bool {
-        was_removed(self.id, &state(&self.raft).membership_config, &heard.members)
     }
 }
 
@@ -139,10 +142,11 @@ fn was_removed(server: u64, own: &Membership, heard: &Membership) -> bool {
     is_newer && own.get_node(&server).is_some() && heard.get_node(&server).is_none()
 }
 
-/// Whether a majority of the voters has answered. True if there are no voters: a new server has confirmed nothing.
-fn is_majority(now: &Metrics, heard: &BTreeSet<u64>) -> bool {
-    let voters: BTreeSet<u64> = now.membership_config.voter_ids().collect();
-    voters.is_empty() || 2 * voters.intersection(heard).count() > voters.len()
+/// Whether a majority of the voters has answered. A server counts itself, unless it knows that it has forgotten something.
+fn is_enough(own: u64, servers: &Members, heard: &BTreeSet<u64>, has_forgotten: bool) -> bool {
+    let voters: Vec<u64> = servers.voter_ids().filter(|id| *id != own || !has_forgotten).collect();
+    let answers = voters.iter().filter(|id| **id == own || heard.contains(id)).count();
+    voters.is_empty() || 2 * answers > voters.len() || servers.get_node(&own).is_some_and(|own| own.is_edge)
 }
 
 #[cfg(test)]
@@ -152,7 +156,7 @@ mod tests {
     use openraft::type_config::alias::LeaderIdOf;
 
     use super::*;
-    use crate::types::Address;
+    use crate::types::{Address, LogId, Types};
 
     #[test]
     fn joining_server_is_not_mistaken_for_a_removed_one() {

@@ -1,28 +1,31 @@
 //! The requests and responses between servers. New variants go at the end of their enum, because postcard sends a variant's index.
 //! [`Request::since`] names the version of the messages that introduced a request.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
-use openraft::type_config::alias::VoteOf;
 use serde::{Deserialize, Serialize};
 
-use crate::release::TERMINATES_CLIENTS;
-use crate::types::{Address, Confirmed, LogId, Membership, Types};
+use crate::codec::failed;
+use crate::history::History;
+use crate::release::{STORE_GROUPS, TERMINATES_CLIENTS};
+use crate::survey::Standing;
+use crate::types::{Address, Checkpoint, Confirmed, Generation, LogId, Membership, Types, Vote};
 
-/// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`], [`Request::Blocks`], [`Request::Logs`]
-/// and [`Request::Control`], which take over the connection.
+/// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`] and [`Request::Control`], which take over the
+/// connection.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     Append(Box<AppendEntriesRequest<Types>>),
-    Vote(VoteRequest<Types>),
+    Vote(Ballot),
     /// Asks whether the server would grant this vote.
-    PreVote(VoteRequest<Types>),
+    PreVote(Ballot),
     /// A registry of this many bytes follows.
     Snapshot {
-        vote: VoteOf<Types>,
+        vote: Vote,
         last: Option<LogId>,
         membership: Membership,
         len: u64,
@@ -46,15 +49,14 @@ pub(crate) enum Request {
     Stun(u64),
     /// Asks the receiver to shut down, so that its supervisor starts it again.
     Restart,
-    /// Asks for the stream of changes of the block directory.
+    /// Sent only by earlier releases, like [`Request::Logs`].
     Blocks,
-    /// Asks whether the receiver has a complete copy of the block directory.
-    HasBlocks,
+    /// Asks whether the receiver could lead all stores.
+    IsFit,
     /// Asks for the receiver's HTTP response about its own process, at this path.
     Process(String),
     /// Asks for the newest confirmation of the server with this id.
     Confirmed(u64),
-    /// The leader's messages about the logs follow.
     Logs,
     /// The messages of the control connections that the sender holds follow.
     Control {
@@ -62,9 +64,100 @@ pub(crate) enum Request {
         via: u64,
         site: SiteAddresses,
     },
+    /// The next requests are for a store's group.
+    Group {
+        store: String,
+        generation: Generation,
+    },
+    Order {
+        store: String,
+        order: Order,
+    },
+    /// A snapshot of a store. The receiver may answer [`Response::SendStore`] first.
+    Checkpoint {
+        vote: Vote,
+        checkpoint: Checkpoint,
+    },
+    ReadIndex,
+    /// The answer to [`Response::ShowHistory`].
+    History {
+        vote: Vote,
+        entry: LogId,
+        history: History,
+    },
+}
+
+/// A request of the registry's leader about a store's group.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Order {
+    Survey,
+    Campaign,
+    Found { generation: Generation, leader: Vote },
+}
+
+/// A request for a vote, in the released format.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Ballot {
+    pub(crate) vote: Vote,
+    pub(crate) last: Option<LogId>,
+    /// The lease of the present leader does not count.
+    pub(crate) is_transfer: bool,
+}
+
+impl Ballot {
+    /// The request for a server whose present vote is `own`.
+    pub(crate) fn request(self, own: Vote) -> VoteRequest<Types> {
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last,
+            leadership_transfer_from: self.is_transfer.then_some(own),
+        }
+    }
+}
+
+/// The answer to an append request, in the released format.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Appended {
+    Success,
+    PartialSuccess(Option<LogId>),
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl Appended {
+    /// `sent` is the last entry of the request.
+    pub(crate) fn of(result: &AppendResult<Types>, sent: Option<LogId>) -> Self {
+        match result {
+            Ok(last) if *last == sent => Self::Success,
+            Ok(last) => Self::PartialSuccess(*last),
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(*vote),
+        }
+    }
+
+    /// The inverse of [`of`](Self::of). The request's entries followed `prev`.
+    pub(crate) fn result(self, prev: Option<LogId>, sent: Option<LogId>) -> AppendResult<Types> {
+        match self {
+            Self::Success => Ok(sent),
+            Self::PartialSuccess(last) => Ok(last),
+            Self::Conflict => {
+                prev.map_or(Ok(None), |log_id| Err(AppendError::Conflict { log_id, hint: None }))
+            }
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        }
+    }
 }
 
 impl Request {
+    /// The sender's vote, if the receiver may ask for its history first. A snapshot of the registry always follows such a request.
+    pub(crate) fn leader(&self) -> Option<Vote> {
+        match self {
+            Self::Append(rpc) => Some(rpc.vote),
+            Self::Checkpoint { vote, .. } => Some(*vote),
+            _ => None,
+        }
+    }
+
     /// The version of the messages that introduced this request. Servers of older releases do not know it.
     pub(crate) fn since(&self) -> u32 {
         match self {
@@ -79,19 +172,24 @@ impl Request {
             | Self::Stun(_)
             | Self::Restart
             | Self::Blocks
-            | Self::HasBlocks => 1,
+            | Self::IsFit => 1,
             Self::Process(_) | Self::Confirmed(_) => 2,
             Self::Logs => 3,
             Self::Control { .. } => TERMINATES_CLIENTS,
+            Self::Group { .. }
+            | Self::Order { .. }
+            | Self::Checkpoint { .. }
+            | Self::ReadIndex
+            | Self::History { .. } => STORE_GROUPS,
         }
     }
 }
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Response {
-    Appended(AppendEntriesResponse<Types>),
+    Appended(Appended),
     Voted(VoteResponse<Types>),
-    Installed(VoteOf<Types>),
+    Installed(Vote),
     Done,
     /// Another server leads.
     NotLeading(Option<Address>),
@@ -106,6 +204,22 @@ pub(crate) enum Response {
     },
     /// The confirmation that was asked for, and the agreed membership.
     Confirmed(Confirmed, Membership),
+    Standing(Box<Standing>),
+    /// Asks for the parts of the store, and an empty frame.
+    SendStore,
+    ReadIndex(u64),
+    /// The leader has to send its history for this entry, and then repeat the request.
+    ShowHistory(LogId),
+}
+
+impl Response {
+    /// The error for an answer that is a failure, or does not fit the request.
+    pub(crate) fn refusal(self) -> io::Error {
+        match self {
+            Self::Failed(why) => failed(why),
+            _ => failed("the server's answer does not fit"),
+        }
+    }
 }
 
 /// The addresses of one server's STUN server and relay, which the leader gives to the nodes that connect through that server.

@@ -2,11 +2,9 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf, VoteOf};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
@@ -17,9 +15,10 @@ use crate::ProcessResponse;
 use crate::accept::accept_each;
 use crate::channel::Channel;
 use crate::codec::failed;
-use crate::confirmations::Confirmations;
 use crate::consensus::Consensus;
 use crate::handle::{state, until};
+use crate::machine::of_file;
+use crate::release::STORE_GROUPS;
 use crate::rpc::{Request, Response, SiteAddresses};
 use crate::types::{Address, LogId, Membership, Types, leader};
 use crate::{membership, takeover};
@@ -39,15 +38,6 @@ pub trait Handler: Send + Sync {
 
     /// Serves the STUN server of another server; the other end of [`Consensus::connect_stun`].
     fn serve_stun(&self, channel: Channel, server: u64) -> BoxFuture<'_, io::Result<()>>;
-
-    /// Sends the changes of the block directory; the other end of [`Consensus::connect_blocks`].
-    fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>>;
-
-    /// Stores the logs as the leader says; the other end of [`Consensus::connect_logs`].
-    fn serve_logs(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>>;
-
-    /// Whether this server has a complete copy of the block directory. Leadership is preferably transferred to such a server.
-    fn has_blocks(&self) -> BoxFuture<'_, bool>;
 
     /// Answers an HTTP request about this process; the other end of [`Consensus::ask_process`].
     fn process<'a>(&'a self, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>>;
@@ -105,25 +95,15 @@ impl RpcServer {
 
     /// Answers requests until the connection ends. Sets `led_by` if it is a leader's.
     async fn answer(&self, mut channel: Channel, led_by: &mut Option<VoteOf<Types>>) -> io::Result<()> {
-        let Consensus { raft, machine, appends_received, restart, .. } = &self.consensus;
+        let Consensus { raft, registry, restart, .. } = &self.consensus;
         loop {
-            let response = match channel.receive().await? {
-                Request::Append(rpc) => {
-                    *led_by = Some(rpc.vote);
-                    appends_received.fetch_add(1, Ordering::Relaxed);
-                    self.append(*rpc).await
-                }
-                Request::Vote(rpc) | Request::PreVote(rpc)
-                    if !self.confirmations().is_met_by(rpc.last_log_id) =>
-                {
-                    let newest = machine.log.newest().await;
-                    newest.map(|own| Response::Voted(self.confirmations().refuse(state(raft).vote, own)))
-                }
-                Request::Vote(rpc) => raft.vote(rpc).await.map(Response::Voted).map_err(failed),
-                Request::PreVote(rpc) => raft.pre_vote(rpc).await.map(Response::Voted).map_err(failed),
-                Request::Lead(rpc) => {
-                    raft.handle_transfer_leader(rpc).await.map(|_| Response::Done).map_err(failed)
-                }
+            let request: Request = channel.receive_request().await?;
+            *led_by = request.leader().or(*led_by);
+            if let Some(question) = registry.ask_history(&request).filter(|_| channel.speaks(STORE_GROUPS)) {
+                channel.send(&question).await?;
+                continue;
+            }
+            let response = match request {
                 Request::Snapshot { vote, last, membership, len } => {
                     self.install(&mut channel, vote, (last, membership), len).await
                 }
@@ -144,10 +124,17 @@ impl RpcServer {
                     Ok(Response::Done)
                 }
                 Request::Stun(server) => return self.handler.serve_stun(channel, server).await,
-                Request::Blocks => return self.handler.serve_blocks(channel).await,
-                Request::Logs => return self.handler.serve_logs(channel).await,
-                Request::HasBlocks if self.handler.has_blocks().await => Ok(Response::Done),
-                Request::HasBlocks => Err(failed("it has no whole directory of blocks")),
+                Request::Blocks | Request::Logs => return Ok(()),
+                Request::IsFit if self.consensus.is_fit() => Ok(Response::Done),
+                Request::IsFit => Err(failed("it could not lead all stores")),
+                Request::Order { store, order } => self.consensus.group(&store)?.obey(order).await,
+                Request::Group { store, generation } => {
+                    let Err(error) = self.consensus.group(&store)?.serve(&mut channel, generation).await
+                    else {
+                        return Ok(());
+                    };
+                    return channel.send(&Response::Failed(error.to_string())).await;
+                }
                 Request::Process(path) => {
                     let answer = self.handler.process(&path).await;
                     answer.map(|ProcessResponse { status, media_type, body }| Response::Process {
@@ -156,15 +143,11 @@ impl RpcServer {
                         body,
                     })
                 }
-                Request::Confirmed(server) => Ok(self.confirmations().tell(server, &state(raft))),
+                request => registry.answer(request).await,
             };
             let response = response.unwrap_or_else(|error| Response::Failed(error.to_string()));
             channel.send(&response).await?;
         }
-    }
-
-    fn confirmations(&self) -> &Confirmations {
-        &self.consensus.machine.log.confirmations
     }
 
     /// Called when others ask for a server with another id at this address. If this server is one of them, it has merely joined anew. If it
@@ -174,12 +157,6 @@ impl RpcServer {
         if now.membership_config.nodes().map(|(id, _)| *id).eq([now.id]) {
             self.consensus.second_service.cancel();
         }
-    }
-
-    async fn append(&self, rpc: AppendEntriesRequest<Types>) -> io::Result<Response> {
-        self.confirmations().ready().await?;
-        self.confirmations().note_leader(&rpc);
-        self.consensus.raft.append_entries(rpc).await.map(Response::Appended).map_err(failed)
     }
 
     async fn install(
@@ -196,11 +173,9 @@ impl RpcServer {
         if arrived != len {
             return Err(failed("the snapshot is incomplete"));
         }
-        self.confirmations().ready().await?;
         let meta = SnapshotMetaOf::<Types> { last_log_id, last_membership };
         let snapshot = SnapshotOf::<Types, _> { meta, snapshot: draft.path().to_path_buf() };
-        let installed = self.consensus.raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
-        Ok(Response::Installed(installed.vote))
+        self.consensus.registry.install(vote, of_file(snapshot)).await
     }
 
     /// Adds a new server, or updates the entry of a known one.

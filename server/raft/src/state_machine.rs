@@ -1,4 +1,4 @@
-//! The Raft state machine: applies committed entries to the registry, and makes and installs snapshots.
+//! The registry's Raft state machine: applies committed entries, and makes and installs snapshots.
 //!
 //! The leader has the effects of its own change in an open transaction already, so it only has to commit that ([`Handover`]). All other
 //! servers, and a server that leads no longer, apply the change's changeset.
@@ -9,13 +9,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use futures_util::{Stream, StreamExt as _};
 use meetpoint_io::file::sync_folder;
-use openraft::storage::{
-    EntryResponder, LogState, RaftLogStorage as _, RaftSnapshotBuilder, RaftStateMachine,
-};
+use openraft::EntryPayload;
+use openraft::storage::{LogState, RaftLogStorage as _};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
-use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex as SyncMutex;
 use serde::{Deserialize, Serialize};
 use tokio::fs::File;
@@ -26,7 +23,7 @@ use crate::codec::{failed, from_bytes, to_bytes};
 use crate::handover::Handover;
 use crate::log::{Log, Note};
 use crate::registry::{Registry, Writer};
-use crate::types::{Change, Confirmed, LogId, Members, Membership, Types};
+use crate::types::{Change, Confirmed, Entry, LogId, Members, Membership, Types};
 use crate::{Agreed, HAD};
 
 const SNAPSHOT: &str = "snapshot";
@@ -225,10 +222,8 @@ fn advise(error: io::Error) -> io::Error {
     ))
 }
 
-impl RaftSnapshotBuilder<Types> for StateMachine {
-    type SnapshotData = PathBuf;
-
-    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, PathBuf>, io::Error> {
+impl StateMachine {
+    pub(crate) async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, PathBuf>, io::Error> {
         let _exclusive = self.snapshot_lock.lock().await;
         let (draft, unrecorded, copied) = loop {
             let draft = self.draft()?;
@@ -247,13 +242,8 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
         self.keep(&taken, Vec::new()).await?;
         Ok(self.snapshot(&taken))
     }
-}
 
-impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = PathBuf;
-    type SnapshotBuilder = Self;
-
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), io::Error> {
+    pub(crate) async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), io::Error> {
         let UnrecordedState { last, membership } = self.unrecorded().await?;
         let registry = self.writer.lock().await.applied().await?;
         *self.newest.lock() = registry;
@@ -262,36 +252,21 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok((if is_older { registry } else { registry.max(last) }, membership))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
-    where
-        S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
-    {
-        while let Some(entry) = entries.next().await {
-            let (entry, responder) = entry?;
-            let log_id = entry.log_id;
-            match entry.payload {
-                EntryPayload::Blank => {
-                    let unrecorded = UnrecordedState { last: Some(log_id), ..self.unrecorded().await? };
-                    self.set_unrecorded(&unrecorded).await?;
-                }
-                EntryPayload::Normal(change) => self.change(&log_id, change).await?,
-                EntryPayload::Membership(membership) => {
-                    let membership = Membership::new(Some(log_id), membership);
-                    self.set_unrecorded(&UnrecordedState { last: Some(log_id), membership }).await?;
-                }
+    pub(crate) async fn apply(&self, entry: Entry) -> io::Result<()> {
+        let last = Some(entry.log_id);
+        match entry.payload {
+            EntryPayload::Blank => {
+                self.set_unrecorded(&UnrecordedState { last, ..self.unrecorded().await? }).await
             }
-            if let Some(responder) = responder {
-                responder.send(());
+            EntryPayload::Normal(change) => self.change(&entry.log_id, change).await,
+            EntryPayload::Membership(members) => {
+                self.set_unrecorded(&UnrecordedState { last, membership: Membership::new(last, members) })
+                    .await
             }
         }
-        Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Self {
-        self.clone()
-    }
-
-    async fn install_snapshot(
+    pub(crate) async fn install_snapshot(
         &mut self,
         meta: &SnapshotMetaOf<Types>,
         snapshot: PathBuf,
@@ -309,7 +284,9 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, PathBuf>>, io::Error> {
+    pub(crate) async fn get_current_snapshot(
+        &mut self,
+    ) -> Result<Option<SnapshotOf<Types, PathBuf>>, io::Error> {
         let taken: Option<StoredSnapshot> = self.log.note(SNAPSHOT).await?;
         Ok(taken.filter(|taken| self.folder.join(&taken.file).exists()).map(|taken| self.snapshot(&taken)))
     }
@@ -330,18 +307,24 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
+    use crate::machine::Machine;
     use crate::{LOG_FILE, testing};
+
+    async fn fresh() -> (TempDir, Log, StateMachine) {
+        let dir = tempfile::tempdir().expect("a directory");
+        let log = Log::open(&dir.path().join(LOG_FILE)).await.expect("a log");
+        let mut machine = StateMachine::new(log.clone(), testing::registry(dir.path()), dir.path());
+        // This call is part of every start.
+        machine.applied_state().await.expect("a registry");
+        (dir, log, machine)
+    }
 
     struct Fresh;
 
-    impl StoreBuilder<Types, Log, StateMachine, TempDir> for Fresh {
-        async fn build(&self) -> Result<(TempDir, Log, StateMachine), StorageError<Types>> {
-            let dir = tempfile::tempdir().expect("a directory");
-            let log = Log::open(&dir.path().join(LOG_FILE)).await.expect("a log");
-            let mut machine = StateMachine::new(log.clone(), testing::registry(dir.path()), dir.path());
-            // This call is part of every start.
-            machine.applied_state().await.expect("a registry");
-            Ok((dir, log, machine))
+    impl StoreBuilder<Types, Log, Machine, TempDir> for Fresh {
+        async fn build(&self) -> Result<(TempDir, Log, Machine), StorageError<Types>> {
+            let (dir, log, machine) = fresh().await;
+            Ok((dir, log, Machine::Registry(machine)))
         }
     }
 
@@ -361,13 +344,13 @@ mod tests {
         let payload = if changes { EntryPayload::Normal(change) } else { EntryPayload::Blank };
         let entry = EntryOf::<Types>::new(log_id(index), payload);
         machine.log.store(vec![entry.clone()]).await.expect("it is in the log");
-        machine.apply(futures_util::stream::iter([Ok((entry, None))])).await.expect("it is applied");
+        machine.apply(entry).await.expect("it is applied");
     }
 
     /// The registry, the log and the snapshot of a server may come from different moments.
     #[tokio::test]
     async fn registry_log_and_snapshot_of_different_moments_are_reconciled() {
-        let (dir, log, mut machine) = Fresh.build().await.expect("a server");
+        let (dir, log, mut machine) = fresh().await;
         for (index, changes) in [(1, false), (2, true)] {
             apply(&mut machine, index, changes).await;
         }
@@ -395,10 +378,10 @@ mod tests {
 
     #[tokio::test]
     async fn snapshot_that_is_being_built_does_not_replace_a_newer_one() {
-        let (_leader_dir, _, mut leader) = Fresh.build().await.expect("a server");
+        let (_leader_dir, _, mut leader) = fresh().await;
         apply(&mut leader, 9, true).await;
         let newer = leader.build_snapshot().await.expect("a snapshot");
-        let (dir, _, mut machine) = Fresh.build().await.expect("a server");
+        let (dir, _, mut machine) = fresh().await;
         apply(&mut machine, 1, true).await;
 
         // The builder pauses when it has renamed its draft, and has not recorded it yet.

@@ -17,8 +17,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::channel::Credentials;
 use crate::codec::{failed, from_bytes, to_bytes};
-use crate::confirmations::Confirmations;
-use crate::peer::Network;
+use crate::log::Log;
+use crate::network::Network;
 use crate::registry::{Downgrade, Registry, RegistryWriter};
 use crate::{Changeset, FIRST_SCHEMA, Value};
 
@@ -50,8 +50,8 @@ pub(crate) fn credentials() -> Credentials {
     Credentials::new(&secret(), FIRST_SCHEMA).expect("a key")
 }
 
-pub(crate) fn network(registry: Arc<dyn Registry>, confirmations: Confirmations) -> Network {
-    Network::new(connector(), credentials(), registry, confirmations, &[])
+pub(crate) fn network(registry: Arc<dyn Registry>, log: Log) -> Network {
+    Network::new(connector(), credentials(), registry, log, &[])
 }
 
 /// A registry in this folder. It stores the integers of all changesets, and refuses one that it has already.

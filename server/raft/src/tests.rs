@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use openraft::entry::RaftEntry as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::type_config::alias::{EntryOf, LeaderIdOf, VoteOf};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::DropGuard;
 
 use crate::log::Log;
-use crate::rpc::{Request, Response};
+use crate::rpc::{Appended, Request, Response};
 use crate::types::{Confirmed, LogId, Members, Membership, Types};
 use crate::{ALPN, Address, Channel, Consensus, ID, LOG_FILE, Settings, Tasks, accept_each, testing};
 
@@ -47,9 +47,7 @@ impl Other {
                 Request::PreVote(rpc) | Request::Vote(rpc) => {
                     Response::Voted(VoteResponse::new(rpc.vote, None, true))
                 }
-                Request::Append(rpc) if rpc.entries.is_empty() => {
-                    Response::Appended(AppendEntriesResponse::Success)
-                }
+                Request::Append(rpc) if rpc.entries.is_empty() => Response::Appended(Appended::Success),
                 Request::Append(_) => std::future::pending().await,
                 Request::Lead(_) => {
                     self.is_to_lead.notify_one();
@@ -90,6 +88,8 @@ async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir)) {
 
     let settings = Settings {
         folder: dir.path().to_path_buf(),
+        diverged: dir.path().join("diverged"),
+        stores: Vec::new(),
         address: Address::default(),
         advertise: None,
         join: Vec::new(),
@@ -106,9 +106,9 @@ async fn confirmation_is_requested_again_after_a_closed_connection() {
     let last = Some(LogId::new(LeaderIdOf::<Types> { term: 3, node_id: OTHER }, 9));
     let other = Arc::new(Other { confirmed: Confirmed { last, ..Confirmed::default() }, ..Other::default() });
     let (server, _guards) = beside(Arc::clone(&other)).await;
-    let confirmations = server.network.confirmations.clone();
+    let confirmations = server.network.log.confirmations.clone();
     tokio::select! {
-        ended = server.track_confirmations() => panic!("{ended:?}"),
+        ended = server.run() => panic!("{ended:?}"),
         known = timeout(TEST_TIMEOUT, async { while confirmations.ready().await.is_err() {} }) => known.unwrap(),
     }
     assert!(!confirmations.is_met_by(None) && confirmations.is_met_by(last), "what it had confirmed");
@@ -125,7 +125,7 @@ async fn leader_hands_over_if_no_majority_stores_its_first_entry() {
         other.is_to_lead.notified().await;
     };
     tokio::select! {
-        ended = server.track_confirmations() => panic!("{ended:?}"),
+        ended = server.run() => panic!("{ended:?}"),
         done = timeout(TEST_TIMEOUT, leads) => done.unwrap(),
     }
 }
@@ -140,7 +140,7 @@ async fn a_new_leader_is_followed_without_the_pause() {
         let vote = VoteOf::<Types>::new_committed(term, OTHER);
         let heartbeat =
             AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-        server.raft.append_entries(heartbeat).await.unwrap();
+        server.raft.append_entries(heartbeat).await.unwrap().unwrap();
         attempts.notified().await;
     };
     let changes = async {
@@ -149,7 +149,7 @@ async fn a_new_leader_is_followed_without_the_pause() {
         other_leads(200).await;
     };
     tokio::select! {
-        ended = server.track_confirmations() => panic!("{ended:?}"),
+        ended = server.run() => panic!("{ended:?}"),
         () = server.follow_leader(2 * TEST_TIMEOUT, fail, |_| attempts.notify_one()) => panic!("it has returned"),
         done = timeout(TEST_TIMEOUT, changes) => done.unwrap(),
     }

@@ -2,18 +2,21 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::SystemTime;
 
+use bytes::Bytes;
+use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
-use openraft::type_config::alias::{LeaderIdOf, LogIdOf, StoredMembershipOf};
+use openraft::type_config::alias::{EntryOf, LeaderIdOf, LogIdOf, StoredMembershipOf, VoteOf};
 use serde::{Deserialize, Serialize};
 
-use crate::Changeset;
+use crate::{Changeset, TableChanges, Value};
 
 openraft::declare_raft_types!(
     /// The types of the consensus library.
     pub(crate) Types:
         D = Change,
-        R = (),
+        R = Vec<u8>,
         NodeId = u64,
         Node = Address,
 );
@@ -22,6 +25,8 @@ openraft::declare_raft_types!(
 pub(crate) type Metrics = openraft::RaftMetrics<Types>;
 /// The term and the index of an entry in the log.
 pub(crate) type LogId = LogIdOf<Types>;
+pub(crate) type Entry = EntryOf<Types>;
+pub(crate) type Vote = VoteOf<Types>;
 /// The set of servers.
 pub(crate) type Members = openraft::Membership<u64, Address>;
 /// The set of servers, with the id of the entry that made it.
@@ -32,13 +37,35 @@ pub(crate) fn leader(now: &Metrics) -> Option<Address> {
     now.membership_config.get_node(&now.current_leader?).cloned()
 }
 
-/// The log entry for one transaction of the leader.
+/// The log entry for one transaction of the registry, or for one command of a store.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Change {
     /// The number by which the leader recognises its own change.
     pub(crate) proposal: u64,
     /// Shared by the parts of the consensus that have the entry at the same time.
     pub(crate) changeset: Arc<Changeset>,
+}
+
+impl Change {
+    /// Wraps a store's command as a single value, so that all groups have the released format of entries.
+    pub(crate) fn of_command(proposal: u64, command: Bytes) -> Self {
+        let rows = vec![vec![Value::Blob(command)]];
+        let table = TableChanges { table: String::new(), columns: Vec::new(), rows, gone: Vec::new() };
+        Self { proposal, changeset: Arc::new(vec![table]) }
+    }
+
+    pub(crate) fn command(&self) -> Bytes {
+        match self.changeset.iter().flat_map(|table| &table.rows).flatten().next() {
+            Some(Value::Blob(command)) => command.clone(),
+            _ => Bytes::new(),
+        }
+    }
+}
+
+/// The approximate bytes of an entry. Only commands can be large.
+pub(crate) fn size(entry: &Entry) -> usize {
+    const OVERHEAD: usize = 1_024;
+    OVERHEAD + if let EntryPayload::Normal(change) = &entry.payload { change.command().len() } else { 0 }
 }
 
 impl fmt::Display for Change {
@@ -81,4 +108,34 @@ impl Confirmed {
         self.last = self.last.max(to.last);
         *self != before
     }
+}
+
+/// One founding of a store's group. The default stands for none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Generation {
+    pub(crate) number: u64,
+    /// Tells apart generations with one number, such as those before and after a restore.
+    pub(crate) founded_ms: u64,
+    /// The founder's newest entry of the generation before.
+    pub(crate) after: Option<LogId>,
+}
+
+/// The last command of a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) generation: Generation,
+    pub(crate) entry: LogId,
+}
+
+/// The applied state of a store's group.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    pub(crate) last: Option<LogId>,
+    pub(crate) membership: Membership,
+    /// The store's last command, which may follow `last`. `None` while the store is empty.
+    pub(crate) command: Option<LogId>,
+}
+
+pub(crate) fn unix_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }

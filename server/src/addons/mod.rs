@@ -133,12 +133,12 @@ impl Addons {
 /// The parts of the add-ons that a replicated server keeps across changes of leader.
 #[derive(Clone, Default)]
 pub(crate) struct Replicated {
-    /// The directory of blocks, for the other servers to follow.
+    /// This server's copy of the directory of blocks, and its Raft group.
     #[cfg(feature = "blocks")]
-    pub(crate) blocks: blocks::service::LedBlocks,
-    /// This server's copy of the logs.
+    pub(crate) blocks: Option<(meetpoint_directory::Replica, Arc<dyn meetpoint_raft_types::Replication>)>,
+    /// This server's copy of the logs, and its Raft group.
     #[cfg(feature = "logs")]
-    pub(crate) logs: Option<meetpoint_logs::Replica>,
+    pub(crate) logs: Option<(meetpoint_logs::Replica, Arc<dyn meetpoint_raft_types::Replication>)>,
     /// The ingress to which other servers pass their visitors.
     #[cfg(feature = "publish")]
     pub(crate) publish: tokio::sync::watch::Sender<std::sync::Weak<meetpoint_ingress::Ingress>>,

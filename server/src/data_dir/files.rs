@@ -9,6 +9,12 @@ pub(crate) const REGISTRY_FILES: [&str; 4] =
 pub(crate) const RAFT_FOLDER: &str = "raft";
 /// The log in [`RAFT_FOLDER`].
 pub(crate) const RAFT_LOG: &str = meetpoint_raft_types::LOG_FILE;
+/// The file that a replicated server writes to see whether its disk hangs.
+pub(crate) const DISK_PROBE: &str = "raft/disk-probe";
+/// The folder of the copies with changes that the other servers have lost. Only the operator removes them.
+pub(crate) const DIVERGED_FOLDER: &str = "diverged";
+/// The file in each of those copies that says what was lost.
+pub(crate) const LOSS_NOTE: &str = meetpoint_raft_types::LOSS_NOTE;
 /// The folder of the directory of blocks.
 pub(crate) const BLOCKS_FOLDER: &str = "blocks";
 /// The folder of logs and kept messages.

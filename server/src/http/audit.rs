@@ -11,8 +11,9 @@ use utoipa::ToSchema;
 use self::query::AuditQuery;
 use super::App;
 use super::extract::{Query, Reader};
-use super::problem::Problem;
-use crate::store::audit::AuditRow;
+use super::problem::{Problem, ProblemCode};
+use crate::audit_chain::AuditHead;
+use crate::store::audit::{AuditFilter, AuditRow};
 use crate::util::page::Page;
 
 /// An entry of the audit log.
@@ -75,6 +76,17 @@ impl From<AuditRow> for AuditView {
     }
 }
 
+/// Fails unless the entry is part of this log. One that retention has dropped passes, because the page reports that.
+async fn check_anchor(app: &App, anchor: AuditHead) -> Result<(), Problem> {
+    let (page, dropped) = app.service.audit(anchor.seq.saturating_sub(1), &AuditFilter::default(), 1).await?;
+    let is_stored = page.items.first().is_some_and(|row| row.hash == anchor.hash);
+    if is_stored || anchor == dropped || anchor.seq < dropped.seq {
+        return Ok(());
+    }
+    let detail = "the audit log's history was replaced by a restore or a recovery: read it from its start";
+    Err(Problem::new(ProblemCode::BadCursor, detail))
+}
+
 /// Lists who did what, when and from where.
 ///
 /// The entries form a hash chain, which `meetpoint audit verify` checks.
@@ -91,6 +103,9 @@ pub(super) async fn list(
     Query(query): Query<AuditQuery>,
 ) -> Result<Json<AuditPage>, Problem> {
     let filter = query.filter()?;
+    if let Some(anchor) = query.anchor() {
+        check_anchor(&app, anchor).await?;
+    }
     let (after, limit) = query.page().parse::<u64>()?;
     let (Page { items: rows, next }, dropped) = app.service.audit(after.unwrap_or(0), &filter, limit).await?;
     let dropped = (dropped.seq > 0).then(|| dropped.to_string());

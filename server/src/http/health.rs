@@ -25,6 +25,7 @@ use crate::clock::{UnixMs, millis};
 use crate::metrics::process::free_bytes;
 use crate::store::StoreError;
 use crate::util::random;
+use crate::warning::{Trouble, Troubles};
 
 /// How long a result is kept.
 const RESULT_LIFETIME: Duration = Duration::from_secs(1);
@@ -80,6 +81,7 @@ pub(super) async fn healthz() -> Json<Health> {
     )
 )]
 pub(super) async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Problem> {
+    check_disk_answers(&app.raft_group.troubles)?;
     if app.lifecycle.shutdown.is_cancelled() {
         return Err(Problem::new(ProblemCode::NotReady, "the server is shutting down"));
     }
@@ -100,6 +102,13 @@ pub(super) async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Proble
         }
     };
     judged(checks)
+}
+
+pub(super) fn check_disk_answers(troubles: &Troubles) -> Result<(), Problem> {
+    if troubles.is_disk_hung() {
+        return Err(Problem::new(ProblemCode::NotReady, Trouble::DiskHung.to_string()));
+    }
+    Ok(())
 }
 
 fn judged(checks: Vec<Check>) -> Result<Json<Ready>, Problem> {
@@ -127,7 +136,7 @@ pub(super) async fn of_process(stun: SocketAddr, data: &Path, is_led: bool) -> R
 async fn try_all(app: &App) -> Vec<Check> {
     let registry = tried(
         "registry",
-        "free space for the data directory, or look for what the log says of the registry",
+        "free space for the data directory, see that its disk completes writes, or look for what the log says of the registry",
         async { app.service.probe(UnixMs::now()).await.is_ok() },
     );
     let broker =

@@ -114,6 +114,7 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
         is_draining: app.lifecycle.drain.is_on(),
         is_leading,
         certificate_ends_s,
+        troubles: app.raft_group.troubles.clone(),
         of_addons,
     };
     let format = wanted(&headers);

@@ -32,7 +32,10 @@ use super::metrics::{is_from_here, text_response, wanted};
 use super::problem::{self, Problem, ProblemCode};
 use super::{header, probes, servers};
 use crate::metrics;
+use crate::warning::{Trouble, Troubles};
 
+/// The path of this server's troubles, which only other servers can request.
+pub(crate) const TROUBLES_PATH: &str = "/troubles";
 /// Timeout for a TLS handshake, and for the head of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -47,6 +50,7 @@ pub(crate) struct Parts {
     /// The STUN server's address, as the server itself reaches it.
     pub(crate) stun_probe: SocketAddr,
     pub(crate) data: PathBuf,
+    pub(crate) troubles: Arc<Troubles>,
     /// Whether any server leads, this one included.
     pub(crate) is_led: Box<dyn Fn() -> bool + Send + Sync>,
     pub(crate) tls: TlsAcceptor,
@@ -65,7 +69,8 @@ impl Process {
     /// Answers a request from the leader, which has authorised the client already.
     pub(crate) async fn tell(&self, path: &str) -> Result<ProcessResponse, axum::Error> {
         let request = Request::get(path).body(Body::empty()).map_err(axum::Error::new)?;
-        let Ok(response) = self.routes().oneshot(request).await;
+        let routes = self.routes().route(TROUBLES_PATH, get(own_troubles).with_state(self.clone()));
+        let Ok(response) = routes.oneshot(request).await;
         let media_type = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
         let (status, media_type) = (response.status().as_u16(), media_type.unwrap_or_default().to_owned());
         Ok(ProcessResponse {
@@ -119,16 +124,21 @@ where
 }
 
 async fn readyz(State(process): State<Process>) -> Result<Json<Ready>, Problem> {
-    let Parts { stun_probe, data, is_led, .. } = &*process.0;
+    let Parts { stun_probe, data, is_led, troubles, .. } = &*process.0;
+    health::check_disk_answers(troubles)?;
     health::of_process(*stun_probe, data, is_led()).await
 }
 
+async fn own_troubles(State(process): State<Process>) -> Json<Vec<Trouble>> {
+    Json(process.0.troubles.own())
+}
+
 async fn scrape(State(process): State<Process>, headers: HeaderMap) -> Result<Response, Problem> {
-    let Parts { machines, data, .. } = &*process.0;
+    let Parts { machines, data, troubles, .. } = &*process.0;
     let gone = || Problem::new(ProblemCode::NotReady, "the server is shutting down");
     let machines = machines.states().await.ok_or_else(gone)?;
     let format = wanted(&headers);
-    text_response(format, metrics::of_process(format, &machines, data))
+    text_response(format, metrics::of_process(format, &machines, data, troubles))
 }
 
 /// Restricts `/metrics` to this machine, because tokens can't be checked while no server leads.

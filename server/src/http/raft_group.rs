@@ -11,6 +11,7 @@ pub(crate) use meetpoint_raft_types::{RemoveError, ServerState};
 use super::arrival::Arrival;
 use super::handoff::Handoff;
 use crate::addons;
+use crate::warning::Troubles;
 
 /// The other servers that share the registry, as this one knows them. Empty if it is the only server.
 #[derive(Clone, Default)]
@@ -22,6 +23,7 @@ pub(crate) struct RaftGroup {
     pub(crate) servers: Option<Arc<dyn Servers>>,
     /// The time since which no server leads.
     pub(crate) leaderless_since: Option<Instant>,
+    pub(crate) troubles: Arc<Troubles>,
     pub(crate) addons: addons::Replicated,
 }
 

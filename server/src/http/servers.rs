@@ -20,11 +20,13 @@ use super::App;
 use super::extract::{Admin, Path, Reader};
 use super::metrics::Scraper;
 use super::problem::{Problem, ProblemCode};
+use super::status::StatusWarning;
 use crate::broker_channel::Via;
 use crate::clock::UnixMs;
 use crate::http::raft_group::{RemoveError, ServerState, Servers};
 use crate::service::{Action, Actor};
 use crate::store::StoreError;
+use crate::warning::Warning;
 
 /// Prefixes of the paths that read or change the registry.
 const REGISTRY_PATHS: [&str; 5] = ["/v1/audit", "/v1/clusters", "/v1/relay/", "/blocks/", "/node/peers"];
@@ -123,6 +125,8 @@ pub(super) struct ServerView {
     behind: Option<u64>,
     /// When the server's process was started, in milliseconds since 1970. `null` if not known yet.
     started_unix_ms: Option<i64>,
+    /// The server's troubles: `disk_hung` or `diverged`.
+    warnings: Vec<StatusWarning>,
 }
 
 /// The servers.
@@ -132,12 +136,6 @@ pub(super) struct ServerList {
     items: Vec<ServerView>,
 }
 
-impl From<ServerState> for ServerView {
-    fn from(ServerState { name, raft, role, behind, started_ms }: ServerState) -> Self {
-        Self { name, raft_addr: raft, role, behind, started_unix_ms: started_ms }
-    }
-}
-
 /// Lists the servers that have this registry.
 #[utoipa::path(
     get, path = "/v1/servers", tag = "server", operation_id = "list_servers", security(("viewer" = []), ("admin" = [])),
@@ -145,7 +143,13 @@ impl From<ServerState> for ServerView {
 )]
 pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> {
     let servers = app.raft_group.servers.as_ref().map(|servers| servers.list()).unwrap_or_default();
-    Json(ServerList { items: servers.into_iter().map(ServerView::from).collect() })
+    let troubles = app.raft_group.troubles.of_all.lock().clone();
+    let view = |ServerState { name, raft, role, behind, started_ms }| {
+        let own = troubles.iter().filter(|(server, _)| *server == name).cloned();
+        let warnings = own.map(|(server, trouble)| (&Warning::Server(server, trouble)).into()).collect();
+        ServerView { name, raft_addr: raft, role, behind, started_unix_ms: started_ms, warnings }
+    };
+    Json(ServerList { items: servers.into_iter().map(view).collect() })
 }
 
 /// Removes a server for good, for example one that is broken.

@@ -50,7 +50,7 @@ pub(crate) struct StunPorts {
 
 /// A warning for the operator.
 #[derive(Serialize, ToSchema)]
-struct StatusWarning {
+pub(super) struct StatusWarning {
     /// The stable code, for programs.
     #[schema(example = "open_join")]
     code: &'static str,
@@ -143,8 +143,10 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
     let holds = (effective == EffectiveNetwork::Private).then_some(of_cluster);
     let plain = app.diagnostics.plain.is_seen().then_some(&Warning::PlainHttp);
     let damage = app.service.registry_fault().map(|fault| Warning::RegistryDamaged(fault.to_owned()));
+    let troubles = app.raft_group.troubles.of_all.lock().clone();
     let found: Vec<Warning> = damage
         .into_iter()
+        .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
         .chain(app.access.proxies.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
         .chain(app.stun.addresses.faults())

@@ -12,7 +12,7 @@ mod nat;
 pub(crate) mod process;
 
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use meetpoint_broker::Broker;
 use meetpoint_proto::NetworkClass;
@@ -23,6 +23,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
+use crate::warning::Troubles;
 pub(crate) use format::Format;
 use instruments::{Labels, Meetings, Requests, SqliteTimes, StreamLag};
 
@@ -44,6 +45,7 @@ pub(crate) struct Snapshot {
     /// Whether this server can change the registry. Of several servers only the leader can.
     pub(crate) is_leading: bool,
     pub(crate) certificate_ends_s: Option<u64>,
+    pub(crate) troubles: Arc<Troubles>,
     pub(crate) of_addons: Registry,
 }
 
@@ -114,7 +116,8 @@ impl Metrics {
         draining.set(i64::from(snapshot.is_draining));
         state.register("draining", "1 while the server drains before it stops", draining);
         process::register_certificate(&mut state, snapshot.certificate_ends_s);
-        let [own, process] = process_registries(&snapshot.machines, &self.data, snapshot.is_leading);
+        let [own, process] =
+            process_registries(&snapshot.machines, &self.data, &snapshot.troubles, snapshot.is_leading);
         encode(format, [&self.instruments, &state, &snapshot.of_addons, &own, &process])
     }
 }
@@ -132,12 +135,18 @@ pub(crate) fn of_process(
     format: Format,
     machines: &[ShardState],
     data: &Path,
+    troubles: &Troubles,
 ) -> Result<String, std::fmt::Error> {
-    encode(format, &process_registries(machines, data, false))
+    encode(format, &process_registries(machines, data, troubles, false))
 }
 
 /// The metrics that every server has, leader or not.
-fn process_registries(machines: &[ShardState], data: &Path, is_leading: bool) -> [Registry; 2] {
+fn process_registries(
+    machines: &[ShardState],
+    data: &Path,
+    troubles: &Troubles,
+    is_leading: bool,
+) -> [Registry; 2] {
     let mut state = registry();
     let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
     state.register("build", "Version of the server", build);
@@ -149,7 +158,7 @@ fn process_registries(machines: &[ShardState], data: &Path, is_leading: bool) ->
         leading,
     );
     machines::register(&mut state, machines);
-    process::register_disk(&mut state, data);
+    process::register_disk(&mut state, data, troubles);
     let mut process = Registry::default();
     process::register(&mut process);
     [state, process]

@@ -7,6 +7,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use crate::clock::UnixMs;
+use crate::warning::Troubles;
 
 /// When the process began to serve. The value stays when one of several servers becomes the leader.
 pub(super) static STARTED: LazyLock<UnixMs> = LazyLock::new(UnixMs::now);
@@ -45,8 +46,12 @@ pub(crate) fn free_bytes(dir: &Path) -> Option<u64> {
     fs4::available_space(dir).ok()
 }
 
-/// Registers [`free_bytes`].
-pub(super) fn register_disk(registry: &mut Registry, dir: &Path) {
+/// Registers [`free_bytes`], and this server's troubles.
+pub(super) fn register_disk(registry: &mut Registry, dir: &Path, troubles: &Troubles) {
+    let help = "1 while the disk of one of several servers does not complete writes";
+    gauge(registry, "disk_hung", help, Some(troubles.is_disk_hung().into()));
+    let help = "Copies in the data directory with changes that the other servers have lost";
+    gauge(registry, "diverged_copies", help, Some(troubles.diverged.lock().len() as u64));
     gauge(
         registry,
         "data_free_bytes",

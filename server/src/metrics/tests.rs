@@ -46,6 +46,7 @@ fn text(format: Format, metrics: &Metrics) -> String {
         is_draining: false,
         is_leading: true,
         certificate_ends_s: Some(2),
+        troubles: Default::default(),
     };
     metrics.text(format, &snapshot).unwrap()
 }
@@ -151,7 +152,13 @@ fn dashboard_and_alerts_query_exported_metrics() {
         .keys()
         .filter(|name| {
             name.starts_with("meetpoint_")
-                && !["meetpoint_draining", "meetpoint_leading"].contains(&name.as_str())
+                && ![
+                    "meetpoint_draining",
+                    "meetpoint_leading",
+                    "meetpoint_disk_hung",
+                    "meetpoint_diverged_copies",
+                ]
+                .contains(&name.as_str())
         })
         .filter(|name| !name.ends_with("_sum") && !name.ends_with("_count"))
         .filter(|name| !shown.contains(name.as_str()))

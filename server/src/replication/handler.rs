@@ -8,7 +8,6 @@ use futures_util::future::BoxFuture;
 use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses, Tasks};
 use tokio::time::timeout;
 
-use super::blocks::{self, BlocksCopy};
 use super::leader_proxy::{HEAD_TIMEOUT, mux_config, receive_client, site_of};
 use super::stun_router::StunRouter;
 use crate::broker_channel::Via;
@@ -22,8 +21,6 @@ pub(super) struct PeerHandler {
     /// The queues to the parts that run only while this server leads.
     pub(super) raft_group: RaftGroup,
     pub(super) stun_router: StunRouter,
-    pub(super) blocks_copy: BlocksCopy,
-    pub(super) logs: meetpoint_logs::Replica,
     pub(super) process: Process,
     pub(super) tasks: Tasks,
 }
@@ -67,18 +64,6 @@ impl Handler for PeerHandler {
 
     fn serve_stun(&self, channel: Channel, server: u64) -> BoxFuture<'_, io::Result<()>> {
         self.stun_router.serve(channel, server).boxed()
-    }
-
-    fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {
-        blocks::serve(&self.raft_group.addons.blocks, channel).boxed()
-    }
-
-    fn serve_logs(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {
-        self.logs.follow(channel.into_inner()).boxed()
-    }
-
-    fn has_blocks(&self) -> BoxFuture<'_, bool> {
-        self.blocks_copy.is_whole().boxed()
     }
 
     fn process<'a>(&'a self, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>> {

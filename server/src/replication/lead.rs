@@ -1,15 +1,12 @@
 //! Serving as the leader, from the election until another server takes over.
 
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::logs::LogServers;
 use super::{RaftServer, upgrade};
-use crate::addons::logs;
 use crate::server::{Server, StartError};
 
 /// The time limit for a majority to store the first entry of a new leader. Clients wait meanwhile.
@@ -18,7 +15,7 @@ const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 impl RaftServer {
     /// Serves as the leading server, until it leads no longer or is to end.
     pub(super) async fn lead(&self, shutdown: &CancellationToken) -> Result<(), StartError> {
-        if !self.consensus.has_majority(FIRST_READ_TIMEOUT).await || !self.take_blocks().await {
+        if !self.consensus.has_majority(FIRST_READ_TIMEOUT).await {
             return Ok(());
         }
         let _registry = self.consensus.lock_registry().await?;
@@ -31,8 +28,6 @@ impl RaftServer {
                 return Ok(());
             }
         };
-        let servers = LogServers { consensus: self.consensus.clone(), store: server.store().clone() };
-        logs::set_servers(server.app(), Arc::new(servers));
         info!(http = %self.config.http, "this server leads");
         let keys = server.service().cache().relay_keys();
         // The upgrade uses the registry until this server leads no longer.
@@ -49,16 +44,6 @@ impl RaftServer {
             }
         };
         Self::serve_until(server, end).await
-    }
-
-    /// Takes over the directory of blocks. Returns `false` if this server has no complete copy and handed leadership to one that has;
-    /// otherwise the others would replicate an empty directory.
-    async fn take_blocks(&self) -> bool {
-        if !self.blocks.is_whole().await && self.consensus.hand_over_to_block_holder().await {
-            return false;
-        }
-        self.blocks.close().await;
-        true
     }
 
     pub(super) async fn serve_until(server: Server, end: impl Future<Output = ()>) -> Result<(), StartError> {

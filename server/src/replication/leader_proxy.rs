@@ -1,8 +1,8 @@
 //! The HTTP port while another server leads.
 //!
 //! This server ends the TLS of its clients, and holds their control connections ([`crate::http::control::link`]). TURN goes to its own
-//! relay. All other connections are passed on to the leader, together with each client's address. A leader of an earlier release
-//! gets all of them, unchanged.
+//! relay, and nodes read logs from its own copy ([`log_reads`]). All other connections are passed on to the leader, together with each
+//! client's address. A leader of an earlier release gets all of them, unchanged.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_ingress::Ingress;
+use meetpoint_logs::Logs;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_raft::{
     Address, Channel, Consensus, MAX_CONNECTIONS, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each,
@@ -25,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::client_header::ClientHeader;
-use super::visitors;
+use super::{log_reads, visitors};
 use crate::broker_channel::Via;
 use crate::config::AccessLimits;
 use crate::http::arrival::{Arrival, ByteStream, Security, Wire};
@@ -52,6 +53,7 @@ pub(super) struct Front {
     opening: Arc<ConnectionLimiter>,
     tls: TlsTerminator,
     control: ControlUpgrade,
+    logs: Logs,
 }
 
 impl Front {
@@ -61,6 +63,7 @@ impl Front {
         held: HeldConnections,
         tasks: Tasks,
         relay: RelayHandle,
+        logs: Logs,
     ) -> Self {
         let proxies = Arc::new(TrustedProxies::new(limits.trusted_proxies.clone()));
         Self {
@@ -68,6 +71,7 @@ impl Front {
             tls: TlsTerminator::new(tls),
             control: ControlUpgrade::new(held, tasks, relay, Arc::clone(&proxies), limits.head_timeout),
             proxies,
+            logs,
         }
     }
 }
@@ -98,9 +102,14 @@ pub(super) struct LeaderLink {
 }
 
 impl LeaderLink {
-    async fn forward(self, mut stream: impl ByteStream, header: &ClientHeader) -> io::Result<()> {
+    async fn open(&self, header: &ClientHeader) -> io::Result<mux::Stream> {
         let mut to_leader = self.opener.open().await?;
         Channel::on(&mut to_leader).send_frame(&header.to_frame()?).await?;
+        Ok(to_leader)
+    }
+
+    async fn forward(self, mut stream: impl ByteStream, header: &ClientHeader) -> io::Result<()> {
+        let mut to_leader = self.open(header).await?;
         let copy = copy_bidirectional_with_sizes(&mut stream, &mut to_leader, BUFFER_BYTES, BUFFER_BYTES);
         self.over.run_until_cancelled(copy).await.transpose().map(drop)
     }
@@ -171,7 +180,7 @@ impl LeaderProxy {
         mut header: ClientHeader,
         link: LeaderLink,
     ) -> io::Result<()> {
-        let Front { proxies, opening, tls, control } = &*self.front;
+        let Front { proxies, opening, tls, control, logs } = &*self.front;
         // A proxy carries the connections of many clients, so only the total limit applies to it.
         let source = Some(header.addr.ip()).filter(|ip| !proxies.has(*ip));
         let permit = opening.acquire(source).map_err(|_| io::Error::other("too many connections"))?;
@@ -195,6 +204,12 @@ impl LeaderProxy {
         }
         // The leader counts the connection from here on.
         drop(permit);
+        if log_reads::is_session_request(stream.buffer()) {
+            let to_leader = link.open(&header).await?;
+            // Boxed, because most connections never get here.
+            let session = Box::pin(log_reads::serve(logs, stream, to_leader));
+            return link.over.run_until_cancelled(session).await.unwrap_or(Ok(()));
+        }
         link.forward(stream, &header).await
     }
 

@@ -11,21 +11,23 @@
 //!   messages of control connections.
 //! * `handler`: the requests of other servers, and of operators about them.
 //! * `relay`, `stun_router`: each server's STUN and TURN server, and its connection to the leader's broker.
-//! * `blocks`: the copies of the block directory. `logs`: the servers, as the logs' leader sees them.
+//! * `stores`: the logs and the block directory, with a Raft group each. `log_reads`: reading logs at a follower.
+//! * `disk`: hung disks and diverged copies.
 //! * `upgrade`: servers of different releases. `recover`: continuing without a majority.
 
-mod blocks;
 mod client_header;
 mod control_link;
+mod disk;
 mod handler;
 mod lead;
 mod leader_proxy;
-mod logs;
+mod log_reads;
 mod no_leader;
 mod recover;
 mod registry;
 mod relay;
 mod replicas;
+mod stores;
 mod stun_router;
 mod upgrade;
 mod visitors;
@@ -45,7 +47,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
 
 use crate::addons;
-use crate::addons::blocks::service::LedBlocks;
 use crate::addresses::AddressWatch;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
@@ -60,7 +61,7 @@ use crate::relay::RunningTurn;
 use crate::server::{LeaderContext, RunError, StartError, probe_address};
 use crate::store::{OpenError, check_at_start, replica};
 use crate::unverified_tls::unverified_connector;
-use blocks::BlocksCopy;
+use crate::warning::Troubles;
 use control_link::ControlLinker;
 use handler::PeerHandler;
 use leader_proxy::{Front, LeaderProxy};
@@ -68,6 +69,7 @@ pub use recover::{RecoverError, Survivor};
 use registry::RegistryFile;
 use relay::Relay;
 use replicas::RaftReplicas;
+use stores::Stores;
 
 /// The advice for an operator whose registry or log is damaged.
 const DAMAGE_REMEDY: &str = "start this server with an empty --data, and it gets everything from the others; if it is the only one, restore a \
@@ -84,7 +86,7 @@ pub struct RaftServer {
     process: Process,
     front: Arc<Front>,
     held: HeldConnections,
-    blocks: BlocksCopy,
+    stores: Stores,
     tasks: Tasks,
     /// Aborts the tasks if this server is dropped without a shutdown.
     _abort_tasks: DropGuard,
@@ -108,7 +110,10 @@ impl RaftServer {
         let identity = prepare(&config.data, !join.is_empty()).await?;
         let (tasks, abort_tasks) = Tasks::new();
         let registry = Arc::new(RegistryFile::new(&config.data));
+        let stores = Stores::new(&config.data);
         let settings = Settings {
+            diverged: config.data.join(files::DIVERGED_FOLDER),
+            stores: stores.settings(),
             folder: config.data.join(RAFT_FOLDER),
             address: entry(&config, addr, edge),
             advertise: config.raft_advertise.clone(),
@@ -123,18 +128,16 @@ impl RaftServer {
             Err(meetpoint_raft::StartError::Other(error)) => return Err(error.into()),
         };
         let relay = Relay::start(&config, &identity, &tasks, addresses)?;
-        let blocks = BlocksCopy::new(&config.data);
         let (tls, held) = (relay.identity().server_config(&PROTOCOLS)?, HeldConnections::default());
-        let process = process_of(&config, &relay.running, consensus.clone(), TlsAcceptor::from(tls.clone()));
+        let troubles = disk::watch(config.data.clone(), tasks.stop())?;
+        let process = process_of(&config, &relay.running, consensus.clone(), tls.clone().into(), &troubles);
         let turn = relay.running.handle.clone();
-        let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone(), turn));
-        let logs = meetpoint_logs::Replica::replicated(&config.data.join(files::LOGS_FOLDER));
-        let raft_group = group_of(&config, &consensus, &logs);
+        let logs = stores.following_logs(&consensus)?;
+        let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone(), turn, logs));
+        let raft_group = RaftGroup { troubles, ..stores.raft_group(&consensus)? };
         let handler = PeerHandler {
             raft_group: raft_group.clone(),
-            logs,
             stun_router: relay.stun_router.clone(),
-            blocks_copy: blocks.clone(),
             process: process.clone(),
             tasks: tasks.clone(),
         };
@@ -158,7 +161,7 @@ impl RaftServer {
             process,
             front,
             held,
-            blocks,
+            stores,
             tasks,
             _abort_tasks: abort_tasks,
         })
@@ -201,17 +204,23 @@ impl RaftServer {
         self.tasks
             .spawn_essential("writer of deferred joins", stop.run_until_cancelled_owned(apply).map(drop));
         let outcome = tokio::select! {
-            outcome = self.serve(&shutdown) => outcome,
-            ended = self.consensus.run() => Err(match ended {
-                Ended::Failed => RunError::TaskEnded("part in the consensus"),
-                Ended::Removed => RunError::Removed,
-                Ended::SecondService => RunError::SecondService,
-            }),
-            task = self.tasks.ended() => Err(RunError::TaskEnded(task)),
-            () = self.relay.watch_certificate() => Ok(()),
-        };
+                    outcome = self.serve(&shutdown) => outcome,
+                    ended = self.consensus.run() => Err(match ended {
+                        Ended::Failed => RunError::TaskEnded("part in the consensus"),
+                        Ended::Diverged => RunError::Diverged,
+        Ended::Removed => RunError::Removed,
+                        Ended::SecondService => RunError::SecondService,
+                    }),
+                    task = self.tasks.ended() => Err(RunError::TaskEnded(task)),
+                    () = self.relay.watch_certificate() => Ok(()),
+                };
         self.consensus.shutdown().await;
         self.tasks.shutdown().await;
+        self.stores.close().await;
+        if let Err(error) = self.consensus.give_up_registry(files::REGISTRY).await {
+            error!(%error, "this server can't keep a copy of its registry");
+            return Err(RunError::TaskEnded("part in the consensus"));
+        }
         outcome
     }
 
@@ -222,13 +231,13 @@ impl RaftServer {
                 return Ok(());
             };
             if has_no_leader {
-                self.blocks.close().await;
-                if let Err(error) = self.serve_read_only(shutdown).await {
+                let read_only = Box::pin(self.serve_read_only(shutdown));
+                if let Err(error) = self.watch_disks_during(read_only, shutdown).await {
                     warn!(%error, "no server leads, and this one can't serve alone");
                 }
                 continue;
             }
-            match self.lead(shutdown).await {
+            match self.watch_disks_during(Box::pin(self.lead(shutdown)), shutdown).await {
                 Ok(()) if shutdown.is_cancelled() => return Ok(()),
                 Ok(()) => info!("this server leads no longer"),
                 Err(error) => {
@@ -263,7 +272,6 @@ impl RaftServer {
             () = self.consensus.leadership_gained() => false,
             () = self.relay.follow(&self.registry) => false,
             () = self.anew_after_moves(|| self.relay.stun_router.follow(&self.consensus)) => false,
-            () = self.anew_after_moves(|| self.follow_blocks()) => false,
             () = self.consensus.leader_lost() => true,
         }
     }
@@ -282,13 +290,20 @@ impl RaftServer {
 
     /// Founds or joins the service, and meanwhile answers requests about this process.
     async fn wait_for_service(&self) {
+        tokio::select! {
+            () = self.consensus.join() => {}
+            () = self.serve_process() => {}
+        }
+    }
+
+    /// Answers requests about this process, and refuses all others.
+    async fn serve_process(&self) {
         let http = listen(&self.leader_context.http).await;
         let serve = |stream, client| {
             let process = self.process.clone();
             async move { process.serve(stream, client).await }
         };
         tokio::select! {
-            () = self.consensus.join() => {}
             () = accept_each(http, &self.tasks, serve) => {}
             () = self.serve_metrics() => {}
         }
@@ -302,14 +317,6 @@ impl RaftServer {
             async move { process.serve_metrics(stream, client).await }
         };
         accept_each(listen(listener).await, &self.tasks, serve).await;
-    }
-
-    /// Keeps a copy of the directory of blocks, for the time when this server leads.
-    async fn follow_blocks(&self) {
-        if self.consensus.own_address().is_edge {
-            return std::future::pending().await;
-        }
-        self.blocks.follow(&self.consensus).await;
     }
 }
 
@@ -340,23 +347,18 @@ fn entry(config: &ServeConfig, addr: SocketAddr, is_edge: bool) -> Address {
     Address { name, raft: addr.to_string(), is_edge }
 }
 
-fn group_of(config: &ServeConfig, consensus: &Consensus, logs: &meetpoint_logs::Replica) -> RaftGroup {
-    RaftGroup {
-        servers: Some(Arc::new(consensus.clone())),
-        addons: addons::Replicated {
-            blocks: LedBlocks::new(&config.data),
-            logs: Some(logs.clone()),
-            ..Default::default()
-        },
-        ..RaftGroup::default()
-    }
-}
-
-fn process_of(config: &ServeConfig, turn: &RunningTurn, consensus: Consensus, tls: TlsAcceptor) -> Process {
+fn process_of(
+    config: &ServeConfig,
+    turn: &RunningTurn,
+    consensus: Consensus,
+    tls: TlsAcceptor,
+    troubles: &Arc<Troubles>,
+) -> Process {
     Process::new(process::Parts {
         machines: turn.handle.clone(),
         stun_probe: probe_address(&turn.listen_addrs),
         data: config.data.clone(),
+        troubles: Arc::clone(troubles),
         is_led: Box::new(move || consensus.has_leader()),
         tls,
     })

@@ -17,6 +17,7 @@ use crate::config::ServeConfig;
 use crate::data_dir::files::RAFT_FOLDER;
 use crate::http::raft_group::RaftGroup;
 use crate::server::{LeaderContext, Server, StartError};
+use crate::warning::Trouble;
 
 /// The data directory of the copy, inside the log's folder.
 const COPY_FOLDER: &str = "alone";
@@ -24,6 +25,9 @@ const COPY_FOLDER: &str = "alone";
 impl RaftServer {
     /// Serves from a copy of the registry until a server leads. Changes of the registry are refused.
     pub(super) async fn serve_read_only(&self, shutdown: &CancellationToken) -> Result<(), StartError> {
+        if self.troubles().is_disk_hung() {
+            return Err(io::Error::other(Trouble::DiskHung.to_string()).into());
+        }
         let now = Instant::now();
         // The last heartbeat came before the timeout began.
         let since = now.checked_sub(LEADER_LOST_TIMEOUT).unwrap_or(now);

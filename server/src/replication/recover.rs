@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use meetpoint_raft::Recovery;
-use sqlx::ConnectOptions as _;
 use sqlx::sqlite::SqliteConnectOptions;
+use sqlx::{ConnectOptions as _, Connection as _};
 use thiserror::Error;
 
 use super::registry::RegistryFile;
+use crate::clock::UnixMs;
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
 use crate::data_dir::{DataDir, DataError};
-use crate::store::changeset;
+use crate::store::{changeset, leases, replica};
 
 /// A server can't go on alone. Nothing was changed, unless the cause is of the disk: then the command can be repeated.
 #[derive(Debug, Error)]
@@ -81,10 +82,18 @@ impl Survivor {
     /// [`RecoverError::Io`]; the command can be repeated.
     pub async fn go_on_alone(self) -> Result<Vec<String>, RecoverError> {
         self.recovery
-            .finish(changeset::audited)
+            .finish(changeset::audited, skip_lost_tokens(self.data.join(files::REGISTRY)))
             .await
             .map_err(|source| RecoverError::Io { path: self.data, source })
     }
+}
+
+/// Raises the fencing tokens, because the lost servers may have granted further ones.
+async fn skip_lost_tokens(registry: PathBuf) -> io::Result<()> {
+    let mut conn = replica::open(&registry).await.map_err(io::Error::other)?;
+    leases::skip_lost_tokens(&mut conn, UnixMs::now()).await.map_err(io::Error::other)?;
+    conn.close().await.map_err(io::Error::other)?;
+    replica::sync(&registry).await
 }
 
 /// The time of the newest change, according to the nodes and the audit log.

@@ -308,7 +308,8 @@ mod tests {
     /// The changeset of one entry of the audit log.
     fn audit_entry(seq: i64, action: &str) -> Changeset {
         let text = |text: &str| Value::Text(text.to_owned());
-        let (seq, at_ms, hash) = (Value::Integer(seq), Value::Integer(1_000), Value::Blob(vec![0; 32]));
+        let (seq, at_ms, hash) =
+            (Value::Integer(seq), Value::Integer(1_000), Value::Blob(vec![0; 32].into()));
         let row =
             vec![seq, at_ms, text("server"), Value::Null, text(action), text("default"), text("{}"), hash];
         let columns = ["seq", "at_ms", "actor", "source", "action", "target", "detail", "hash"];
@@ -357,7 +358,7 @@ mod tests {
         };
         let (one, text) = (Value::Integer(1), Value::Text(name.to_owned()));
         let mut row =
-            vec![("node_id", Value::Blob(vec![key; 32])), ("name", text.clone()), ("version", text)];
+            vec![("node_id", Value::Blob(vec![key; 32].into())), ("name", text.clone()), ("version", text)];
         row.extend(
             ["cluster_id", "ephemeral", "first_seen_ms", "last_seen_ms"].map(|column| (column, one.clone())),
         );

@@ -114,4 +114,7 @@ pub enum RunError {
         "this server was removed from the others (by `meetpoint servers remove` or `recover`); to have it join them again, give it an empty --data"
     )]
     Removed,
+    /// The other servers have lost changes of this one's registry. It has kept a copy, and rejoins them when it is started again.
+    #[error("the other servers have lost changes that this one had; start it again, and it rejoins them")]
+    Diverged,
 }

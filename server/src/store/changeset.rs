@@ -417,7 +417,7 @@ fn bind<'q>(query: Query<'q>, value: &Value) -> Query<'q> {
         Value::Integer(number) => query.bind(*number),
         Value::Real(number) => query.bind(*number),
         Value::Text(text) => query.bind(text.clone()),
-        Value::Blob(bytes) => query.bind(bytes.clone()),
+        Value::Blob(bytes) => query.bind(bytes.to_vec()),
     }
 }
 
@@ -440,7 +440,7 @@ fn value(row: &SqliteRow, at: usize) -> Result<Value, StoreError> {
         "INTEGER" => Value::Integer(row.try_get_unchecked(at)?),
         "REAL" => Value::Real(row.try_get_unchecked(at)?),
         "TEXT" => Value::Text(row.try_get_unchecked(at)?),
-        _ => Value::Blob(row.try_get_unchecked(at)?),
+        _ => Value::Blob(row.try_get_unchecked::<Vec<u8>, _>(at)?.into()),
     })
 }
 

@@ -8,7 +8,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_rows, parse_text, with_name};
-use crate::clock::signed_millis;
+use crate::clock::{UnixMs, signed_millis};
 use crate::util::page::Page;
 
 /// A lease, held or free.
@@ -63,7 +63,7 @@ fn number<T: TryFrom<i64>>(column: &'static str, value: i64) -> Result<T, Unpars
     value.try_into().map_err(|_| Unparsed(column))
 }
 
-/// A token as SQLite stores it. It counts grants, so it never gets so large.
+/// A token as SQLite stores it. No token gets so large.
 fn stored(token: u64) -> i64 {
     i64::try_from(token).unwrap_or(i64::MAX)
 }
@@ -192,6 +192,20 @@ pub(crate) async fn take(
     .execute(&mut **tx)
     .await?;
     Ok(token.unsigned_abs())
+}
+
+/// Raises the tokens above all that a lost history has granted: to the time in microseconds, which grows faster than grants are made.
+///
+/// A held lease may have had later holders, so it gets a new token too. Its holder can't renew it, and it is free after its TTL.
+pub(crate) async fn skip_lost_tokens(db: &mut SqliteConnection, now: UnixMs) -> sqlx::Result<()> {
+    let counters =
+        "INSERT INTO lease_tokens (cluster_id, token) SELECT id, ? * 1000 + 1 FROM clusters WHERE TRUE
+         ON CONFLICT (cluster_id) DO UPDATE SET token = max(token + 1, excluded.token)";
+    sqlx::query(counters).bind(now.0).execute(&mut *db).await?;
+    let held =
+        "UPDATE leases SET token = (SELECT token FROM lease_tokens WHERE cluster_id = leases.cluster_id)
+         WHERE holder IS NOT NULL";
+    sqlx::query(held).execute(db).await.map(drop)
 }
 
 /// The state that the holders of a lease have stored.

@@ -1,5 +1,8 @@
 //! Tests of two servers with one registry, each of which reports its own health and metrics.
 
+#[cfg(unix)]
+mod troubles;
+
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;

@@ -11,6 +11,8 @@ use meetpoint_tests::lab::lab_or_skip;
 use meetpoint_tests::networks::Site;
 use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 
+mod slow_line;
+
 /// Starts one of the servers. The first one becomes the leader.
 fn serve(host: &Host, ip: &str, data: &Path, more: &[&str]) -> Server {
     serve_with_relay(host, ip, ip, data, more)

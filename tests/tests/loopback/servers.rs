@@ -11,10 +11,14 @@ use serde_json::Value;
 
 mod blocks;
 mod disks;
+mod durability;
 mod failover;
+mod formats;
 mod held;
+mod history;
 mod ingresses;
 mod joining;
+mod log_reads;
 mod logs;
 mod membership;
 mod notifications;
@@ -37,6 +41,15 @@ struct Servers {
 }
 
 impl Servers {
+    /// A group in which no server runs yet.
+    fn new(flags: &[&str]) -> Self {
+        let folder = tempfile::tempdir().expect("a directory");
+        std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
+        let ip = format!("127.0.2.{}", COUNT.fetch_add(1, Ordering::Relaxed));
+        let flags = flags.iter().map(ToString::to_string).collect();
+        Self { folder, ip, running: Vec::new(), raft: Vec::new(), http: Vec::new(), flags }
+    }
+
     /// Starts a single server, stores a change, and restarts it as the first of a group.
     fn bootstrap() -> Self {
         Self::bootstrap_with(&[])
@@ -44,13 +57,8 @@ impl Servers {
 
     /// Like [`Self::bootstrap`], with further flags for all servers of the group.
     fn bootstrap_with(flags: &[&str]) -> Self {
-        let folder = tempfile::tempdir().expect("a directory");
-        std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
-        let alone = Server::on_loopback(&folder.path().join("0"), &[]);
-        let ip = format!("127.0.2.{}", COUNT.fetch_add(1, Ordering::Relaxed));
-        let flags = flags.iter().map(ToString::to_string).collect();
-        let mut servers =
-            Self { folder, ip, running: vec![alone], raft: Vec::new(), http: Vec::new(), flags };
+        let mut servers = Self::new(flags);
+        servers.running.push(Server::on_loopback(&servers.data(0), &[]));
         servers.create("before").expect("the only server takes it");
         let mut alone = servers.running.remove(0);
         alone.process.terminate().expect("a clean end");
@@ -80,6 +88,16 @@ impl Servers {
             self.http.push(server.http.to_string());
         }
         self.running.push(server);
+    }
+
+    /// Takes a server out of the running ones.
+    fn take(&mut self, number: usize) -> Server {
+        let at = self.running.iter().position(|server| server.data == self.data(number));
+        self.running.remove(at.expect("it runs"))
+    }
+
+    fn kill(&mut self, number: usize) {
+        self.take(number).process.kill().expect("SIGKILL");
     }
 
     fn join(&mut self, number: usize) {

@@ -1,6 +1,7 @@
 //! The users of the log: writers of three kinds, readers, and the readers of a group. Each runs until it fails.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -26,15 +27,23 @@ const GROUP: &str = "workers";
 pub(super) struct Users {
     began: Instant,
     /// Each operation holds it for reading.
-    pub(super) gate: RwLock<()>,
+    pub(super) gate: Arc<RwLock<()>>,
+    pub(super) interval: Duration,
     last_value: AtomicU64,
     pub(super) observed: Mutex<Observed>,
 }
 
 impl Users {
-    pub(super) fn new(readers: usize) -> Self {
+    pub(super) fn new(readers: usize, slowdown: u32) -> Self {
         let observed = Mutex::new(Observed { followed: vec![Vec::new(); readers], ..Observed::default() });
-        Self { began: Instant::now(), gate: RwLock::default(), last_value: AtomicU64::new(0), observed }
+        Self {
+            began: Instant::now(),
+            gate: Arc::default(),
+            interval: OPERATION_INTERVAL * slowdown,
+
+            last_value: AtomicU64::new(0),
+            observed,
+        }
     }
 
     /// The time since the history began.
@@ -45,6 +54,13 @@ impl Users {
     /// Records an operation that is answered now.
     pub(super) fn note(&self, asked: Duration, action: Action) {
         self.observed.lock().operations.push(Operation { asked, answered: self.now(), action });
+    }
+
+    /// The observations since the last call.
+    pub(super) fn take_observed(&self) -> Observed {
+        let mut observed = self.observed.lock();
+        let fresh = Observed { followed: vec![Vec::new(); observed.followed.len()], ..Observed::default() };
+        std::mem::replace(&mut *observed, fresh)
     }
 
     fn new_value(&self) -> Value {
@@ -71,7 +87,7 @@ impl Users {
 
     pub(super) async fn append_plainly(&self, log: &Log) -> Result<(), BenchError> {
         loop {
-            sleep(OPERATION_INTERVAL).await;
+            sleep(self.interval).await;
             let _turn = self.gate.read().await;
             self.append(log, (self.new_value(), self.now()), |entry| entry).await?;
         }
@@ -81,7 +97,7 @@ impl Users {
     pub(super) async fn append_with_ids(&self, log: &Log, other: &Log, seed: u64) -> Result<(), BenchError> {
         let (mut recent, mut rng) = (VecDeque::new(), SeededRng::new(seed));
         loop {
-            sleep(OPERATION_INTERVAL).await;
+            sleep(self.interval).await;
             let _turn = self.gate.read().await;
             recent.truncate(REPEATED_IDS - 1);
             // A repeat is the same operation, so it keeps the time of the first request.
@@ -97,7 +113,7 @@ impl Users {
     /// Reads the log's end, and appends on the condition that it is still there.
     pub(super) async fn append_expecting(&self, log: &Log) -> Result<(), BenchError> {
         loop {
-            sleep(OPERATION_INTERVAL).await;
+            sleep(self.interval).await;
             let _turn = self.gate.read().await;
             let asked = self.now();
             let info = match log.info().await {
@@ -157,8 +173,25 @@ pub(super) const fn is_transient(error: &LogError) -> bool {
     )
 }
 
+/// Repeats a call while a fault explains its failure.
+pub(super) async fn repeat<T, F: Future<Output = Result<T, LogError>>>(
+    call: impl Fn() -> F,
+) -> Result<T, BenchError> {
+    loop {
+        match call().await {
+            Err(error) if is_transient(&error) || matches!(error, LogError::Unknown(_)) => {}
+            outcome => return Ok(outcome?),
+        }
+        sleep(OPERATION_INTERVAL).await;
+    }
+}
+
+pub(super) fn value(payload: &[u8]) -> Result<Value, BenchError> {
+    let bytes =
+        payload.try_into().map_err(|_| BenchError::Unexpected(format!("nobody has sent {payload:?}")))?;
+    Ok(Value::from_le_bytes(bytes))
+}
+
 pub(super) fn entry(entry: &logs::Entry) -> Result<Entry, BenchError> {
-    let bytes = entry.payload[..].try_into();
-    let bytes = bytes.map_err(|_| BenchError::Unexpected(format!("nobody has appended {entry:?}")))?;
-    Ok(Entry { number: entry.number, value: Value::from_le_bytes(bytes) })
+    Ok(Entry { number: entry.number, value: value(&entry.payload)? })
 }

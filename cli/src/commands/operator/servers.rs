@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use super::answer::parse;
 use super::client::{Access, Client};
 use super::show_answer;
+use super::status::Warning;
 use crate::args::{ServerArgs, ServersArgs, ServersCommand};
 use crate::exit::Failure;
 use crate::output;
@@ -31,6 +32,8 @@ struct Server {
     /// The number of changes by which the server lags. `None` if it does not answer.
     behind: Option<u64>,
     started_unix_ms: Option<i64>,
+    #[serde(default)]
+    warnings: Vec<Warning>,
 }
 
 /// `meetpoint servers`.
@@ -113,18 +116,18 @@ fn table(servers: Vec<Server>) -> String {
     let voters =
         servers.iter().filter(|server| matches!(server.role.as_str(), "leader" | "follower")).count();
     let mut table = Table::new(&["NAME", "ROLE", "BEHIND", "RAFT ADDRESS"]);
+    let mut warnings = Vec::new();
     for server in servers {
+        warnings.extend(server.warnings.iter().map(|warning| format!("warning: {}", warning.message)));
         let behind = match server.behind {
             Some(changes) => changes.to_string(),
             None => "does not answer".to_owned(),
         };
         table.row([server.name, server.role, behind, server.raft_addr]);
     }
-    let warning = match voters {
-        2 | 4 => {
-            format!("{voters} servers bear the loss of no more than {}: add one", voters - 1 - voters / 2)
-        }
-        _ => String::new(),
-    };
-    format!("{table}{warning}")
+    if matches!(voters, 2 | 4) {
+        let spare = voters - 1 - voters / 2;
+        warnings.push(format!("{voters} servers bear the loss of no more than {spare}: add one"));
+    }
+    format!("{table}{}", warnings.join("\n"))
 }

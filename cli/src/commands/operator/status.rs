@@ -36,8 +36,8 @@ pub(super) struct Cluster {
 }
 
 #[derive(Deserialize)]
-struct Warning {
-    message: String,
+pub(super) struct Warning {
+    pub(super) message: String,
 }
 
 /// `meetpoint status`.

@@ -1,5 +1,7 @@
 //! `meetpoint serve` as one of several servers with one registry.
 
+use std::ops::ControlFlow;
+
 use meetpoint_server::{RaftServer, RaftSettings, RunError, ServeConfig};
 use tokio_util::sync::CancellationToken;
 
@@ -9,7 +11,17 @@ use crate::output;
 
 /// Runs a replicated server until a signal.
 pub(super) async fn run(config: ServeConfig, settings: RaftSettings, mut stop: Stop) -> Result<(), Failure> {
-    let server = RaftServer::start(config, settings).await.map_err(Failure::not_started)?;
+    loop {
+        let server =
+            RaftServer::start(config.clone(), settings.clone()).await.map_err(Failure::not_started)?;
+        if serve(server, &mut stop).await?.is_break() {
+            return Ok(());
+        }
+    }
+}
+
+/// Continues if the server has to start again in this process.
+async fn serve(server: RaftServer, stop: &mut Stop) -> Result<ControlFlow<()>, Failure> {
     // The server continues if its output has no reader.
     let _ = output::print(format_args!("listening http {}\nlistening raft {}", server.http(), server.addr()));
     let shutdown = CancellationToken::new();
@@ -17,7 +29,10 @@ pub(super) async fn run(config: ServeConfig, settings: RaftSettings, mut stop: S
     let running = server.run(shutdown.clone());
     tokio::pin!(running);
     tokio::select! {
-        outcome = &mut running => return outcome.map_err(ended),
+        outcome = &mut running => return match outcome {
+            Err(RunError::Diverged) => Ok(ControlFlow::Continue(())),
+            outcome => outcome.map(ControlFlow::Break).map_err(ended),
+        },
         _ = stop.wait() => {}
         () = restart.cancelled() => {}
     }
@@ -29,7 +44,7 @@ pub(super) async fn run(config: ServeConfig, settings: RaftSettings, mut stop: S
     if restart.is_cancelled() {
         Err(Failure::restart("an operator wants this server to be started again"))
     } else {
-        Ok(())
+        Ok(ControlFlow::Break(()))
     }
 }
 

@@ -26,8 +26,10 @@ pub enum Refusal {
     /// The log has no group of this name.
     #[error("the log has no group {0}")]
     NoGroup(String),
-    /// The log was deleted and created again since the reader began.
-    #[error("the log was deleted and created again: read it from its start")]
+    /// The log was deleted and created again since the reader began, or a restoration or a recovery has replaced its history.
+    #[error(
+        "the log was deleted and created again, or its history was replaced by a restore or a recovery: read it from its start"
+    )]
     Replaced,
     /// The number lies beyond the log's end.
     #[error("the log's next number is only {next}: was it deleted, or restored from a backup?")]

@@ -21,7 +21,7 @@ const HOUR_MS: u64 = 60 * 60 * 1_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 fn open(folder: &Path) -> Directory {
-    Directory::open(folder, Settings::default(), NOW_MS).expect("a directory")
+    Directory::open(folder, Settings::default()).expect("a directory")
 }
 
 fn plant() -> ClusterName {

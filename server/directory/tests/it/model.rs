@@ -1,4 +1,5 @@
 //! Model test: the directory and a plain map give the same answers, whatever nodes send and in whatever order.
+//! Two copies that apply the same commands stay identical, although only one of them loses its caches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,8 @@ use meetpoint_proto::directory::{Batch, MAX_SKEW_MS, Metadata, Update};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use crate::{DAY_MS, HOUR_MS, NOW_MS, id, location, metadata, node, open, plant, replicas, used};
+use crate::replicas::{Pair, export, import};
+use crate::{DAY_MS, HOUR_MS, NOW_MS, id, location, metadata, node, plant, used};
 
 /// More than a block's record has room for.
 const NODES: u16 = 8;
@@ -28,7 +30,7 @@ enum Step {
     /// Time passes, and the directory is tidied.
     Wait(u64),
     Reopen,
-    /// Another server goes on with its copy.
+    /// Another server imports the directory, and leads.
     TakeOver,
 }
 
@@ -238,8 +240,10 @@ async fn compare_missing(directory: &Directory, model: &Model, present: BTreeSet
 }
 
 async fn play(steps: Vec<Step>) {
-    let mut folder = tempfile::tempdir().expect("a folder");
-    let mut directory = open(folder.path());
+    let folder = tempfile::tempdir().expect("a folder");
+    let pair = Pair::new(folder.path());
+    let [first, second] = &pair.copies;
+    let mut directory = pair.led_by(0);
     let mut model = Model { now_ms: NOW_MS, ..Model::default() };
     for step in steps {
         match step {
@@ -267,16 +271,13 @@ async fn play(steps: Vec<Step>) {
                 directory.tidy(model.now_ms).await.expect("tidied");
                 model.tidy();
             }
-            Step::Reopen => {
-                drop(directory);
-                directory = open(folder.path());
-            }
+            Step::Reopen => second.close().await,
             Step::TakeOver => {
-                let other = tempfile::tempdir().expect("a folder");
-                directory = replicas::take_over(directory, other.path(), model.now_ms).await;
-                folder = other;
+                import(second, &export(first).await).await.expect("imported");
+                directory = pair.led_by(1);
             }
         }
+        assert_eq!(export(first).await, export(second).await);
         compare(&directory, &model).await;
     }
 }

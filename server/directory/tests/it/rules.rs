@@ -195,7 +195,7 @@ async fn changed_redundancy_rebuilds_the_under_replicated_index() {
     let folder = tempfile::tempdir().expect("a folder");
     for (redundancy, expected) in [(1, vec![]), (2, vec!["one"]), (3, vec!["one", "two"]), (1, vec![])] {
         let settings = Settings { redundancy, ..Settings::default() };
-        let directory = Directory::open(folder.path(), settings, NOW_MS).expect("a directory");
+        let directory = Directory::open(folder.path(), settings).expect("a directory");
         send(&directory, 1, "a", NOW_MS, vec![location("one", true), location("two", true)]).await;
         send(&directory, 2, "a", NOW_MS, vec![location("two", true)]).await;
         let present = BTreeSet::from([node(1), node(2)]);
@@ -228,7 +228,7 @@ async fn returning_node_learns_the_differences() {
 async fn folder_cannot_be_opened_twice() {
     let folder = tempfile::tempdir().expect("a folder");
     let _first = open(folder.path());
-    let second = Directory::open(folder.path(), Settings::default(), NOW_MS).err().expect("refused");
+    let second = Directory::open(folder.path(), Settings::default()).err().expect("refused");
     assert!(matches!(second, DirectoryError::InUse { .. }), "{second:?}");
 }
 

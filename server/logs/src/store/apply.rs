@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use meetpoint_proto::logs::{Change, Outcome, Refusal, Settings};
 use rusqlite::Connection;
+use serde::{Deserialize, Serialize};
 
 use super::groups::Group;
 pub(crate) use super::groups::Release;
@@ -11,17 +12,18 @@ use super::log::{Log, LogKey, LogState};
 use super::sql::Sql as _;
 use super::sweep::SWEEP_BYTES;
 use super::writers::Writer;
-use crate::batch::{Action, Batch, Body, ClusterKey, Command, Decision, Member};
+use crate::batch::{Action, Batch, ClusterKey, Command, Decision, Member, serial};
 use crate::error::Result;
 
 pub(super) const DONE: Decision = Ok(Outcome::Done);
 
-/// The effects of applied batches.
-#[derive(Debug, Default)]
+/// The effects of a batch.
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Applied {
-    /// The result of each command of the last batch.
+    /// The result of each command.
     pub(crate) decisions: Vec<Decision>,
     /// The logs and mailboxes whose readers have to look again.
+    #[serde(skip)]
     pub(crate) changed: HashSet<LogKey>,
     pub(crate) releases: Vec<Release>,
     /// The new entries and kept messages.
@@ -30,19 +32,20 @@ pub(crate) struct Applied {
     pub(crate) expired: u64,
 }
 
-/// Applies a batch, and returns its time.
-pub(super) fn batch(db: &Connection, batch: &Batch, effects: &mut Applied) -> Result<u64> {
-    let Body { at_ms, quota, commands } = postcard::from_bytes(&batch.body)?;
-    effects.decisions.clear();
-    let mut applier = Applier { db, now_ms: at_ms, quota, serial: 0, log: None, writer: None, effects };
+/// Applies the batch with this number.
+pub(super) fn batch(db: &Connection, number: u64, batch: Batch) -> Result<Applied> {
+    let Batch { at_ms, quota, commands } = batch;
+    let mut effects = Applied::default();
+    let mut applier =
+        Applier { db, now_ms: at_ms, quota, serial: 0, log: None, writer: None, effects: &mut effects };
     for (index, command) in commands.into_iter().enumerate() {
-        applier.serial = batch.position().serial(index);
+        applier.serial = serial(number, index);
         let decision = applier.command(command)?;
         applier.effects.decisions.push(decision);
     }
     applier.close_log()?;
     applier.writer.map_or(Ok(()), |writer| writer.save(db, at_ms))?;
-    Ok(at_ms)
+    Ok(effects)
 }
 
 /// The state while a batch is applied. Consecutive commands mostly have the same log and writer, whose rows are written once.

@@ -1,4 +1,4 @@
-//! Copies of the whole state: as rows for a server that the journal can't bring forward, and as tables in a backup.
+//! Copies of the whole state: as rows in a snapshot for another server, and as tables in a backup.
 
 use std::io;
 use std::path::Path;
@@ -9,14 +9,14 @@ use rusqlite::{Connection, OpenFlags, ToSql, params_from_iter};
 use serde::{Deserialize, Serialize};
 
 use super::sql::Sql as _;
-use super::{FILE, Standing, Store, standing};
-use crate::batch::{Epoch, Position};
+use super::{Disk, FILE, Store, history, set_standing, standing, unix_ms};
 use crate::error::{Error, Result};
 
 /// The tables that are the same on every server.
-const TABLES: [&str; 8] = ["clusters", "logs", "entries", "keys", "ids", "groups", "unfinished", "writers"];
+const TABLES: [&str; 9] =
+    ["clusters", "logs", "entries", "keys", "ids", "groups", "unfinished", "writers", "standing"];
 /// A part ends with the row that reaches this many bytes.
-const PART_BYTES: usize = 1 << 20;
+const PART_BYTES: usize = 256 << 10;
 /// A backup has each table under its name with this prefix.
 const BACKUP_PREFIX: &str = "backup_logs_";
 
@@ -25,8 +25,8 @@ const BACKUP_PREFIX: &str = "backup_logs_";
 pub(crate) enum Part {
     /// Rows of the table with this index in [`TABLES`].
     Rows(usize, Vec<Vec<Cell>>),
-    /// The copy is complete, and is the state at this position and time.
-    End(Position, u64),
+    /// The copy is complete.
+    End,
 }
 
 /// A value in a row.
@@ -68,7 +68,6 @@ impl ToSql for Cell {
 
 /// Passes the whole state to `send`, until that returns false. The caller holds a read transaction.
 pub(crate) fn export(db: &Connection, mut send: impl FnMut(Part) -> bool) -> Result<()> {
-    let Standing { applied, applied_at_ms, .. } = standing(db)?;
     for (index, table) in TABLES.into_iter().enumerate() {
         let mut query = db.prepare(&format!("SELECT * FROM {table}"))?;
         let columns = query.column_count();
@@ -90,52 +89,32 @@ pub(crate) fn export(db: &Connection, mut send: impl FnMut(Part) -> bool) -> Res
             return Ok(());
         }
     }
-    send(Part::End(applied, applied_at_ms));
+    send(Part::End);
     Ok(())
 }
 
 impl Store {
-    /// Begins to replace the state by a copy. It is one transaction: until its last part, readers and a restart see the old state.
-    pub(crate) fn begin_import(&mut self, epoch: Epoch) -> Result<()> {
-        self.check_epoch(epoch)?;
-        self.begin(true)?;
-        TABLES
-            .iter()
-            .chain(&["journal"])
-            .try_for_each(|table| Ok(self.db.execute_batch(&format!("DELETE FROM {table}"))?))
-    }
-
-    /// Stores a part of the copy. True after the last one.
-    pub(crate) fn import(&mut self, part: Part) -> Result<bool> {
-        match part {
-            Part::Rows(..) if super::Disk::of(&self.folder).is_exhausted() => Err(Error::NoRoom),
-            Part::Rows(table, rows) => {
-                let (table, columns) =
-                    (TABLES.get(table).ok_or(Error::Format)?, rows.first().map_or(0, Vec::len));
-                let sql = format!("INSERT INTO {table} VALUES ({})", vec!["?"; columns].join(", "));
-                rows.iter()
-                    .try_for_each(|row| self.db.run(&sql, params_from_iter(row)).map(drop))
-                    .map(|()| false)
+    /// Replaces the state by a copy. It is one transaction: until its last part, readers and a restart see the old state.
+    pub(crate) fn import(&self, mut receive: impl FnMut() -> Option<Vec<u8>>) -> Result<()> {
+        let imported = self.write(true, |db| {
+            for table in TABLES.iter().chain(&["journal"]) {
+                db.execute_batch(&format!("DELETE FROM {table}"))?;
             }
-            Part::End(applied, applied_at_ms) => {
-                self.commit(Standing {
-                    applied,
-                    applied_at_ms,
-                    accepted: None,
-                    journal_bytes: 0,
-                    ..self.standing
-                })?;
-                self.proposal = None;
-                Ok(true)
+            loop {
+                let part = receive().ok_or_else(|| io::Error::other("the snapshot is incomplete"))?;
+                let Part::Rows(table, rows) = postcard::from_bytes(&part)? else { return Ok(()) };
+                if Disk::of(&self.folder).is_exhausted() {
+                    return Err(Error::NoRoom);
+                }
+                let table = TABLES.get(table).ok_or(Error::Format)?;
+                let places = vec!["?"; rows.first().map_or(0, Vec::len)].join(", ");
+                let sql = format!("INSERT INTO {table} VALUES ({places})");
+                rows.iter().try_for_each(|row| db.run(&sql, params_from_iter(row)).map(drop))?;
             }
-        }
-    }
-
-    /// Ends an import that has failed, and frees its space.
-    pub(crate) fn abort_import(&self) {
-        self.roll_back();
+        });
         // If a reader prevents this, a later checkpoint frees the space.
         let _ = self.db.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)");
+        imported
     }
 }
 
@@ -150,7 +129,7 @@ pub fn add_to_backup(folder: &Path, backup: &Path) -> io::Result<()> {
         db.execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF")?;
         attach(&db, &folder.join(FILE))?;
         db.execute_batch("BEGIN")?;
-        for table in TABLES.iter().chain(&["standing"]) {
+        for table in TABLES {
             db.execute_batch(&format!("CREATE TABLE {BACKUP_PREFIX}{table} AS SELECT * FROM other.{table}"))?;
         }
         Ok(db.execute_batch("COMMIT")?)
@@ -184,18 +163,18 @@ pub fn move_from_backup(copy: &Path, folder: &Path) -> io::Result<()> {
         if !has_logs(&backup)? {
             return Ok(());
         }
-        let mut store = Store::open(folder)?;
+        let store = Store::open(folder)?;
         attach(&store.db, copy)?;
-        store.write(true, |db, restored| {
-            for table in TABLES.iter().chain(&["standing"]) {
+        store.write(true, |db| {
+            for table in TABLES {
                 db.execute_batch(&format!("INSERT INTO {table} SELECT * FROM other.{BACKUP_PREFIX}{table}"))?;
             }
-            *restored = Standing { accepted: None, journal_bytes: 0, ..standing(db)? };
-            Ok(())
+            history::renew(db, unix_ms())?;
+            set_standing(db, standing(db)?.0, &[])
         })?;
         drop(store);
         let drop_table = |table| Ok(backup.execute_batch(&format!("DROP TABLE {BACKUP_PREFIX}{table}"))?);
-        TABLES.iter().chain(&["standing"]).try_for_each(drop_table)
+        TABLES.iter().try_for_each(drop_table)
     };
     restore().map_err(io::Error::other)
 }

@@ -37,7 +37,7 @@ impl Disk {
         self.free < self.reserve() / 2
     }
 
-    /// Limits a journal to a twentieth of the disk.
+    /// Limits the write-ahead log to a twentieth of the disk.
     pub(crate) fn limit(self, bytes: u64) -> u64 {
         bytes.min(self.total / 20)
     }

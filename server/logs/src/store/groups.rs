@@ -27,7 +27,7 @@ pub(super) struct Group {
 }
 
 /// An entry that a group is to try again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Release {
     pub(crate) group: u64,
     pub(crate) number: u64,

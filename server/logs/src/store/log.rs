@@ -1,11 +1,13 @@
 //! One log or mailbox while commands change it: its row, and its entries.
 
+use std::ops::Range;
+
 use meetpoint_proto::logs::{
     Append, ENTRY_OVERHEAD, Envelope, Limit, MAX_NUMBER, Outcome, Refusal, Settings,
 };
 use meetpoint_proto::name::folded_name;
 use rusqlite::{Connection, Row};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::sql::{Sql as _, decoded};
 use crate::batch::{ClusterKey, Decision, encode};
@@ -62,6 +64,21 @@ pub(super) struct LogState {
     pub(super) expired: u64,
     /// When the last id is forgotten.
     pub(super) ids_until_ms: u64,
+    /// The numbers that lost histories may have given, in ascending order. This field has to be the last one, because it is optional.
+    #[serde(deserialize_with = "empty_if_absent", skip_serializing_if = "Vec::is_empty")]
+    pub(super) skipped: Vec<Range<u64>>,
+}
+
+impl LogState {
+    /// The number that the next entry gets.
+    pub(super) fn next_number(&self) -> u64 {
+        self.skipped.last().map_or(0, |skipped| skipped.end).max(self.last + 1)
+    }
+}
+
+#[allow(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn empty_if_absent<'de, D: Deserializer<'de>>(rest: D) -> Result<Vec<Range<u64>>, D::Error> {
+    Ok(Vec::deserialize(rest).unwrap_or_default())
 }
 
 /// Why an entry is removed.
@@ -182,9 +199,9 @@ impl<'db> Log<'db> {
         if let Some(number) = self.number_of(entry.id.as_deref(), now_ms)? {
             return Ok(Ok(Outcome::Appended { number, is_repeat: true }));
         }
-        let number = self.state.last + 1;
-        if entry.expected.is_some_and(|expected| expected != number) {
-            return Ok(Err(Refusal::Conflict { next: number }));
+        let end = self.state.last + 1;
+        if entry.expected.is_some_and(|expected| expected != end) {
+            return Ok(Err(Refusal::Conflict { next: end }));
         }
         let (until_ms, envelope) = envelope.map(|envelope| (envelope.until_ms, encode(envelope))).unzip();
         let lengths =
@@ -197,6 +214,12 @@ impl<'db> Log<'db> {
         }
         if let Some((replaced, _)) = replaced {
             self.remove(replaced, Cause::Obsolete)?;
+        }
+        let number = self.state.next_number();
+        if number > end {
+            // No group waits for the skipped numbers.
+            let sql = "UPDATE groups SET settled = settled + ?2 - ?1, next = iif(next = ?1, ?2, next) WHERE log = ?3";
+            self.db.run(sql, (end, number, self.id))?;
         }
         let row = (self.row_id(number), now_ms, until_ms, &entry.key, envelope, &entry.payload[..]);
         self.db.run("INSERT INTO entries VALUES (?, ?, ?, ?, ?, ?)", row)?;

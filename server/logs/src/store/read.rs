@@ -103,16 +103,28 @@ pub(crate) fn page(db: &Connection, key: &LogKey, read: &Read, max: usize) -> Re
         None => return Ok(Err(Refusal::NoLog(key.name.clone()))),
     };
     let end = state.last + 1;
-    let is_replaced = read.created_ms.is_some_and(|created_ms| created_ms != state.created_ms);
+    let is_lost = state.skipped.iter().any(|skipped| (skipped.start + 1..skipped.end).contains(&read.from));
+    let is_replaced = is_lost || read.created_ms.is_some_and(|created_ms| created_ms != state.created_ms);
     let from = match (is_replaced, read.from > end) {
         (false, false) => read.from,
         _ if key.is_mailbox() => 0,
         (true, _) => return Ok(Err(Refusal::Replaced)),
         (false, true) => return Ok(Err(Refusal::BeyondEnd { next: end })),
     };
-    let entries = entries(db, id, (from, MAX_NUMBER), max)?;
+    let mut entries = entries(db, id, (from, MAX_NUMBER), max)?;
+    let mut missed_below = if state.settings.is_compacted { state.trimmed + 1 } else { end };
+    // The entry after skipped numbers gets a page of its own, which says that they were not missed.
+    for skipped in &state.skipped {
+        match entries.binary_search_by_key(&skipped.end, |entry| entry.number) {
+            Ok(0) => {
+                entries.truncate(1);
+                missed_below = missed_below.min(skipped.start);
+            }
+            Ok(at) => entries.truncate(at),
+            Err(_) => {}
+        }
+    }
     let next = entries.last().map_or(end, |last| last.number + 1);
-    let missed_below = if state.settings.is_compacted { state.trimmed + 1 } else { end };
     Ok(Ok(Page { created_ms: state.created_ms, entries, next, missed_below, age_ms: None }))
 }
 

@@ -1,10 +1,10 @@
--- This server's part in the replication: one row, as `Standing` in `store.rs`.
+-- One row: `Standing` in `store.rs`, followed by the position in the Raft group.
 CREATE TABLE standing (
     only INTEGER PRIMARY KEY CHECK (only = 1),
     standing BLOB NOT NULL
 ) STRICT;
 
--- The newest batches, for servers that lack them. The one after the applied position is only proposed.
+-- The newest batches of data format 16. `Store::adopt` empties it.
 CREATE TABLE journal (
     number INTEGER PRIMARY KEY,
     batch BLOB NOT NULL

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meetpoint_logs::Logs;
+use meetpoint_logs::{Logs, Replica};
 use meetpoint_proto::logs::{
     Append, Change, ENTRY_OVERHEAD, GroupSettings, Operation, Reply, Settings, Verdict,
 };
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-use crate::rig::{CLUSTER, LOG, Service, Session, change, create, entries};
+use crate::rig::{CLUSTER, LOG, Session, change, create, entries, lead};
 
 const GROUPS: [&str; 2] = ["a", "b"];
 /// Each entry has a key of one byte and no payload.
@@ -139,8 +139,9 @@ async fn log_and_groups_agree_with_the_model() {
         let [is_compacted, is_kept_until_read, is_small] = [1, 2, 4].map(|bit| seed & bit != 0);
         let max_bytes = is_small.then_some(6 * ENTRY_BYTES);
         let settings = Settings { max_bytes, is_compacted, is_kept_until_read, ..Settings::default() };
-        let service = Service::of(&[0]);
-        let (logs, mut random) = (service.elect(0), ChaCha8Rng::seed_from_u64(seed));
+        let folder = tempfile::tempdir().unwrap();
+        let logs = lead(Replica::new(folder.path()), None);
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
         change(&logs, create(settings.clone())).await;
         let mut session = Session::open(&logs, 1);
         for (reader, group) in (0..).zip(GROUPS) {

@@ -1,154 +1,98 @@
-//! No acknowledged entry is lost or moved, whichever server is killed, replaced or rolled back.
+//! The logs as a replicated store: commands and snapshots give equal copies.
 
-use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_logs::{ChangeError, Logs, Replica};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use meetpoint_logs::{Logs, Replica};
 use meetpoint_proto::logs::{Append, Change, Operation, Outcome, Refusal, Reply, Settings};
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use meetpoint_raft_types::{Replication, Store as _};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 
-use crate::rig::{
-    LOG, OPERATOR, STEP_TIMEOUT, Service, Session, append, change, copy_folder, create, entries,
-};
+use crate::rig::{LOG, Session, append, change, create, entries, lead};
 
-async fn texts(logs: &Logs) -> Vec<String> {
-    entries(logs).await.iter().map(|entry| String::from_utf8_lossy(&entry.payload).into_owned()).collect()
-}
+/// A group that applies each command to all copies.
+struct Copies(Vec<Replica>);
 
-/// Appends until that fails, and reports each acknowledged entry.
-async fn write(logs: Logs, prefix: String, acknowledged: mpsc::UnboundedSender<(u64, String)>) {
-    for text in (0..).map(|count| format!("{prefix}-{count}")) {
-        let Ok(Outcome::Appended { number, .. }) = logs.change(&OPERATOR, append(&text)).await else {
-            return;
-        };
-        acknowledged.send((number, text)).unwrap();
+impl Replication for Copies {
+    fn lead(&self) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn propose(&self, command: Bytes) -> BoxFuture<'_, io::Result<Vec<u8>>> {
+        Box::pin(async move {
+            let mut outcomes = Vec::new();
+            for copy in &self.0 {
+                outcomes.push(copy.apply(b"position".to_vec(), command.clone()).await?);
+            }
+            outcomes.dedup();
+            assert_eq!(outcomes.len(), 1, "all copies decide the same");
+            Ok(outcomes.remove(0))
+        })
+    }
+
+    fn catch_up(&self) -> BoxFuture<'_, io::Result<()>> {
+        self.lead()
+    }
+
+    fn age(&self) -> Option<Duration> {
+        None
     }
 }
 
-/// Each round elects another server while the writers of all earlier leaders go on, and may kill a server in the middle of a batch.
-#[tokio::test(flavor = "multi_thread")]
-async fn acknowledged_entries_outlive_changes_of_the_leader() {
-    let (service, mut random) = (Service::of(&[0, 1, 2]), ChaCha8Rng::seed_from_u64(1));
-    let (sender, mut acknowledgements) = mpsc::unbounded_channel();
-    let (mut logs, mut writers, mut leader) = (service.elect(0), JoinSet::new(), 0);
-    change(&logs, create(Settings::default())).await;
-    for round in 0..20 {
-        change(&logs, append(&format!("round {round}"))).await;
-        for writer in 0..3 {
-            writers.spawn(write(logs.clone(), format!("{round}-{writer}"), sender.clone()));
-        }
-        sleep(Duration::from_micros(random.next_u64() % 20_000)).await;
-        let next = (leader + 1 + random.next_u64() % 2) % 3;
-        let victim = random.next_u64() % 4;
-        if victim < 3 {
-            service.kill(victim).await;
-            service.start(victim);
-        }
-        (leader, logs) = (next, service.elect(next));
-    }
-    change(&logs, append("the end")).await;
-    writers.shutdown().await;
-    let stored = entries(&logs).await;
-    assert!(stored.iter().map(|entry| entry.number).eq(1..=stored.len() as u64), "numbers have no gaps");
-    let by_text: BTreeMap<_, _> = stored.iter().map(|entry| (entry.payload.clone(), entry.number)).collect();
-    assert_eq!(by_text.len(), stored.len(), "no entry is there twice");
-    assert!(acknowledgements.len() > 1);
-    while let Ok((number, text)) = acknowledgements.try_recv() {
-        assert_eq!(by_text.get(text.as_bytes()), Some(&number), "{text}");
-    }
+fn two_copies() -> (tempfile::TempDir, [Replica; 2]) {
+    let folder = tempfile::tempdir().unwrap();
+    let copies = ["a", "b"].map(|name| Replica::new(&folder.path().join(name)));
+    (folder, copies)
 }
 
-/// Servers 0 and 1 have the entry. Then 0 is rolled back and leads again, while 1 is slow to answer: 0 and 2 are a majority without it.
-#[tokio::test(flavor = "multi_thread")]
-async fn leader_with_a_rolled_back_disk_waits_for_the_server_that_has_more() {
-    let service = Service::of(&[0, 1, 2]);
-    // An empty copy counts for no majority, so each follower has to acknowledge a change.
-    service.kill(1).await;
-    let logs = service.elect(0);
-    change(&logs, create(Settings::default())).await;
-    service.start(1);
-    service.kill(2).await;
-    change(&logs, append("before")).await;
-    service.kill(0).await;
-    copy_folder(&service.folder(0), &service.folder(9));
-    service.start(0);
-    change(&service.elect(0), append("only on two disks")).await;
-    service.kill(0).await;
-    service.kill(1).await;
-    copy_folder(&service.folder(9), &service.folder(0));
-    [0, 2].into_iter().for_each(|server| service.start(server));
-    let logs = service.elect(0);
-    sleep(Duration::from_millis(100)).await;
-    service.start(1);
-    change(&logs, append("afterwards")).await;
-    assert_eq!(texts(&logs).await, ["before", "only on two disks", "afterwards"]);
+fn leader_of(copies: &[Replica]) -> Logs {
+    lead(copies[0].clone(), Some(Arc::new(Copies(copies.to_vec()))))
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn servers_that_have_lost_their_copies_wait_for_the_one_that_has_it() {
-    let service = Service::of(&[0, 1, 2]);
-    let logs = service.elect(0);
-    change(&logs, create(Settings::default())).await;
-    change(&logs, append("before")).await;
-    for server in [0, 1, 2] {
-        service.kill(server).await;
-    }
-    for server in [1, 2] {
-        std::fs::create_dir_all(service.folder(server)).unwrap();
-        std::fs::remove_dir_all(service.folder(server)).unwrap();
-        service.start(server);
-    }
-    let logs = service.elect(1);
-    let refusal = async || logs.change(&OPERATOR, create(Settings::default())).await.unwrap_err().to_string();
-    // The first refusals come while the leader still waits for promises.
-    let named = async { while !refusal().await.contains("its copy of the logs is empty") {} };
-    timeout(STEP_TIMEOUT, named).await.expect("the refusal names the cause");
-    service.start(0);
-    change(&logs, append("afterwards")).await;
-    assert_eq!(texts(&logs).await, ["before", "afterwards"]);
-}
-
-/// A single server has no journal, so the others begin with a copy.
-#[tokio::test(flavor = "multi_thread")]
-async fn logs_of_a_single_server_move_to_servers_that_join() {
-    let service = Service::of(&[0]);
-    service.start_as(0, Replica::single(&service.folder(0)));
-    let logs = service.elect(0);
-    change(&logs, create(Settings::default())).await;
-    let large = Change::Append {
+fn large() -> Change {
+    Change::Append {
         log: LOG.to_owned(),
         entry: Append { payload: vec![b'x'; 1 << 20].into(), ..Append::default() },
-    };
-    for entry in [append("first"), large.clone(), large] {
-        change(&logs, entry).await;
     }
-    service.kill(0).await;
-    [1, 2].into_iter().for_each(|server| service.start(server));
-    service.set_voters(&[0, 1, 2]);
-    let early = service.elect(1);
-    let refused = early.change(&OPERATOR, create(Settings::default())).await;
-    assert!(
-        matches!(refused, Err(ChangeError::Refused(Refusal::Unavailable(_)))),
-        "two empty servers begin nothing: {refused:?}"
-    );
+}
 
-    service.start(0);
-    change(&early, append("second")).await;
-    assert_eq!(service.holders(), [0, 1, 2]);
-    service.kill(0).await;
-    let logs = service.elect(2);
-    assert_eq!(change(&logs, append("first")).await, Outcome::Appended { number: 1, is_repeat: true });
-    assert_eq!(texts(&logs).await.iter().map(String::len).collect::<Vec<_>>(), [5, 1 << 20, 1 << 20, 6]);
+/// Copies up to this many parts.
+async fn copy(from: &Replica, to: &Replica, count: usize) -> io::Result<()> {
+    let (sender, mut exported) = mpsc::channel(100);
+    from.export(sender).await.unwrap();
+    let (sender, parts) = mpsc::channel(100);
+    std::iter::from_fn(|| exported.try_recv().ok())
+        .take(count)
+        .for_each(move |part| sender.try_send(part).unwrap());
+    to.import(parts).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_whole_snapshot_replaces_a_copy() {
+    let (_folder, [first, second]) = two_copies();
+    let logs = leader_of(std::slice::from_ref(&first));
+    for each in [create(Settings::default()), append("first"), large(), large()] {
+        change(&logs, each).await;
+    }
+    let other = lead(second.clone(), None);
+    change(&other, create(Settings::default())).await;
+    change(&other, append("its own")).await;
+
+    copy(&first, &second, 3).await.unwrap_err();
+    assert_eq!(entries(&other).await[0].payload, "its own");
+    copy(&first, &second, usize::MAX).await.unwrap();
+    assert_eq!(entries(&other).await, entries(&logs).await);
+    assert_eq!(second.state().await.unwrap(), first.state().await.unwrap());
+    assert_eq!(change(&other, append("first")).await, Outcome::Appended { number: 1, is_repeat: true });
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn request_that_is_repeated_at_the_next_leader_counts_once() {
-    let service = Service::of(&[0, 1, 2]);
-    let logs = service.elect(0);
+    let (_folder, copies) = two_copies();
+    let logs = leader_of(&copies);
     change(&logs, create(Settings::default())).await;
     let ask = || {
         let entry = Append { expected: Some(1), ..Append::default() };
@@ -156,8 +100,8 @@ async fn request_that_is_repeated_at_the_next_leader_counts_once() {
     };
     let first = Ok(Reply::Changed(Outcome::Appended { number: 1, is_repeat: false }));
     assert_eq!(Session::open(&logs, 7).ask(1, ask()).await, first);
-    service.kill(0).await;
-    let logs = service.elect(1);
+
+    let logs = leader_of(&copies[1..]);
     change(&logs, append("between")).await;
     assert_eq!(Session::open(&logs, 7).ask(1, ask()).await, first);
     assert_eq!(

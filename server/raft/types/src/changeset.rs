@@ -2,6 +2,7 @@
 //!
 //! These types are sent and stored in postcard's format, so the order of their fields and variants must not change.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// The changed rows of one transaction, by table.
@@ -32,5 +33,5 @@ pub enum Value {
     /// A `TEXT`.
     Text(String),
     /// A `BLOB`.
-    Blob(Vec<u8>),
+    Blob(Bytes),
 }

@@ -4,14 +4,19 @@
 
 mod changeset;
 mod servers;
+mod store;
 
 use tokio::sync::oneshot;
 
 pub use changeset::{Changeset, TableChanges, Value};
 pub use servers::{ProcessResponse, RemoveError, ServerState};
+pub use store::{Replication, Store, StoreState};
 
 /// The name of the log's file in the folder of the consensus.
 pub const LOG_FILE: &str = "log.db";
+/// The file beside a diverged copy that says what was lost.
+pub const LOSS_NOTE: &str = "loss.txt";
+
 /// The newest migration of the first release that could be one of several servers.
 pub const FIRST_SCHEMA: i64 = 10;
 

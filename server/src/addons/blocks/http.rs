@@ -310,6 +310,7 @@ impl From<BlocksError> for Problem {
                 let code = match &error {
                     DirectoryError::Batch(_) | DirectoryError::Question(_) => ProblemCode::Invalid,
                     DirectoryError::Full { .. } => ProblemCode::DiskFull,
+                    DirectoryError::Unavailable(_) => ProblemCode::NotLeading,
                     _ => ProblemCode::Storage,
                 };
                 if code == ProblemCode::Storage {

@@ -6,6 +6,7 @@ pub(crate) mod service;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_directory::{Directory, Replica, Role};
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 use tracing::{info, warn};
 
@@ -33,17 +34,17 @@ impl App {
     }
 }
 
-/// Creates the block directory. If this server leads, the others replicate it.
+/// Creates the block directory.
 pub(super) fn open(context: &Context<'_>) -> Addon {
-    let led = &context.raft_group.addons.blocks;
-    // Without a leader the server works on a copy of its registry elsewhere, but the block directory stays in its place.
-    let data = led.data.as_deref().unwrap_or(&context.config.data);
-    let blocks = Arc::new(Blocks::new(data, Arc::clone(context.service), context.broker.clone()));
-    if context.raft_group.leaderless_since.is_none() {
-        led.set(&blocks);
-    }
+    let directory = match context.raft_group.addons.blocks.clone() {
+        None => Directory::new(Replica::new(&service::folder(&context.config.data)), Role::Single),
+        Some((replica, _)) if context.raft_group.leaderless_since.is_some() => {
+            Directory::new(replica, Role::Leaderless)
+        }
+        Some((replica, group)) => Directory::new(replica, Role::Leader(group)),
+    };
     Addon {
-        blocks,
+        blocks: Arc::new(Blocks::new(directory, Arc::clone(context.service), context.broker.clone())),
         signatures: http::SignatureCache::default(),
         unsubscribed: http::UnsubscribedPermits::default(),
     }

@@ -1,12 +1,11 @@
 //! The server's use cases for the block directory: access checks, presence of holders, and their order by distance.
 //!
 //! `meetpoint-directory` stores the data, beside the registry. Nodes report it again if it is lost, so it is not part of a backup. The
-//! store is opened with the first report. [`LedBlocks`] gives other servers access to it.
+//! store is opened with the first report.
 
 mod changes;
 mod copies;
 mod health;
-mod led;
 mod peers;
 mod upkeep;
 mod watch;
@@ -16,13 +15,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_broker::{Broker, NotAnnounced, PeerView};
-use meetpoint_directory::{Block, Directory, DirectoryError, RawBatch, Settings};
+use meetpoint_directory::{Block, Directory, DirectoryError, RawBatch};
 use meetpoint_proto::directory::sync::{Answer, Question};
 use meetpoint_proto::directory::{Accepted, AnnouncementError, BlockId};
 use meetpoint_proto::name::NameError;
 use meetpoint_proto::{ClusterName, NodeId};
 use thiserror::Error;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::Semaphore;
 
 use crate::broker_channel::{BrokerHandle, Gone};
 use crate::clock::UnixMs;
@@ -31,7 +30,6 @@ use crate::service::{Service, ServiceError};
 
 pub(crate) use changes::BlockChange;
 pub(crate) use health::{Holding, Rare};
-pub(crate) use led::LedBlocks;
 pub(crate) use peers::{MessageOrigin, Peer};
 pub(crate) use watch::RareWatch;
 
@@ -86,8 +84,7 @@ pub(crate) struct Found {
 
 /// The directory of blocks of all clusters of this server.
 pub(crate) struct Blocks {
-    folder: PathBuf,
-    directory: OnceCell<Directory>,
+    directory: Directory,
     service: Arc<Service>,
     broker: BrokerHandle,
     results: health::ResultCache,
@@ -96,11 +93,10 @@ pub(crate) struct Blocks {
 }
 
 impl Blocks {
-    pub(crate) fn new(data: &Path, service: Arc<Service>, broker: BrokerHandle) -> Self {
-        let folder = folder(data);
+    pub(crate) fn new(directory: Directory, service: Arc<Service>, broker: BrokerHandle) -> Self {
         let (results, comparisons) = (health::ResultCache::default(), Semaphore::new(MAX_COMPARISONS));
         let changes = changes::ChangeFeed::default();
-        Self { folder, directory: OnceCell::new(), service, broker, results, comparisons, changes }
+        Self { directory, service, broker, results, comparisons, changes }
     }
 
     /// Applies a node's batch of updates.
@@ -113,7 +109,7 @@ impl Blocks {
     ) -> Result<Accepted, BlocksError> {
         let name = self.open_to(cluster, Some(node)).await?;
         let updates = self.changes.read(&name, &batch);
-        let accepted = self.open().await?.apply(&name, node, now.unsigned(), batch).await?;
+        let accepted = self.directory.apply(&name, node, now.unsigned(), batch).await?;
         if let Some(updates) = updates {
             self.changes.note(&name, updates, &accepted);
         }
@@ -130,7 +126,7 @@ impl Blocks {
         let name = self.service.cluster(cluster)?.name.clone();
         self.service.node(cluster, &node).await?;
         let _permit = self.comparisons.try_acquire().map_err(|_| BlocksError::Busy)?;
-        Ok(self.open().await?.compare(&name, node, question).await?)
+        Ok(self.directory.catch_up().await?.compare(&name, node, question).await?)
     }
 
     /// Looks up a block, with its holders ordered by their distance from `asker`.
@@ -142,10 +138,7 @@ impl Blocks {
         now: UnixMs,
     ) -> Result<Option<Found>, BlocksError> {
         let name = self.service.cluster(cluster)?.name.clone();
-        let block = match self.existing().await? {
-            Some(directory) => directory.block(&name, id, now.unsigned()).await?,
-            None => None,
-        };
+        let block = self.directory.catch_up().await?.block(&name, id, now.unsigned()).await?;
         let nodes: Vec<NodeId> =
             block.iter().flat_map(|block| &block.holders).map(|holder| holder.node).collect();
         let asked = move |broker: &Broker| {
@@ -179,18 +172,6 @@ impl Blocks {
             self.service.node(cluster, &asker).await?;
         }
         Ok(())
-    }
-
-    async fn open(&self) -> Result<&Directory, DirectoryError> {
-        let open = || async {
-            let folder = self.folder.clone();
-            let opened = tokio::task::spawn_blocking(move || {
-                Directory::open(&folder, Settings::default(), UnixMs::now().unsigned())
-            })
-            .await;
-            opened.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))
-        };
-        self.directory.get_or_try_init(open).await
     }
 }
 

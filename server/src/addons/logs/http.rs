@@ -35,6 +35,9 @@ use crate::service::Actor;
 /// The largest body or WebSocket message with an entry of a log. JSON may spell each character in six bytes, which makes eight
 /// for each byte of a payload in base64.
 const MAX_ENTRY_BYTES: usize = 9 * meetpoint_proto::logs::MAX_PAYLOAD_LEN;
+/// The header of an accepted session that lets a forwarding server answer its reads. That server decodes and encodes the whole session, so
+/// a release that extends the session's types has to rename the header.
+pub(crate) const CLUSTER_KEY_HEADER: &str = "meetpoint-cluster-key";
 
 pub(crate) fn routes() -> Routes {
     let api = OpenApiRouter::new()

@@ -5,23 +5,20 @@
 //! 1. `log.append` adds a request (`sdk/src/logs/requests.rs`), which stays until it is answered, and is repeated in each new session with
 //!    the same id.
 //! 2. `http/session.rs` passes it to `meetpoint-logs`, which queues it. The leader (`leader.rs` of that crate) makes one batch of all
-//!    waiting requests, and writes it to its own disk while a task for each other server sends it there (`leader/followers.rs`).
-//! 3. With a majority the leader applies the batch (`store/apply.rs`), which gives the entry its number, wakes the log's readers, and
-//!    answers. The other servers apply it when they store the next one.
+//!    waiting requests, and proposes it to the logs' Raft group (`server/raft/src/group`).
+//! 3. Once a majority has it, each server applies the batch (`store/apply.rs`), which gives the entry its number and wakes the log's
+//!    readers. The leader answers.
 
-mod http;
+pub(crate) mod http;
 pub(crate) mod metrics;
 mod service;
-pub(crate) mod store;
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use meetpoint_logs::{ChangeError, Logs, Replica, Servers, Single};
-use parking_lot::Mutex;
+use meetpoint_logs::{ChangeError, Logs, Replica};
 use prometheus_client::registry::Registry;
 use tokio::time::sleep;
 use tracing::warn;
@@ -39,8 +36,6 @@ const ORPHAN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// The add-on's state in a running server.
 pub(super) struct Addon {
     logs: Logs,
-    /// The servers that replicate the logs, until the leader's task takes them.
-    servers: Mutex<Option<Arc<dyn Servers>>>,
     node_sessions: http::NodeSessions,
 }
 
@@ -51,18 +46,12 @@ impl App {
 }
 
 pub(super) fn open(context: &Context<'_>) -> Addon {
-    let single = || Replica::single(&context.config.data.join(LOGS_FOLDER));
-    let replica = context.raft_group.addons.logs.clone().unwrap_or_else(single);
+    let (replica, replication) = context.raft_group.addons.logs.clone().unzip();
+    let replica = replica.unwrap_or_else(|| Replica::new(&context.config.data.join(LOGS_FOLDER)));
     Addon {
-        logs: Logs::new(replica, context.config.logs_quota),
-        servers: Mutex::default(),
+        logs: Logs::new(replica, replication, context.config.logs_quota),
         node_sessions: http::NodeSessions::default(),
     }
-}
-
-/// Sets the servers that replicate the logs. It has to be called before the server runs.
-pub(crate) fn set_servers(app: &App, servers: Arc<dyn Servers>) {
-    *app.addons.logs.servers.lock() = Some(servers);
 }
 
 /// Starts the leader of the logs. They are read-only while no server leads.
@@ -72,8 +61,7 @@ pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
         return;
     }
     let logs = app.logs().clone();
-    let servers = app.addons.logs.servers.lock().take().unwrap_or_else(|| Arc::new(Single));
-    let lead = async move { logs.lead(servers).await };
+    let lead = async move { logs.lead().await };
     let halt = app.lifecycle.halt.clone();
     supervisor.spawn("leader of the logs", halt.run_until_cancelled_owned(lead).map(drop));
 }

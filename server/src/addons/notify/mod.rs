@@ -51,6 +51,7 @@ pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
     let sources = Sources {
         broker: app.broker.clone(),
         data: app.addons.notify.data.clone(),
+        troubles: Arc::clone(&app.raft_group.troubles),
         certificates: super::certificate_sources(app),
         is_draining: Box::new(move || drain.is_on()),
     };

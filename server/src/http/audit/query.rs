@@ -5,6 +5,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
+use crate::audit_chain::AuditHead;
 use crate::http::extract::PageQuery;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::service::Action;
@@ -18,8 +19,9 @@ pub(in crate::http) struct AuditQuery {
     /// The maximum number of entries.
     #[param(minimum = 1, maximum = 500, default = 100)]
     limit: Option<u32>,
-    /// `next` of the page before, or the number of an entry; leave it out for the first page.
-    #[param(pattern = "^[0-9]{1,19}$")]
+    /// `next` of the page before, or the number of an entry; leave it out for the first page. `SEQ:HASH` of an entry is refused if a
+    /// restoration has replaced that entry.
+    #[param(pattern = "^[0-9]{1,19}(:[0-9a-f]{64})?$")]
     after: Option<String>,
     /// Only entries of this action.
     #[param(schema_with = action_schema)]
@@ -31,9 +33,14 @@ pub(in crate::http) struct AuditQuery {
 }
 
 impl AuditQuery {
+    /// The entry before the page, if `after` has its hash.
+    pub(super) fn anchor(&self) -> Option<AuditHead> {
+        self.after.as_deref()?.parse().ok()
+    }
+
     /// The page asked for.
     pub(super) fn page(self) -> PageQuery {
-        PageQuery::new(self.limit, self.after)
+        PageQuery::new(self.limit, self.anchor().map(|anchor| anchor.seq.to_string()).or(self.after))
     }
 
     /// The entries asked for.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use meetpoint::Node;
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
 
 use super::Servers;
 
@@ -15,13 +14,7 @@ async fn the_holders_of_a_block_outlive_the_leading_server() {
     let node = holder(&servers).await;
     report(&node, "films/1").await;
     servers.join(2);
-    for server in &servers.running[1..] {
-        let copied = server.process.expect_log("has a copy of the directory of blocks", STEP_TIMEOUT);
-        copied.unwrap_or_else(|error| panic!("{error}"));
-    }
-    // A report that was acknowledged less than a second before may be lost with the server.
     report(&node, "films/2").await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
     servers.running.remove(0).process.kill().expect("SIGKILL");
     for block in ["films%2F1", "films%2F2"] {
         let path = format!("/v1/clusters/default/blocks/{block}");
@@ -32,31 +25,25 @@ async fn the_holders_of_a_block_outlive_the_leading_server() {
     node.leave().await;
 }
 
-/// A server that can't store the directory does not lead while another one can, so the directory is not lost.
+/// A server that can't store the directory does not cause its loss. The directory works whenever both others run.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_server_with_the_block_directory_leads() {
+async fn two_servers_keep_the_directory_that_the_third_cannot_store() {
     let mut servers = Servers::bootstrap();
     servers.join(1);
     let node = holder(&servers).await;
     report(&node, "films/1").await;
-    let copied = |server: &Server| {
-        let copied = server.process.expect_log("has a copy of the directory of blocks", STEP_TIMEOUT);
-        copied.unwrap_or_else(|error| panic!("{error}"));
-    };
-    copied(&servers.running[1]);
     std::fs::create_dir(servers.data(2)).expect("a directory");
     std::fs::write(servers.data(2).join("blocks"), "This is no directory.").expect("a file");
     servers.join(2);
     for (leading, is_killed) in [(0, false), (1, true), (0, true), (1, false)] {
-        let at = servers.running.iter().position(|server| server.http.to_string() == servers.http[leading]);
-        let mut last = servers.running.remove(at.expect("it runs"));
+        let mut last = servers.take(leading);
         let ended = if is_killed { last.process.kill() } else { last.process.terminate() };
         ended.expect("it ends");
+        servers.start(leading, &[]);
+        report(&node, "films/2").await;
         servers.until_all_answer("/v1/clusters/default/blocks/films%2F1", |found| {
             found["holders"][0]["name"] == "alice"
         });
-        servers.start(leading, &[]);
-        copied(servers.running.last().expect("it runs"));
     }
     node.leave().await;
 }

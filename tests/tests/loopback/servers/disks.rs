@@ -8,7 +8,7 @@ use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
 use super::Servers;
 
 /// Copies a data directory.
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status().expect("cp");
     assert!(copied.success());
 }

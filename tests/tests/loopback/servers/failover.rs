@@ -71,7 +71,7 @@ async fn no_acknowledged_change_is_lost_with_the_leading_server() {
 }
 
 /// Runs `servers recover`. Without `--yes` the command asks for confirmation, and gets none.
-fn recover(data: &Path, more: &[&str], code: Option<i32>) {
+pub(super) fn recover(data: &Path, more: &[&str], code: Option<i32>) {
     let mut command = Command::new(meetpoint());
     let output = command.args(["servers", "recover", "--data"]).arg(data).args(more).output();
     let output = output.expect("it runs");

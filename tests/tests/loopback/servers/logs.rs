@@ -100,7 +100,8 @@ async fn backup_has_entries_ids_and_groups() {
     servers.until_all_answer(ORDERS, |log| {
         log["last"] == 2 && log["groups"][0]["behind"] == 1 && log["age_ms"].is_null()
     });
-    assert_eq!((append(&servers, "b"), append(&servers, "c")), (Some(2), Some(3)));
+    assert_eq!(append(&servers, "b"), Some(2));
+    assert!(append(&servers, "c") > Some(3), "the lost number is not given again");
 }
 
 /// An append is given up before the control connection's idle timeout.

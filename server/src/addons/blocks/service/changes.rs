@@ -164,14 +164,14 @@ impl Blocks {
         // The last subscriber may be gone.
         let say = |news| drop(listeners.send(Arc::new(news)));
         for (id, uses) in collected.most_used() {
-            let block = self.open().await?.block(cluster, &id, now).await?;
+            let block = self.directory.block(cluster, &id, now).await?;
             let temperature = block.map_or(0.0, |block| block.temperature);
             if is_notable(temperature, uses) {
                 say(BlockChange::Temperature(id, temperature));
             }
         }
         for id in collected.changed {
-            let block = self.open().await?.block(cluster, &id, now).await?;
+            let block = self.directory.block(cluster, &id, now).await?;
             if let Some(metadata) = block.and_then(|block| block.metadata) {
                 say(BlockChange::Metadata(id, metadata));
             }

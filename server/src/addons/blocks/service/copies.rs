@@ -21,7 +21,7 @@ impl Blocks {
         let is_comparison = !question.ranges.is_empty();
         let permit = is_comparison.then(|| self.comparisons.try_acquire()).transpose();
         let _permit = permit.map_err(|_| BlocksError::Busy)?;
-        Ok(self.open().await?.changed_metadata(&name, question).await?)
+        Ok(self.directory.catch_up().await?.changed_metadata(&name, question).await?)
     }
 
     /// The blocks that were used, for a node of the cluster or a caller with an API token.
@@ -33,6 +33,6 @@ impl Blocks {
         now: UnixMs,
     ) -> Result<TemperatureAnswer, BlocksError> {
         let name = self.open_to(cluster, asker).await?;
-        Ok(self.open().await?.changed_temperatures(&name, question, now.unsigned()).await?)
+        Ok(self.directory.catch_up().await?.changed_temperatures(&name, question, now.unsigned()).await?)
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_broker::{Census, PeerView};
-use meetpoint_directory::{Directory, DirectoryError, Missing};
+use meetpoint_directory::Missing;
 use meetpoint_proto::directory::rarity::RareBlock;
 use meetpoint_proto::directory::{Announcement, BlockId};
 use meetpoint_proto::{ClusterName, NodeId, NodeName};
@@ -106,10 +106,8 @@ impl Blocks {
         let census = self.broker.query(move |broker| broker.census(&name)).await?;
         let active_nodes = census.present;
         let regions = largest(self.regions(cluster, census).await?);
-        let Some(directory) = self.existing().await? else {
-            return Ok(Health { active_nodes, regions, ..Health::default() });
-        };
-        let (totals, present) = self.totals(directory, cluster).await?;
+        let directory = self.directory.catch_up().await?;
+        let (totals, present) = self.totals(cluster).await?;
         let ids = present.keys().copied().collect();
         let rare = directory.missing(cluster, ids, after, MAX_LIMIT as usize + 1).await?;
         let holding = |(node, PeerView { name, said, .. })| {
@@ -152,14 +150,6 @@ impl Blocks {
             }
         }
         Ok(regions)
-    }
-
-    /// The directory, unless no node has ever reported.
-    pub(crate) async fn existing(&self) -> Result<Option<&Directory>, DirectoryError> {
-        if self.directory.initialized() || tokio::fs::try_exists(&self.folder).await.unwrap_or(true) {
-            return self.open().await.map(Some);
-        }
-        Ok(None)
     }
 }
 

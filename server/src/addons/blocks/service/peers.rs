@@ -1,7 +1,6 @@
 //! A cluster's nodes as the directory lists them. A node without a control connection becomes present, and can join, by announcing
 //! itself.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use meetpoint_broker::{ANNOUNCED_FOR, AdmitRequest, AnnouncedNode, Broker, ConnId, Input, PeerView, Stamp};
@@ -116,10 +115,7 @@ impl Blocks {
             }
             rows => rows?,
         };
-        let held = match self.existing().await? {
-            Some(directory) => directory.totals(&name).await?.nodes,
-            None => BTreeMap::new(),
-        };
+        let held = self.directory.catch_up().await?.totals(&name).await?.nodes;
         let ids: Vec<NodeId> = rows.iter().map(|row| row.id).collect();
         let look_up = move |broker: &Broker| -> Vec<Option<PeerView>> {
             ids.iter().map(|id| broker.peer(&name, id)).collect()

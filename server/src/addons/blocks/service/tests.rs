@@ -1,5 +1,6 @@
 //! Tests of the block directory's use cases, with a real registry, directory and broker.
 
+use meetpoint_directory::{Replica, Role};
 use meetpoint_proto::directory::{Batch, Held, Update};
 use serde_json::{Value, json};
 
@@ -11,7 +12,8 @@ use crate::service::Actor;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 fn blocks(rig: &Rig) -> Blocks {
-    Blocks::new(rig.dir.path(), Arc::clone(&rig.service), rig.handle.clone())
+    let directory = Directory::new(Replica::new(&folder(rig.dir.path())), Role::Single);
+    Blocks::new(directory, Arc::clone(&rig.service), rig.handle.clone())
 }
 
 /// Reports that the node with this key has these blocks.
@@ -74,7 +76,7 @@ async fn rare_blocks_are_scanned_once_for_all_callers() {
         blocks.health(rig.cluster.as_str(), None, after).await.unwrap()
     };
     assert_eq!(*ask(None).await, Health::default());
-    assert!(!blocks.folder.exists(), "asking alone makes no store");
+    assert!(!folder(rig.dir.path()).exists(), "asking alone makes no store");
 
     let (_alice, _bob, _carol) = (join(&rig, 1).await, join(&rig, 2).await, join(&rig, 3).await);
     has(&blocks, &rig, 1, &["a", "b", "c"]).await;

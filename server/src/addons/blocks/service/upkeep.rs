@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use meetpoint_broker::PeerView;
-use meetpoint_directory::{Directory, Totals};
+use meetpoint_directory::Totals;
 use meetpoint_proto::{ClusterName, NodeId};
 
 use super::{Blocks, BlocksError};
@@ -19,17 +19,22 @@ const NODES_PER_QUERY: usize = 500;
 impl Blocks {
     /// Removes expired blocks and the directory's temporary records.
     pub(crate) async fn tidy(&self, now: UnixMs) -> Result<(), BlocksError> {
-        let Some(directory) = self.directory.get() else { return Ok(()) };
-        Ok(directory.tidy(now.unsigned()).await?)
+        if !self.directory.needs_upkeep().await {
+            return Ok(());
+        }
+        Ok(self.directory.tidy(now.unsigned()).await?)
     }
 
     /// Forgets the locations of nodes that are gone. Returns how many there were.
     pub(crate) async fn forget_gone(&self, now: UnixMs) -> Result<u64, BlocksError> {
-        let Some(directory) = self.directory.get() else { return Ok(0) };
+        let directory = &self.directory;
+        if !directory.needs_upkeep().await {
+            return Ok(0);
+        }
         let seen_since = now.minus(directory.settings().forget_after);
         let mut forgotten = 0;
-        for cluster in directory.clusters() {
-            let (totals, present) = self.totals(directory, &cluster).await?;
+        for cluster in directory.clusters().await? {
+            let (totals, present) = self.totals(&cluster).await?;
             for node in totals.nodes.into_keys().filter(|node| !present.contains_key(node)) {
                 if self.is_gone(&cluster, &node, seen_since).await? {
                     forgotten += directory.forget(&cluster, node).await?;
@@ -42,10 +47,9 @@ impl Blocks {
     /// A cluster's totals, and the present ones among its holders.
     pub(super) async fn totals(
         &self,
-        directory: &Directory,
         cluster: &ClusterName,
     ) -> Result<(Totals, BTreeMap<NodeId, PeerView>), BlocksError> {
-        let totals = directory.totals(cluster).await?;
+        let totals = self.directory.totals(cluster).await?;
         let nodes: Vec<NodeId> = totals.nodes.keys().copied().collect();
         let mut present = BTreeMap::new();
         for some in nodes.chunks(NODES_PER_QUERY) {

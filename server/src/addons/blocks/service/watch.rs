@@ -72,7 +72,7 @@ impl Blocks {
             return Ok(RareBlock::new(id, 0, 0));
         };
         let wanted = found.block.metadata.and_then(|metadata| metadata.redundancy);
-        let wanted = wanted.unwrap_or(self.open().await?.settings().redundancy);
+        let wanted = wanted.unwrap_or(self.directory.settings().redundancy);
         Ok(RareBlock::new(id, found.holders.len(), wanted))
     }
 }

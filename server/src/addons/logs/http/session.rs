@@ -24,6 +24,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use super::CLUSTER_KEY_HEADER;
 use super::audit::Audited;
 use crate::http::control::NoUpgrade;
 use crate::http::extract::Path;
@@ -43,6 +44,7 @@ pub(super) async fn upgrade(
     log_socket: LogSocket,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
+    let headers = [(CLUSTER_KEY_HEADER, log_socket.caller.cluster.0.to_string())];
     let serve = |socket: WebSocket| {
         let (sink, stream) = socket.split();
         let messages = stream.scan((), |(), message| {
@@ -55,7 +57,7 @@ pub(super) async fn upgrade(
         log_socket.serve(messages, sink.with(|message| ready(Ok::<_, axum::Error>(Message::Binary(message)))))
     };
     match upgrade {
-        Ok(upgrade) => frames::upgrade(upgrade, &app, MAX_MESSAGE_LEN, serve),
+        Ok(upgrade) => (headers, frames::upgrade(upgrade, &app, MAX_MESSAGE_LEN, serve)).into_response(),
         Err(error) => NoUpgrade(error.body_text()).into_response(),
     }
 }

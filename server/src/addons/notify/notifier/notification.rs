@@ -13,6 +13,7 @@ use crate::identity::overdue::OverdueCertificate;
 use crate::service::DEFAULT_CLUSTER;
 use crate::store::pending::Candidate;
 use crate::util::date::{rfc3339, span, utc};
+use crate::warning::Trouble;
 
 /// The subjects that `data` lists. Standard Webhooks recommends bodies below 20 KB.
 const MAX_LISTED: usize = 20;
@@ -92,6 +93,17 @@ impl Content {
             Report::Certificates(all) => {
                 let items = all.iter().map(|one| certificate(now, one));
                 Self::list("certificate.expiring", true, "certificates need attention", items)
+            }
+            Report::Server(name, trouble) => {
+                let (kind, title) = match trouble {
+                    Trouble::DiskHung => ("disk.hung", format!("The disk of server {name} hangs")),
+                    Trouble::Diverged { .. } => {
+                        ("disk.diverged", format!("Server {name} reports lost changes"))
+                    }
+                };
+                let mut data = json!(trouble);
+                data["name"] = json!(name);
+                Self { kind, is_problem: true, title, text: format!("Server {name}: {trouble}."), data }
             }
             Report::Disk { free_bytes } => Self {
                 kind: "disk.low",

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use meetpoint_broker::{Broker, RefusedView};
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
@@ -14,6 +15,7 @@ use crate::service::{COMMAND_METADATA, Service, ServiceError};
 use crate::store::StoreError;
 use crate::store::nodes::NodeRow;
 use crate::store::pending::Candidate;
+use crate::warning::{Trouble, Troubles};
 
 /// Nodes in one query of the registry and of the broker, whose loop waits meanwhile.
 const NODES_PER_QUERY: u32 = 500;
@@ -25,6 +27,7 @@ pub(crate) struct Sources {
     pub(crate) broker: BrokerHandle,
     /// The data directory.
     pub(crate) data: PathBuf,
+    pub(crate) troubles: Arc<Troubles>,
     pub(crate) certificates: Vec<CertificateSource>,
     /// Whether the server sends its nodes away, so that their absence means nothing.
     pub(crate) is_draining: Box<dyn Fn() -> bool + Send + Sync>,
@@ -66,6 +69,8 @@ pub(super) struct Survey {
     pub(super) certificates: Vec<OverdueCertificate>,
     /// `None` if the system does not say.
     pub(super) free_bytes: Option<u64>,
+    /// The troubles of several servers, each with the server's name.
+    pub(super) troubles: Vec<(String, Trouble)>,
 }
 
 impl Sources {
@@ -76,6 +81,7 @@ impl Sources {
             certificates: self.certificates.iter().flat_map(|source| source(now)).collect(),
             // The disk may be slow.
             free_bytes: tokio::task::spawn_blocking(move || free_bytes(&data)).await.ok().flatten(),
+            troubles: self.troubles.of_all.lock().clone(),
             ..Survey::default()
         };
         let clusters: Vec<ClusterName> = service.cache().clusters().keys().cloned().collect();

@@ -20,6 +20,7 @@ use crate::addons::notify::store::Mark;
 use crate::clock::UnixMs;
 use crate::identity::overdue::OverdueCertificate;
 use crate::store::pending::Candidate;
+use crate::warning::Trouble;
 
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -69,6 +70,8 @@ pub(super) enum Report {
     Pending(Vec<(ClusterName, Candidate)>),
     Refused(Vec<Refusal>),
     Certificates(Vec<OverdueCertificate>),
+    /// A trouble of the server with this name.
+    Server(String, Trouble),
     Disk {
         free_bytes: u64,
     },
@@ -137,6 +140,13 @@ impl Watch {
         reports.extend(self.report_refusals(now, settle_time, survey.refusals));
         reports.extend(self.report_certificates(now, survey.certificates));
         reports.extend(survey.free_bytes.and_then(|free| self.report_disk(now, rules, free)));
+        for (server, trouble) in survey.troubles {
+            let subject = match &trouble {
+                Trouble::DiskHung => format!("{DISK}{server}/hung"),
+                Trouble::Diverged { folder, .. } => format!("{DISK}{server}/{folder}"),
+            };
+            reports.extend(self.escalate(now, subject, 0).then_some(Report::Server(server, trouble)));
+        }
         self.marks.retain(|subject, mark| {
             RETENTION.iter().all(|(prefix, time)| !subject.starts_with(prefix) || now < mark.at.plus(*time))
         });
@@ -312,7 +322,7 @@ impl Report {
             Self::Pending(_) => NotifyKind::Pending,
             Self::Refused(_) => NotifyKind::Refused,
             Self::Certificates(_) => NotifyKind::Certificate,
-            Self::Disk { .. } => NotifyKind::Disk,
+            Self::Disk { .. } | Self::Server(..) => NotifyKind::Disk,
         }
     }
 }

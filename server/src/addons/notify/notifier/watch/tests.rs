@@ -257,3 +257,18 @@ fn disk_that_hovers_at_the_limit_is_told_once() {
         rig.check(seconds, expect);
     }
 }
+
+#[test]
+fn each_trouble_of_a_server_is_told_once() {
+    let mut rig = Rig::with(&[]);
+    rig.world.troubles.push(("a".to_owned(), Trouble::DiskHung));
+    rig.check(HOUR_S, &["The disk of server a hangs"]);
+    for folder in ["diverged/1-logs", "diverged/2-logs"] {
+        let copy = Trouble::Diverged { folder: folder.to_owned(), loss: "3 entries were lost".to_owned() };
+        rig.world.troubles.push(("a".to_owned(), copy));
+        rig.restart(1);
+        rig.check(HOUR_S, &["Server a reports lost changes"]);
+        let text = &rig.told.last().unwrap().text;
+        assert!(text.contains(folder) && text.contains("3 entries were lost"), "{text}");
+    }
+}

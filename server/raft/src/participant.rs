@@ -1,0 +1,203 @@
+//! One server's part in one Raft group, that of the registry or that of a store: its openraft instance, and its answers to the others.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use meetpoint_io::file::{create_private_folder, sync_folder};
+use openraft::EntryPayload;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::AppendEntriesRequest;
+use parking_lot::Mutex;
+use tokio::sync::SetOnce;
+use tracing::{error, warn};
+
+use crate::codec::failed;
+use crate::handle::{Raft, state, until_leader};
+use crate::history::History;
+use crate::log::Log;
+use crate::machine::{Machine, Snapshot};
+use crate::network::Network;
+use crate::rpc::{Appended, Request, Response};
+use crate::types::{Confirmed, LogId, Types, Vote, unix_ms};
+
+/// Applied entries that the other servers have lost.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Loss {
+    /// The newest of them.
+    pub(crate) last: LogId,
+    /// The newest entry that the leader has applied.
+    pub(crate) leader_applied: Option<LogId>,
+}
+
+impl Loss {
+    /// Reports the loss, and makes the folder for the former copy of `what`.
+    pub(crate) fn report(&self, diverged: &Path, what: &str) -> io::Result<PathBuf> {
+        let folder = diverged.join(format!("{}-{what}", unix_ms()));
+        let loss = format!(
+            "the other servers went on without the last changes of the {what} that this one had, up to change {}, because disks were \
+             rolled back or lost",
+            self.last.index
+        );
+        error!(loss, copy = %folder.display(), "acknowledged changes were lost");
+        create_private_folder(&folder)?;
+        std::fs::write(folder.join(crate::LOSS_NOTE), loss + "\n")?;
+        folder.ancestors().take(3).try_for_each(sync_folder)?;
+        Ok(folder)
+    }
+}
+
+pub(crate) struct Participant {
+    pub(crate) raft: Raft,
+    pub(crate) network: Network,
+    machine: Machine,
+    /// Counts the append requests, heartbeats included, of all leaders.
+    pub(crate) appends_received: AtomicU64,
+    /// This server has applied all entries that were committed at this time.
+    pub(crate) current_at: Mutex<Option<Instant>>,
+    /// The next such time, and the entry that has to be applied for it.
+    awaited: Mutex<Option<(Instant, LogId)>>,
+    pub(crate) loss: SetOnce<Loss>,
+    /// The last leader whose history was compared with this server's.
+    compared: Mutex<Option<Vote>>,
+}
+
+impl Participant {
+    pub(crate) async fn start(
+        id: u64,
+        config: openraft::Config,
+        network: Network,
+        machine: Machine,
+    ) -> io::Result<Self> {
+        let config = openraft::Config {
+            cluster_name: "meetpoint".to_owned(),
+            // A leader whose disk was rolled back would resume its term, and reuse log ids that the others have for other entries.
+            enable_leader_restore: Some(false),
+            // The leader resends entries that a follower has lost.
+            allow_log_reversion: Some(true),
+            ..config
+        };
+        let config = Arc::new(config.validate().map_err(failed)?);
+        let raft = Raft::new(id, config, network.clone(), machine.log().clone(), machine.clone())
+            .await
+            .map_err(failed)?;
+        network.attach(&raft);
+        // openraft's core answers this, so afterwards the metrics show the state from the disk.
+        raft.is_initialized().await.map_err(failed)?;
+        Ok(Self {
+            raft,
+            network,
+            machine,
+            appends_received: AtomicU64::default(),
+            current_at: Mutex::default(),
+            awaited: Mutex::default(),
+            loss: SetOnce::new(),
+            compared: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn log(&self) -> &Log {
+        self.machine.log()
+    }
+
+    /// Whether this server leads the group, and a majority answers it.
+    pub(crate) fn has_lease(&self) -> bool {
+        self.network.followers.has_leader_lease(&state(&self.raft))
+    }
+
+    /// Waits for openraft to end by itself, for example because its log can't be written.
+    pub(crate) async fn failure(&self) -> io::Error {
+        // Only that end ends this wait.
+        let _ = until_leader(&self.raft, |_| false).await;
+        state(&self.raft).running_state.err().map_or_else(|| failed("the consensus has ended"), failed)
+    }
+
+    pub(crate) async fn shutdown(&self) {
+        if let Err(error) = self.raft.shutdown().await {
+            warn!(%error, "the consensus did not end cleanly");
+        }
+    }
+
+    /// The request for a new leader's history, if that has to precede the answer to this request.
+    pub(crate) fn ask_history(&self, request: &Request) -> Option<Response> {
+        request.leader().filter(|vote| Some(*vote) != *self.compared.lock())?;
+        state(&self.raft).last_applied.max(self.stored()).map(Response::ShowHistory)
+    }
+
+    /// A command that the store has. The store may be ahead of its checkpoint, from which openraft begins.
+    pub(crate) fn stored(&self) -> Option<LogId> {
+        if let Machine::Store(machine) = &self.machine { machine.own(machine.position()) } else { None }
+    }
+
+    async fn compare(&self, vote: Vote, entry: LogId, leader: &History) -> io::Result<Response> {
+        self.log().confirmations.ready().await?;
+        let is_newest = vote.leader_id >= state(&self.raft).vote.leader_id.max(entry.leader_id);
+        if self.log().history(entry).await?.diverges(entry, leader, is_newest) {
+            // Another connection may have found it too.
+            let _ = self.loss.set(Loss { last: entry, leader_applied: leader.applied });
+            return Err(failed("it has applied changes that the leader lacks"));
+        }
+        *self.compared.lock() = Some(vote);
+        Ok(Response::Done)
+    }
+
+    /// Answers the requests that all groups have.
+    pub(crate) async fn answer(&self, request: Request) -> io::Result<Response> {
+        let raft = &self.raft;
+        let confirmations = &self.log().confirmations;
+        match request {
+            Request::Append(rpc) => self.append(*rpc).await,
+            Request::Vote(ballot) | Request::PreVote(ballot) if !confirmations.is_met_by(ballot.last) => {
+                let newest = self.log().newest().await?;
+                Ok(Response::Voted(confirmations.refuse(state(raft).vote, newest)))
+            }
+            Request::Vote(ballot) => {
+                raft.vote(ballot.request(state(raft).vote)).await.map(Response::Voted).map_err(failed)
+            }
+            Request::PreVote(ballot) => {
+                raft.pre_vote(ballot.request(state(raft).vote)).await.map(Response::Voted).map_err(failed)
+            }
+            Request::Lead(rpc) => {
+                raft.handle_transfer_leader(rpc).await.map(|_| Response::Done).map_err(failed)
+            }
+            Request::Confirmed(server) => Ok(confirmations.tell(server, &state(raft))),
+            Request::History { vote, entry, history } => self.compare(vote, entry, &history).await,
+            _ => Err(failed("this group takes no such request")),
+        }
+    }
+
+    async fn append(&self, rpc: AppendEntriesRequest<Types>) -> io::Result<Response> {
+        self.appends_received.fetch_add(1, Ordering::Relaxed);
+        for entry in &rpc.entries {
+            if let Machine::Store(machine) = &self.machine
+                && let EntryPayload::Normal(change) = &entry.payload
+            {
+                machine.store.admit(&change.command())?;
+            }
+        }
+        self.log().confirmations.ready().await?;
+        self.log().confirmations.note_leader(&rpc);
+        let sent = Confirmed::by(&rpc).last;
+        let committed = rpc.leader_commit;
+        let result = self.raft.append_entries(rpc).await.map_err(failed)?;
+        if result.is_ok()
+            && let Some(committed) = committed
+        {
+            let mut awaited = self.awaited.lock();
+            let (at, entry) = *awaited.get_or_insert((Instant::now(), committed));
+            if self.raft.metrics().borrow_watched().last_applied >= Some(entry) {
+                *self.current_at.lock() = Some(at);
+                *awaited = None;
+            }
+        }
+        Ok(Response::Appended(Appended::of(&result, sent)))
+    }
+
+    pub(crate) async fn install(&self, vote: Vote, snapshot: Snapshot) -> io::Result<Response> {
+        self.log().confirmations.ready().await?;
+        let installed = self.raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
+        Ok(Response::Installed(installed.vote))
+    }
+}
