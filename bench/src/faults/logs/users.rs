@@ -75,6 +75,9 @@ impl Users {
         options: impl FnOnce(NewEntry) -> NewEntry,
     ) -> Result<Option<u64>, BenchError> {
         let outcome = log.append(options(NewEntry::new(value.to_le_bytes().to_vec()))).await;
+        if let Err(error @ (LogError::Unknown(_) | LogError::Unavailable(_))) = &outcome {
+            eprintln!("an append has failed: {error}");
+        }
         match outcome {
             Ok(number) => self.note(asked, Action::Appended(Entry { number, value })),
             Err(LogError::Unknown(_)) => self.note(asked, Action::MaybeAppended(value)),
