@@ -146,7 +146,11 @@ impl Replica {
         let inner = self.0.clone();
         blocking(move || {
             let idle = inner.readers.lock().pop();
-            let mut db = idle.map_or_else(|| store::open_reader(&inner.folder), Ok)?;
+            let mut db = match idle.map_or_else(|| store::open_reader(&inner.folder), Ok) {
+                Ok(db) => db,
+                // The writer's connection still works if file descriptors run out, or the files get another owner.
+                Err(error) => return work(&inner.store.blocking_lock().as_ref().ok_or(error)?.db),
+            };
             let result = work(&*db.transaction()?)?;
             inner.readers.lock().push(db);
             Ok(result)

@@ -68,7 +68,7 @@ pub(crate) struct Standing {
 
 /// The connection that writes.
 pub(crate) struct Store {
-    db: Connection,
+    pub(crate) db: Connection,
     folder: PathBuf,
 }
 

@@ -110,3 +110,14 @@ async fn request_that_is_repeated_at_the_next_leader_counts_once() {
         "another writer"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_is_read_although_its_file_opens_no_longer() {
+    let (folder, copies) = two_copies();
+    let logs = leader_of(&copies);
+    change(&logs, create(Settings::default())).await;
+    change(&logs, append("first")).await;
+    std::fs::rename(folder.path().join("b"), folder.path().join("moved")).unwrap();
+    let following = Logs::following(copies[1].clone(), Arc::new(Copies(Vec::new())));
+    assert_eq!(entries(&following).await[0].payload, "first");
+}
