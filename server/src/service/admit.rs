@@ -51,6 +51,7 @@ impl Service {
         let (id, is_open) = (cluster.id, cluster.open_join);
         let not_after_unix_s = now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S;
         let credential = self.credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
+        self.finish_forgetting(id, request.node).await?;
         let request = Arc::new(request);
         if request.is_resumed {
             // The check goes through the write queue, so that it sees every removal that was already

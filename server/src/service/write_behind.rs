@@ -144,6 +144,13 @@ impl Service {
         self.note_node(cluster, id, Timing::AtOnce, |note| note.is_gone = true);
     }
 
+    /// Waits until a node that is to be forgotten is gone. Its join could else enter a group that is queued already, and be undone.
+    pub(super) async fn finish_forgetting(&self, cluster: ClusterId, id: NodeId) -> Result<(), StoreError> {
+        let is_waiting =
+            self.write_behind.waiting.lock().notes.get(&(cluster, id)).is_some_and(|note| note.is_gone);
+        if is_waiting { self.store.write(|_| Box::pin(async { Ok(()) })).await } else { Ok(()) }
+    }
+
     fn note_node(&self, cluster: &ClusterName, id: NodeId, timing: Timing, change: impl FnOnce(&mut Note)) {
         if let Ok(cluster) = self.cluster(cluster.as_str()) {
             self.write_behind.add(&self.store, (cluster.id, id), timing, change);

@@ -362,3 +362,32 @@ async fn paced_notes_are_written_without_a_further_one() {
     };
     tokio::time::timeout(Duration::from_secs(30), written).await.expect("the timer writes it");
 }
+
+#[tokio::test]
+async fn an_ephemeral_node_that_returns_before_it_is_forgotten_stays_registered() {
+    let (service, _dir) = service(EffectiveNetwork::Private).await;
+    let token = token(&service, None, None).await;
+    let ephemeral = || AdmitRequest { ephemeral: true, ..request(1, "returns", &token) };
+    let node = ephemeral().node;
+    service.admit(NOW, ephemeral()).await.unwrap();
+    let (release, released) = tokio::sync::oneshot::channel::<()>();
+    let busy = service.store.post::<(), StoreError, _>(move |_| {
+        Box::pin(async move {
+            released.await.unwrap();
+            Ok(())
+        })
+    });
+    assert!(busy);
+    // Each join gets time to reach the writer's queue.
+    let queued = Duration::from_millis(100);
+    let mut other = Box::pin(service.admit(NOW, request(2, "other", &token)));
+    assert!(tokio::time::timeout(queued, &mut other).await.is_err());
+    service.forget(&CLUSTER.parse().unwrap(), node);
+    let mut again = Box::pin(service.admit(NOW, ephemeral()));
+    assert!(tokio::time::timeout(queued, &mut again).await.is_err());
+
+    release.send(()).unwrap();
+    tokio::try_join!(other, again).unwrap();
+    service.probe(NOW).await.unwrap();
+    assert!(service.node(CLUSTER, &node).await.is_ok());
+}
