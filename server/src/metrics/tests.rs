@@ -157,6 +157,7 @@ fn dashboard_and_alerts_query_exported_metrics() {
                     "meetpoint_leading",
                     "meetpoint_disk_hung",
                     "meetpoint_diverged_copies",
+                    "meetpoint_logs_aside",
                 ]
                 .contains(&name.as_str())
         })
