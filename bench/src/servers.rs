@@ -35,7 +35,7 @@ const SECRET: &str = "a secret of the benchmark alone";
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The flags that coturn's documentation advises for production, with time-limited credentials and no logging.
-pub const COTURN_FLAGS: [&str; 16] = [
+pub const COTURN_FLAGS: [&str; 15] = [
     "-n",
     "--no-cli",
     "--no-tls",
@@ -43,7 +43,6 @@ pub const COTURN_FLAGS: [&str; 16] = [
     "--no-software-attribute",
     "--no-rfc5780",
     "--response-origin-only-with-rfc5780",
-    "--no-stun-backward-compatibility",
     "--no-dynamic-ip-list",
     "--no-dynamic-realms",
     "--no-auth-pings",
