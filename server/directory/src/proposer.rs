@@ -20,7 +20,7 @@ const MAX_COMMANDS_IN_FLIGHT: usize = 2;
 const MAX_COMMAND_CHANGES: usize = 4_096;
 /// The most bytes of reports that share a command for other servers.
 const MAX_PROPOSAL_LEN: usize = 256 << 10;
-/// The same on a single server, where only memory sets a limit.
+/// A single server's limit for one command. Only memory matters there.
 const MAX_LOCAL_LEN: usize = 16 << 20;
 
 type Waiting = (Report, Reply<bool>);

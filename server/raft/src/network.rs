@@ -200,7 +200,8 @@ impl Network {
             sleep(SEARCH_DELAY).await;
             self.search(server).await
         };
-        let (mut at_known, mut elsewhere) = (pin!(at_known), pin!(elsewhere));
+        let mut at_known = pin!(at_known);
+        let mut elsewhere = pin!(elsewhere);
         tokio::select! {
             reached = &mut at_known => match reached {
                 Ok(channel) => Ok(channel),

@@ -32,7 +32,7 @@ pub trait Store: Send + Sync {
     fn admit(&self, command: &[u8]) -> io::Result<()>;
 
     /// Applies a command atomically, and returns its encoded outcome. The result depends only on the stored state and on the command.
-    /// It need not reach stable storage before [`sync`](Self::sync).
+    /// The change need not reach stable storage before [`sync`](Self::sync).
     fn apply(&self, position: Vec<u8>, command: Bytes) -> BoxFuture<'_, io::Result<Vec<u8>>>;
 
     /// Makes the present content the first state of a new group, on stable storage. Called only for a store that exists.
