@@ -24,6 +24,7 @@ use tokio::sync::{SetOnce, watch};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
+use crate::coalesce::Coalescer;
 use crate::codec::failed;
 use crate::handle::state;
 use crate::log::Log;
@@ -78,6 +79,7 @@ pub(crate) struct Group {
     failure: Mutex<Option<(Instant, String)>>,
     /// Why the registry's leader, if that is this server, does not lead the group.
     obstacle: Mutex<Option<(io::ErrorKind, String)>>,
+    reads: Coalescer,
 }
 
 impl Group {
@@ -96,6 +98,7 @@ impl Group {
             instance: watch::Sender::default(),
             failure: Mutex::default(),
             obstacle: Mutex::default(),
+            reads: Coalescer::default(),
         }
     }
 

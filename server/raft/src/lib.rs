@@ -25,6 +25,7 @@
 
 mod accept;
 mod channel;
+mod coalesce;
 mod codec;
 mod confirmations;
 mod consensus;

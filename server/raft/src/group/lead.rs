@@ -199,7 +199,7 @@ impl Replication for Group {
     }
 
     fn catch_up(&self) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async {
+        Box::pin(self.reads.run(async {
             if self.registry.has_lease() {
                 if matches!(*self.obstacle.lock(), Some((io::ErrorKind::Unsupported, _))) {
                     return Err(self.obstacle());
@@ -215,7 +215,7 @@ impl Replication for Group {
                 Response::ReadIndex(index) => instance.applied(index, Some(WAIT_TIMEOUT)).await,
                 answer => Err(answer.refusal()),
             }
-        })
+        }))
     }
 
     fn age(&self) -> Option<Duration> {
