@@ -306,11 +306,13 @@ impl Shared {
         }
     }
 
-    /// Stores the membership certificate, and computes the clock offset from the server's current time.
-    pub(crate) fn set_membership(&self, membership: MembershipCertificate, server_unix_ms: Option<u64>) {
-        let mut state = self.state.lock();
-        state.membership = Some(membership);
-        state.clock_ahead_ms =
+    pub(crate) fn set_membership(&self, membership: MembershipCertificate) {
+        self.state.lock().membership = Some(membership);
+    }
+
+    /// Computes the clock offset from the server's current time.
+    pub(crate) fn set_server_time(&self, server_unix_ms: Option<u64>) {
+        self.state.lock().clock_ahead_ms =
             server_unix_ms.map(|server| crate::clock::unix_ms().cast_signed() - server.cast_signed());
     }
 

@@ -80,8 +80,8 @@ impl Driver {
                 Output::ToIntroducer { peer, message } => self.send_to_introducer(peer, message),
                 Output::ConnectEnded { request, result } => self.connect_ended(request, result),
                 Output::Membership(membership) => {
-                    let server_unix_ms = self.parts.agent.server_unix_ms(Instant::now());
-                    self.parts.shared.set_membership(*membership, server_unix_ms);
+                    self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
+                    self.parts.shared.set_membership(*membership);
                 }
                 Output::Lease { lease, news } => self.lease_news(lease, news),
                 Output::Event(event) => self.publish(event),
@@ -232,6 +232,8 @@ impl Driver {
         use meetpoint_agent::Event as AgentEvent;
         match &event {
             AgentEvent::Joined { .. } => {
+                // A new leader resumes the node without a new certificate.
+                self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
                 self.set_failure(None);
                 self.learn_servers();
                 let server = self.parts.servers.get(self.server).cloned();
