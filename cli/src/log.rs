@@ -43,10 +43,12 @@ pub(crate) fn level(text: &str) -> Result<String, String> {
 }
 
 /// A level alone applies to Meetpoint's own modules; libraries log warnings and errors only. openraft's warnings are dropped: they name
-/// servers by number, and the server logs the same with their names.
+/// servers by number, and the server logs the same with their names. The errors of its interface are also returned to the caller.
 fn directives(text: &str) -> String {
     match text.parse::<LevelFilter>() {
-        Ok(level) if level >= LevelFilter::WARN => format!("warn,openraft=error,meetpoint={text}"),
+        Ok(level) if level >= LevelFilter::WARN => {
+            format!("warn,openraft=error,openraft::raft=off,meetpoint={text}")
+        }
         _ => text.to_owned(),
     }
 }
@@ -114,8 +116,8 @@ mod tests {
             let got = level(text).map(|text| directives(&text)).ok();
             assert_eq!(got.as_deref(), expect, "{text:?}");
         };
-        check("info", Some("warn,openraft=error,meetpoint=info"));
-        check("TRACE", Some("warn,openraft=error,meetpoint=TRACE"));
+        check("info", Some("warn,openraft=error,openraft::raft=off,meetpoint=info"));
+        check("TRACE", Some("warn,openraft=error,openraft::raft=off,meetpoint=TRACE"));
         check("error", Some("error"));
         check("off", Some("off"));
         check("warn,meetpoint_server=debug", Some("warn,meetpoint_server=debug"));

@@ -42,7 +42,9 @@ impl RaftServer {
             shutdown.run_until_cancelled(self.consensus.leader_found()).await;
         };
         Self::serve_until(server, end).await?;
-        info!("a server leads again");
+        if !shutdown.is_cancelled() {
+            info!("a server leads again");
+        }
         std::fs::remove_dir_all(data)?;
         Ok(())
     }
