@@ -7,6 +7,7 @@ use std::{fs, io};
 use bytes::Bytes;
 use fjall::PersistMode;
 use futures_util::future::BoxFuture;
+use meetpoint_io::file::sync_folder;
 use meetpoint_raft_types::StoreState;
 use tokio::sync::{Mutex, Notify, OwnedRwLockReadGuard, RwLock, mpsc};
 
@@ -259,6 +260,5 @@ fn remove(folder: &Path) -> io::Result<()> {
 }
 
 fn sync_parent(folder: &Path) -> io::Result<()> {
-    // Windows can't sync a folder.
-    if cfg!(unix) { fs::File::open(folder.with_file_name("."))?.sync_all() } else { Ok(()) }
+    sync_folder(&folder.with_file_name("."))
 }
