@@ -8,9 +8,10 @@
 //! * [`network`], [`reachability`], [`rules`]: cluster network types, node classes and the rules of admission.
 //! * [`seed`][]: `name@host:port`; [`srv`][]: the order of a domain's servers.
 //! * [`token`], [`secret`], [`join`], [`certificate`]: how a node proves who it is and that it may join.
+//! * [`access`][]: owners, tags, access rules and permits.
 //! * [`vouch`][]: the messages that a seed signs.
 //! * [`meet`][]: how a peer introducer introduces two nodes while no server can be reached.
-//! * [`wire`][]: the control channel's messages; the only types here that derive serde.
+//! * [`wire`][]: the control channel's messages.
 //! * [`directory`][]: which node has which block. [`logs`][]: logs and kept messages.
 //! * [`explain`][]: why two nodes are connected as they are, in a sentence.
 //! * [`text`][]: text as people type and save it; [`shown`][]: secrets hidden in messages; [`number`][]: numbers as other languages
@@ -20,6 +21,7 @@
 //!
 //! The crate has no IO, no storage, and no decision that only one side takes.
 
+pub mod access;
 pub mod addr;
 pub mod certificate;
 pub mod code;

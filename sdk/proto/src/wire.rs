@@ -11,19 +11,22 @@ mod offers;
 pub mod polling;
 mod report;
 mod resumption;
+mod room;
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::access::Permit;
 use crate::code::Code;
 use crate::id::{DialBackNonce, Fingerprint, NodeId, PresenceId, Signature, TicketId};
 use crate::network::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass};
 
 pub use self::digest::FrameDigest;
-pub use self::handshake::{Challenge, Hello, Profile, ProfileError, Proof, Welcome};
+pub use self::handshake::{Challenge, Hello, Pass, Profile, ProfileError, Proof, Welcome};
 pub use self::introduction::{Candidate, CandidateKind, Introduction, PortWindow};
 pub use self::lease::{
     DECISION_LIFE_MS, LEASE_TTL_MS, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState,
@@ -33,6 +36,7 @@ pub use self::lease::{
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
 pub use self::resumption::{PresenceRecord, Resumption};
+pub use self::room::{MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, RoomMember, RoomUpdate};
 
 /// The former name of [`LeaseOperation`].
 #[deprecated = "renamed to `LeaseOperation`"]
@@ -50,7 +54,11 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// Since revision 2 a node takes [`ServerMessage::Resumed`].
 ///
 /// Since revision 3 a node takes [`ServerMessage::Witness`], and ignores a dial-back from an address to which it has sent.
-pub const REVISION: u16 = 3;
+///
+/// Since revision 4 both sides know passes, permits and rooms.
+pub const REVISION: u16 = 4;
+/// The first revision with passes, permits and rooms.
+pub const TAKES_PERMITS: u16 = 4;
 /// The first revision whose nodes can be witnesses, and can be proven reachable by one.
 pub const TAKES_WITNESSES: u16 = 3;
 /// The first revision whose nodes stay connected when another server becomes the leader.
@@ -194,6 +202,29 @@ pub enum ClientMessage {
         /// As in the resumption.
         session: PresenceId,
     },
+    /// Replaces the node's pass. The server answers [`ServerMessage::Certificate`] or [`ServerMessage::PassRefused`].
+    Pass {
+        /// The next pass.
+        pass: Pass,
+    },
+    /// Asks for permits, now and whenever they change, for peers to which the node has paths. An introduction implies this.
+    WatchPermits {
+        /// At most [`PEERS_PER_MESSAGE`].
+        peers: Vec<NodeId>,
+    },
+    /// Enters a room, or changes the node's metadata in it. The server sends all other members, and then [`RoomUpdate::Entered`].
+    EnterRoom {
+        /// The room: a name like a node's, but case-sensitive.
+        room: String,
+        /// As in [`RoomMember`].
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        metadata: BTreeMap<String, String>,
+    },
+    /// Leaves a room.
+    LeaveRoom {
+        /// The room.
+        room: String,
+    },
     /// Goodbye. The server answers [`ServerMessage::Left`].
     Leave,
     /// A message of a newer node. Ignored.
@@ -322,6 +353,27 @@ pub enum ServerMessage {
     Certificate(Box<Renewal>),
     /// This member was removed: paths to it end, introductions to it are refused.
     Revoked(RevocationText),
+    /// The next pass is refused. The former one holds until its end.
+    PassRefused(Refusal),
+    /// The cluster has got access rules, or has none any more. Replaces [`Welcome::has_rules`].
+    Rules {
+        /// Whether it has rules now.
+        has_rules: bool,
+    },
+    /// Replaces the permit for a peer.
+    Permit {
+        /// The peer.
+        peer: NodeId,
+        /// The new permit.
+        permit: Box<Permit>,
+    },
+    /// News about a room.
+    Room {
+        /// The room.
+        room: String,
+        /// The news.
+        update: RoomUpdate,
+    },
     /// Answers leave. The connection closes.
     Left,
     /// The server will shut down, and admits no new nodes. A node that knows another server goes there.

@@ -69,9 +69,23 @@ pub struct Hello {
     /// The node takes a name that the operator has given it, from the welcome's certificate. Servers ignore it in a hello of revision 0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub renamable: bool,
+    /// The node's pass. Servers ignore it in a hello of revision 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pass: Option<Pass>,
     /// The digest of the frame that this message came in.
     #[serde(skip)]
     pub digest: FrameDigest,
+}
+
+/// A JWT by which an application's backend admits a node. Not yet verified.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Pass(pub String);
+
+impl std::fmt::Debug for Pass {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Pass").finish_non_exhaustive()
+    }
 }
 
 /// A node's description of itself, apart from its network.
@@ -230,6 +244,9 @@ pub struct Welcome {
     /// The server is one of several, and serves alone because it reaches no leader. The node's peers may be at the others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaderless: bool,
+    /// The cluster has access rules: a peer may do only what its permit allows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_rules: bool,
     /// The cluster's servers as `name@host:port`, if it has several. At most [`MAX_SEEDS`](crate::secret::channel::MAX_SEEDS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<String>,

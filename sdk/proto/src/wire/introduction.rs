@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 
 use super::CertificateText;
+use crate::access::Permit;
 use crate::id::{TicketId, TicketKey};
 use crate::network::NatBehavior;
 
@@ -50,6 +51,9 @@ pub struct Introduction {
     /// Set for the side that did not ask: the sampled trace of the request (W3C Trace Context).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traceparent: Option<String>,
+    /// Absent if the cluster has no rules, and the peer neither owner nor tags. Only the home server's counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub permit: Option<Box<Permit>>,
 }
 
 /// Ports of an address that the server has observed.

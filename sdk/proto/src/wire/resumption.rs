@@ -31,6 +31,9 @@ pub struct Resumption {
     /// The server serves alone, as in the welcome.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaderless: bool,
+    /// The cluster has access rules, as in the welcome.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_rules: bool,
 }
 
 /// The facts about a member that its node states only when it joins. Records pass between servers, never to nodes.

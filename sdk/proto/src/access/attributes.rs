@@ -1,0 +1,110 @@
+//! What the server attests about a node, and about a pair of nodes.
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::action::{Allowed, matches};
+use crate::name::{Capability, MAX_NAME_LEN};
+
+/// The longest owner: the limit of a subject in OIDC.
+pub const MAX_OWNER_BYTES: usize = 255;
+/// The most tags of a node.
+pub const MAX_TAGS: usize = 16;
+/// The longest pass.
+pub const MAX_PASS_BYTES: usize = 8_192;
+/// The most rooms that a pass names.
+pub const MAX_PASS_ROOMS: usize = 32;
+
+/// A node's owner and tags. They come from its pass, its join token or the operator, never from the node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attributes {
+    /// The user to whom the node belongs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The node's tags.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+}
+
+/// Why attributes are refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum AttributesError {
+    /// The owner is empty or too long, or has a control character.
+    #[error("an owner has 1 to {MAX_OWNER_BYTES} bytes, and no control characters")]
+    Owner,
+    /// There are too many tags, or one is no name.
+    #[error("tags are at most {MAX_TAGS} names of 1 to {MAX_NAME_LEN} letters, digits, '.', '_' or '-'")]
+    Tags,
+}
+
+impl Attributes {
+    /// Checks the bounds, and sorts the tags.
+    ///
+    /// # Errors
+    /// [`AttributesError`]
+    pub fn new(owner: Option<String>, mut tags: Vec<String>) -> Result<Self, AttributesError> {
+        if owner.as_ref().is_some_and(|owner| {
+            !(1..=MAX_OWNER_BYTES).contains(&owner.len()) || owner.contains(char::is_control)
+        }) {
+            return Err(AttributesError::Owner);
+        }
+        if tags.len() > MAX_TAGS || tags.iter().any(|tag| tag.parse::<Capability>().is_err()) {
+            return Err(AttributesError::Tags);
+        }
+        tags.sort();
+        tags.dedup();
+        Ok(Self { owner, tags })
+    }
+
+    /// Whether there is neither an owner nor a tag.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.owner.is_none() && self.tags.is_empty()
+    }
+}
+
+/// What a verified pass grants besides [`Attributes`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PassTerms {
+    /// The rooms that the node may enter. A final `*` stands for any rest.
+    pub rooms: Vec<String>,
+    /// The end of the pass, in seconds since 1970.
+    pub until_unix_s: u64,
+}
+
+impl PassTerms {
+    /// Whether the pass names this room.
+    #[must_use]
+    pub fn has_room(&self, room: &str) -> bool {
+        self.rooms.iter().any(|pattern| matches(pattern, room))
+    }
+}
+
+/// What a node and one peer may do at each other. The default allows nothing, and ends their path.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Permit {
+    /// The peer's owner and tags.
+    #[serde(skip_serializing_if = "Attributes::is_empty")]
+    pub peer: Attributes,
+    /// What the peer may do at this node.
+    #[serde(skip_serializing_if = "Allowed::is_empty")]
+    pub inbound: Allowed,
+    /// What this node may do at the peer.
+    #[serde(skip_serializing_if = "Allowed::is_empty")]
+    pub outbound: Allowed,
+}
+
+impl Permit {
+    /// The permit in a cluster without rules.
+    #[must_use]
+    pub fn unlimited(peer: Attributes) -> Self {
+        Self { peer, inbound: Allowed::all(), outbound: Allowed::all() }
+    }
+
+    /// Whether nothing is allowed in either direction.
+    #[must_use]
+    pub const fn is_denial(&self) -> bool {
+        self.inbound.is_empty() && self.outbound.is_empty()
+    }
+}

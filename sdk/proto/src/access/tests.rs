@@ -1,0 +1,82 @@
+use serde_json::{Value, json};
+
+use super::*;
+
+fn rules(document: Value) -> Result<Rules, DocumentError> {
+    Rules::new(serde_json::from_value(document).unwrap())
+}
+
+fn node(name: &str, owner: Option<&str>, tags: &[&str]) -> Subject {
+    Subject::new(
+        name,
+        Attributes::new(owner.map(Into::into), tags.iter().map(ToString::to_string).collect()).unwrap(),
+    )
+}
+
+#[test]
+fn each_selector_matches_only_its_nodes_and_only_in_one_direction() {
+    let rules = rules(json!({"rules": [
+        {"from": ["*"], "to": ["same-owner"], "allow": ["*"]},
+        {"from": ["*"], "to": ["same-room"], "allow": ["connect"]},
+        {"from": ["tag:ops", "owner:auth0|7"], "to": ["name:DB"], "allow": ["offer:ssh"]},
+    ]}))
+    .unwrap();
+    let db = node("Db", None, &[]);
+    let ops = node("a", None, &["ops"]);
+    let phone = node("b", Some("auth0|7"), &[]);
+    let laptop = node("c", Some("auth0|7"), &[]);
+    let stranger = node("ops", Some("auth0|8"), &["db"]);
+    for (from, to, share_room, expected) in [
+        (&phone, &laptop, true, vec!["*", "connect"]),
+        (&phone, &stranger, false, vec![]),
+        (&phone, &stranger, true, vec!["connect"]),
+        (&phone, &db, false, vec!["offer:ssh"]),
+        (&ops, &db, false, vec!["offer:ssh"]),
+        (&db, &ops, false, vec![]),
+        (&stranger, &db, false, vec![]),
+    ] {
+        assert_eq!(rules.allowed(from, to, share_room).0, expected, "{from:?} {to:?}");
+    }
+}
+
+#[test]
+fn only_a_rule_without_peers_allows_something_at_the_server() {
+    let rules = rules(json!({"rules": [{"from": ["*"], "to": ["*"], "allow": ["*"]}, {"from": ["*"], "allow": ["log-read:news.*"]}]})).unwrap();
+    let allows = |action| rules.allows_at_server(&node("a", None, &[]), action);
+    assert!(allows(Action::LogRead("news.eu")));
+    assert!(!allows(Action::LogRead("newsletter")));
+    assert!(!allows(Action::LogAppend("news.eu")));
+}
+
+#[test]
+fn a_mistake_is_named_with_its_place() {
+    for (rule, place) in [
+        (json!({"from": ["*", "group:x"], "allow": ["*"]}), "from[1]"),
+        (json!({"from": ["same-room"], "allow": ["*"]}), "from[0]"),
+        (json!({"from": ["*"], "to": [], "allow": ["*"]}), "to"),
+        (json!({"from": ["*"], "allow": ["connect"]}), "allow[0]"),
+        (json!({"from": ["*"], "allow": ["lease:a*b"]}), "allow[0]"),
+        (json!({"from": ["*"], "to": ["*"], "allow": ["connect", "lease:a"]}), "allow[1]"),
+        (json!({"from": ["*"], "to": ["*"], "allow": ["cluster:mesages"]}), "allow[0]"),
+    ] {
+        assert_eq!(rules(json!({"rules": [rule]})).unwrap_err().place, format!("rules[0].{place}"));
+    }
+}
+
+#[test]
+fn a_failing_test_refuses_the_document() {
+    let run = |test| {
+        let document =
+            json!({"rules": [{"from": ["*"], "to": ["same-room"], "allow": ["connect"]}], "tests": [test]});
+        rules(document).err().map(|error| error.to_string())
+    };
+    let player = json!({"rooms": ["game"]});
+    assert_eq!(run(json!({"from": player, "to": player, "allow": ["connect"], "deny": ["offer:ssh"]})), None);
+    assert_eq!(
+        run(json!({"from": player, "to": {}, "allow": ["connect"]})).unwrap(),
+        "tests[0].allow[0]: no rule allows connect"
+    );
+    assert!(
+        run(json!({"from": player, "to": player, "deny": ["*"]})).unwrap().ends_with("rules[0] allows it")
+    );
+}
