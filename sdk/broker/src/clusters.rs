@@ -7,14 +7,16 @@ use meetpoint_proto::{ClusterName, Code, EffectiveNetwork};
 
 use crate::Broker;
 use crate::api::{ClusterConfig, ConnId, Site};
-use crate::state::{Cluster, Conn, Phase};
+use crate::state::{Cluster, Conn, GRACE, Phase};
 
 impl Broker {
     /// Adds a cluster or changes one. If its effective network changes all members are judged again, and if only `admit_relayed`
     /// changes, the members that it concerns are.
     pub(crate) fn set_cluster(&mut self, now: Instant, config: ClusterConfig) {
         let Some(cluster) = self.clusters.get_mut(&config.name) else {
-            self.clusters.insert(config.name.clone(), Cluster::new(config));
+            let mut cluster = Cluster::new(config);
+            cluster.access.recovery_until = Some(now + GRACE);
+            self.clusters.insert(cluster.config.name.clone(), cluster);
             return;
         };
         let changed = cluster.config.effective != config.effective;

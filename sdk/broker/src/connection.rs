@@ -82,7 +82,14 @@ impl Broker {
                 let rtt = rtt_us.map(|us| Duration::from_micros(u64::from(us)));
                 self.ticket_result(now, conn, ticket, (outcome, rtt));
             }
-            ClientMessage::PathEnded { peer } => self.path_ended(conn, peer),
+            ClientMessage::PathEnded { peer } => {
+                self.release_watch(now, conn, peer);
+                self.path_ended(conn, peer);
+            }
+            ClientMessage::Pass { pass } => self.next_pass(now, conn, pass),
+            ClientMessage::WatchPermits { peers } => self.watch_permits(now, conn, peers),
+            ClientMessage::EnterRoom { room, metadata } => self.enter_room(now, conn, &room, metadata),
+            ClientMessage::LeaveRoom { room } => self.leave_room(now, conn, &room),
             ClientMessage::BlackHole { peer, drops } => self.note_black_hole(conn, peer, drops),
             ClientMessage::Ping { seq } => self.send(conn, ServerMessage::Pong { seq }),
             ClientMessage::Pong { seq } => self.pong(now, conn, seq),
@@ -160,6 +167,10 @@ impl Broker {
 
     pub(crate) fn shutdown(&mut self, now: Instant) {
         let all: Vec<ConnId> = self.conns.keys().copied().collect();
+        for cluster in self.clusters.values_mut() {
+            // The members meet again at the next server, so none is told that the others have left its rooms.
+            cluster.access.rooms.clear();
+        }
         for conn in all {
             self.close(now, conn, Refusal::new(Code::Shutdown));
         }
@@ -171,7 +182,7 @@ impl Broker {
         for timer in [Timer::Handshake, Timer::Idle, Timer::Ping, Timer::Discovery, Timer::Probation] {
             self.timers.set(timer(conn), None);
         }
-        for timer in [Timer::Certificate, Timer::Liveness] {
+        for timer in [Timer::Certificate, Timer::Liveness, Timer::Backlog] {
             self.timers.set(timer(conn), None);
         }
         let Phase::Member(mut presence) = state.phase else { return };
@@ -182,6 +193,7 @@ impl Broker {
         cluster.witnesses.remove(&conn);
         cluster.members.remove(&presence.node);
         cluster.names.remove(&presence.name, conn);
+        let has_rules = cluster.access.rules.is_some();
         let is_graceful = departure == Departure::Goodbye;
         if presence.report.is_some() && !is_graceful {
             cluster.lost.add(presence.node, presence.name.clone());
@@ -197,12 +209,15 @@ impl Broker {
             self.end_ticket(*ticket);
         }
         let message = ServerMessage::PeerLeft { id: presence.node, silent: departure == Departure::Silent };
-        if presence.announced {
+        if has_rules {
+            self.unlist(conn, &presence, &message);
+        } else if presence.announced {
             self.broadcast(&presence.cluster, conn, &message);
         } else {
             // The member's connections to others may outlast its silence, but not its departure.
             self.notify_connected(&presence, &message);
         }
+        self.end_standing(now, conn, &mut presence);
         let contenders = std::mem::take(&mut presence.contenders);
         self.farewell(now, *presence, is_graceful);
         self.contended_gone(now, contenders);

@@ -20,6 +20,9 @@ const _: () = assert!(PEERS_PER_PAGE <= PEERS_PER_MESSAGE, "a page is a message"
 impl Broker {
     /// Sends a new member the directory, in pages. The member may be in the directory itself.
     pub(crate) fn send_directory(&mut self, conn: ConnId) {
+        if self.has_rules(conn) {
+            return self.update_listing(conn);
+        }
         let Some(name) = self.presence(conn).map(|presence| presence.cluster.clone()) else { return };
         let known = self.clusters.get(&name).and_then(|cluster| cluster.directory.clone());
         let frames = known.unwrap_or_else(|| self.write_directory(&name));
@@ -30,8 +33,7 @@ impl Broker {
         let Some(cluster) = self.clusters.get(name) else { return Vec::new() };
         let presences = cluster.announced.iter().filter_map(|conn| self.presence(*conn));
         let peers: Vec<PeerInfo> = presences.map(Presence::peer_info).collect();
-        let page = |peers: &[PeerInfo]| encode(&ServerMessage::Peers { peers: peers.to_vec() }).into();
-        let frames: Vec<Arc<str>> = peers.chunks(PEERS_PER_PAGE).map(page).collect();
+        let frames = pages(&peers);
         if let Some(cluster) = self.clusters.get_mut(name) {
             cluster.directory = Some(frames.clone());
         }
@@ -40,7 +42,14 @@ impl Broker {
 
     /// Tells all other members about a member, if it is in the directory.
     pub(crate) fn announce(&mut self, conn: ConnId) {
-        let Some(presence) = self.presence(conn).filter(|presence| presence.announced) else { return };
+        let Some((presence, cluster)) = self.with_cluster(conn) else { return };
+        if cluster.access.rules.is_some() && (presence.announced || cluster.siblings(presence).is_some()) {
+            let viewers = cluster.viewers(presence);
+            return self.show_to(conn, viewers);
+        }
+        if !presence.announced {
+            return;
+        }
         let (cluster, message) =
             (presence.cluster.clone(), ServerMessage::Peers { peers: vec![presence.peer_info()] });
         self.broadcast(&cluster, conn, &message);
@@ -55,4 +64,9 @@ impl Broker {
         let sends = others.map(|other| Output::SendFrame { conn: *other, frame: Arc::clone(&frame) });
         self.outputs.extend(sends);
     }
+}
+
+pub(crate) fn pages(peers: &[PeerInfo]) -> Vec<Arc<str>> {
+    let page = |peers: &[PeerInfo]| encode(&ServerMessage::Peers { peers: peers.to_vec() }).into();
+    peers.chunks(PEERS_PER_PAGE).map(page).collect()
 }

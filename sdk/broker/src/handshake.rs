@@ -28,6 +28,7 @@ use crate::api::{
     TokenProof,
 };
 use crate::judge::{Claims, Ruling};
+use crate::passes::check_length;
 use crate::state::{Cluster, Joining, Phase, Presence, Rights, Timer};
 use crate::{Broker, millis};
 
@@ -84,7 +85,8 @@ impl Broker {
     }
 
     fn challenge(&mut self, conn: ConnId, mut hello: Hello, checked: ValidatedHello) {
-        // The transcript of revision 0 covers neither of these.
+        // The transcript of revision 0 covers none of these.
+        hello.pass = hello.pass.filter(|_| hello.revision > 0);
         hello.instance = hello.instance.filter(|_| hello.revision > 0);
         hello.renamable &= hello.revision > 0;
         let ValidatedHello { cluster, name, capabilities } = checked;
@@ -134,6 +136,10 @@ impl Broker {
 
     /// Has the registry check the node's right to join, and store the join.
     pub(crate) fn ask_registry(&mut self, conn: ConnId) {
+        if let Some(state) = self.conns.get_mut(&conn) {
+            // An earlier answer may be outdated.
+            state.attestation = None;
+        }
         let Some(state) = self.conns.get(&conn) else { return };
         let Phase::Admitting(joining) = &state.phase else { return };
         let Rights { admission, visitor_until_unix_s } = joining.rights.clone();
@@ -153,6 +159,7 @@ impl Broker {
             version: joining.hello.version.clone(),
             profile: joining.hello.profile.clone(),
             admission,
+            pass: joining.hello.pass.clone().filter(|_| visitor_until_unix_s.is_none()),
             visitor_until_unix_s,
             name_holder: self.name_holder(joining).map(|holder| holder.node),
             is_resumed: false,
@@ -263,7 +270,8 @@ impl Broker {
             return self.refuse(now, conn, Refusal::new(Code::NotHome));
         };
         let is_public = cluster.config.effective == EffectiveNetwork::Public;
-        let hint = self.hints.of(now, &joining.cluster, source.ip()).filter(|_| is_public);
+        let has_rules = cluster.access.rules.is_some();
+        let hint = self.hints.of(now, &joining.cluster, source.ip()).filter(|_| is_public && !has_rules);
         let welcome = Welcome {
             signature: joining.transcript.sign(Domain::Welcome, &cluster.config.key),
             session: joining.presence,
@@ -277,6 +285,7 @@ impl Broker {
             session_token: resume_token,
             revoked,
             hint,
+            has_rules,
             leases: cluster.config.home.is_none(),
             // The shell adds these, because it has the registry.
             leaderless: false,
@@ -307,6 +316,9 @@ impl Broker {
 
     /// Begins the presence.
     pub(crate) fn enter(&mut self, now: Instant, conn: ConnId, mut presence: Presence, ruling: &Ruling) {
+        self.begin_standing(conn, &mut presence);
+        let name = presence.cluster.clone();
+        let node = presence.node;
         self.end_announced_presence(&presence.cluster, &presence.node, true);
         self.timers.set(Timer::Forget(presence.cluster.clone(), presence.node), None);
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
@@ -335,6 +347,7 @@ impl Broker {
         self.timers.set(Timer::Handshake(conn), None);
         self.timers.set(Timer::Idle(conn), Some(now + self.limits.idle_timeout));
         self.record(conn);
+        self.review_permits_of(now, &name, node, false);
         self.send_directory(conn);
         // A member that gets its class at once is announced with it.
         if ruling.class().is_none() {
@@ -362,7 +375,7 @@ fn check_shown(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refusal> {
     if cluster.home.is_some() && hello.certificate.is_none() {
         return Err(Refusal::new(Code::NotHome));
     }
-    Ok(())
+    hello.pass.as_ref().map_or(Ok(()), check_length)
 }
 
 /// The rights that the registry has to check; none if the node shows none.

@@ -55,6 +55,7 @@ impl Broker {
             peer_rtt_ms: peer.ping.rtt.and_then(|rtt| u32::try_from(millis(rtt)).ok()),
             probe: false,
             traceparent: None,
+            permit: cluster.first_permit(own, peer),
         };
         // If both are reachable, the one that has asked sends.
         let asker_active = !asker.proven_reachable() || target.proven_reachable() || has_fixed_port(asker);
@@ -81,6 +82,8 @@ impl Broker {
             is_blind: asker.behavior.is_none() || target.behavior.is_none(),
             is_target_passive: !target_active,
         };
+        self.watch_introduced(now, asker_conn, record.nodes[1], for_asker.permit.as_deref());
+        self.watch_introduced(now, target_conn, record.nodes[0], for_target.permit.as_deref());
         self.tickets.insert(ticket, record);
         self.note_pair(now, [asker_conn, target_conn], ticket);
         self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.ticket_lifetime));

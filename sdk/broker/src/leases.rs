@@ -9,11 +9,12 @@
 
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::access::Action;
 use meetpoint_proto::wire::{
     LEASE_TTL_MS, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, MAX_DECISION_BYTES,
     MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES, Refusal, ServerMessage,
 };
-use meetpoint_proto::{ClusterName, Code, LeaseName};
+use meetpoint_proto::{ClusterName, Code, LeaseName, NodeId};
 
 use crate::Broker;
 use crate::api::{Author, ConnId, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, Output};
@@ -21,6 +22,8 @@ use crate::state::{Expiry, Timer, Turn};
 
 /// Delay before the registry is asked again to free an expired lease.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Stands for the name of a holder that the asker may not know of.
+const HIDDEN_HOLDER: &str = "hidden";
 
 impl Broker {
     /// A node asks for something about a lease.
@@ -39,6 +42,11 @@ impl Broker {
         if let LeaseOperation::End { take } = ask {
             self.end_lease(conn, request, &cluster_name, &name, take);
             return Ok(());
+        }
+        self.authorize(conn, Action::Lease(name.as_str()))?;
+        if let LeaseOperation::Decide { more, forget, .. } = &ask {
+            let mut names = more.iter().map(|(name, _)| name).chain(forget);
+            names.try_for_each(|name| self.authorize(conn, Action::Lease(name)))?;
         }
         if presence.lease_requests.contains_key(&request) {
             return Err(Refusal::new(Code::BadMessage).detail("the number of this request is in use"));
@@ -131,12 +139,25 @@ impl Broker {
         {
             match turn {
                 Turn::Next(taker) => {
+                    // The rules may have changed while the node waited.
+                    if let Err(refusal) = self.authorize(taker.conn, Action::Lease(name.as_str())) {
+                        self.finish_lease_request(taker.conn, taker.request);
+                        self.send_lease(taker.conn, taker.request, LeaseAnswer::Refused(refusal));
+                        if let Some(cluster) = self.clusters.get_mut(cluster) {
+                            cluster.leases.answered(name);
+                        }
+                        continue;
+                    }
                     let asker = Some((taker.conn, taker.request));
                     self.change_lease(cluster, name, asker, LeaseAct::Take(taker));
                 }
                 Turn::Held(LeaseTaker { conn, request, .. }, holder) => {
                     self.finish_lease_request(conn, request);
-                    let answer = LeaseAnswer::Held { id: holder.node, name: holder.name.to_string() };
+                    let answer = if self.may_know(conn, &holder.node) {
+                        LeaseAnswer::Held { id: holder.node, name: holder.name.to_string() }
+                    } else {
+                        LeaseAnswer::Held { id: NodeId::from_bytes([0; 32]), name: HIDDEN_HOLDER.to_owned() }
+                    };
                     self.send_lease(conn, request, answer);
                 }
             }

@@ -15,6 +15,7 @@
 //! * A **member that no longer passes the rules**, because its cluster or its own network has changed, stays connected and has
 //!   a minute to pass them again.
 //! * A **lease** is a name that at most one node of a cluster holds. The registry says which one, and the broker for how long.
+//! * A **permit** says what two nodes may do at each other. Under rules, a node that a member may not reach looks like none at all.
 //! * A **ticket** is the only way to have two nodes send to each other. It is minted once, for two present members, and
 //!   expires.
 //!
@@ -22,6 +23,8 @@
 //! shell does, since it knows the proxies. It is a crate of its own because a publicly reachable node uses it too, to
 //! introduce its peers while no server can be reached ([`Introducer`]).
 
+mod absence;
+mod access;
 mod announcements;
 mod api;
 mod candidates;
@@ -38,16 +41,21 @@ mod introducer;
 mod judge;
 mod leases;
 mod limits;
+mod listings;
 mod membership;
 mod observations;
+mod pacing;
 mod pairs;
+mod passes;
 mod paths;
+mod permits;
 mod refused;
 mod relayed;
 mod reports;
 mod requests;
 mod resumption;
 mod returns;
+mod rooms;
 mod sites;
 mod source;
 mod state;
@@ -169,7 +177,7 @@ impl Broker {
                 self.refuse(now, conn, Refusal::new(Code::RateLimited).retry_after_ms(millis(wait).max(1)));
             }
             Input::Absent { conn, request, registered, refusal } => {
-                if !registered.is_some_and(|node| self.await_return(now, conn, request, node)) {
+                if !registered.is_some_and(|node| self.await_return(now, conn, request, Some(node))) {
                     self.absent(conn, request, refusal);
                 }
             }
@@ -204,6 +212,14 @@ impl Broker {
             Input::Departed { cluster, node, stamp } => self.departed(now, &cluster, &node, stamp),
             Input::Lease { cluster, name, holder } => self.lease_told(now, cluster, name, holder),
             Input::LeaseChanged { change, result } => self.lease_changed(now, *change, result),
+            Input::Attested { conn, attributes, pass } => self.attested(now, conn, attributes, pass),
+            Input::PassRefused { conn, refusal } => self.pass_refused(conn, refusal),
+            Input::Rules { cluster, rules } => self.set_rules(now, &cluster, rules),
+            Input::Attributes { cluster, node, attributes } => {
+                self.set_attributes(now, &cluster, node, attributes);
+            }
+            Input::LockOut { cluster, owner } => self.lock_out(now, &cluster, &owner),
+            Input::EndPass { cluster, node } => self.expel(now, &cluster, node, Code::BadPass),
             Input::Drain { until } => self.drain(now, until),
             Input::Shutdown => self.shutdown(now),
         }
@@ -217,7 +233,11 @@ impl Broker {
                 Timer::Idle(conn) => self.idle(now, conn),
                 Timer::Ping(conn) => self.ping(now, conn),
                 Timer::Liveness(conn) => self.close(now, conn, Refusal::new(Code::TooSlow)),
-                Timer::Certificate(conn) => self.close(now, conn, Refusal::new(Code::CertificateExpired)),
+                Timer::Certificate(conn) => self.membership_due(now, conn),
+                Timer::Backlog(conn) => self.backlog_due(now, conn),
+                Timer::Grace(cluster, node) => self.end_grace(now, &cluster, node),
+                Timer::Recovery(cluster) => self.review_permits(now, &cluster),
+                Timer::Listings(cluster) => self.update_listings(now, &cluster),
                 Timer::Discovery(conn) => self.discovery_timeout(now, conn),
                 Timer::Probation(conn) => self.probation_timeout(now, conn),
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
@@ -252,6 +272,17 @@ impl Broker {
             Phase::Member(presence) => Some(presence),
             _ => None,
         }
+    }
+
+    fn with_cluster(&self, conn: ConnId) -> Option<(&Presence, &Cluster)> {
+        let presence = self.presence(conn)?;
+        Some((presence, self.clusters.get(&presence.cluster)?))
+    }
+
+    fn with_cluster_mut(&mut self, conn: ConnId) -> Option<(&mut Presence, &mut Cluster)> {
+        let Phase::Member(presence) = &mut self.conns.get_mut(&conn)?.phase else { return None };
+        let cluster = self.clusters.get_mut(&presence.cluster)?;
+        Some((presence.as_mut(), cluster))
     }
 
     /// The STUN server and the relay of another server, if the node has come by way of that.

@@ -15,6 +15,10 @@ const MAX_LIFETIME_S: u64 = 365 * 24 * 60 * 60;
 impl Broker {
     /// Asks the registry for a new certificate, one request at a time. A foreign server makes none.
     pub(crate) fn renew(&mut self, conn: ConnId) {
+        if self.pass_end(conn).is_some() {
+            // Only the next pass prolongs this membership.
+            return;
+        }
         let Some(presence) = self.presence(conn).filter(|presence| !presence.renewing) else { return };
         let (id, cluster, node) = (presence.id, presence.cluster.clone(), presence.node);
         if self.clusters.get(&cluster).is_none_or(|cluster| cluster.config.home.is_some()) {
@@ -35,7 +39,10 @@ impl Broker {
     ) {
         let now_unix_s = self.unix_ms(now) / 1000;
         if not_after_unix_s <= now_unix_s {
-            // The clock was set while the registry was asked, so it is asked again.
+            // The clock was set while the registry was asked, so it is asked again. A pass that has ended meanwhile ends the presence.
+            if self.pass_end(conn).is_some() {
+                self.membership_due(now, conn);
+            }
             return;
         }
         let Some(presence) = self.presence(conn) else { return };
@@ -76,13 +83,14 @@ impl Broker {
         }
     }
 
-    /// The presence ends with the certificate.
+    /// The presence ends with the certificate or the pass.
     pub(crate) fn set_membership_timer(&mut self, now: Instant, conn: ConnId, until_unix_s: u64) {
+        let until_unix_s = until_unix_s.min(self.pass_end(conn).unwrap_or(u64::MAX));
         let left_s = until_unix_s.saturating_sub(self.unix_ms(now) / 1000).min(MAX_LIFETIME_S);
         self.timers.set(Timer::Certificate(conn), Some(now + Duration::from_secs(left_s)));
     }
 
-    /// Ends a removed node's presence, refuses the node from now on, and tells all members, which may have paths to it.
+    /// Ends a removed node's presence, refuses the node from now on, and tells the members that may have paths to it.
     pub(crate) fn revoke(&mut self, now: Instant, name: &ClusterName, node: NodeId, until_unix_s: u64) {
         let Some(cluster) = self.clusters.get(name) else { return };
         // Members accept only revocations that the cluster's key has signed.
@@ -131,8 +139,17 @@ impl Broker {
         self.drop_announcement(now, name, &node, false);
         let (Some(text), Some(cluster)) = (text, self.clusters.get(name)) else { return };
         let message = ServerMessage::Revoked(text);
-        let sends = cluster.members.values().map(|&conn| Output::Send { conn, message: message.clone() });
-        self.outputs.extend(sends);
+        let has_rules = cluster.access.rules.is_some();
+        let has_permits = has_rules || cluster.access.absent.contains_key(&node);
+        let told = if has_rules {
+            cluster.access.watchers(node)
+        } else {
+            cluster.members.values().copied().collect()
+        };
+        self.outputs.extend(told.into_iter().map(|conn| Output::Send { conn, message: message.clone() }));
+        if has_permits {
+            self.deny_absent(now, name, node);
+        }
     }
 
     /// Lets a removed node come back. Members that know the revocation refuse certificates from before it until they join

@@ -79,8 +79,14 @@ impl MemberReports {
 }
 
 impl Broker {
-    /// Stores a member's report on the others.
-    pub(crate) fn members_reported(&mut self, conn: ConnId, reported: MemberReport) {
+    /// Stores a member's report on the others. Its word about strangers does not count.
+    pub(crate) fn members_reported(&mut self, conn: ConnId, mut reported: MemberReport) {
+        if self.has_rules(conn) {
+            reported.truncate();
+            for nodes in [&mut reported.suspect, &mut reported.parted, &mut reported.dead] {
+                nodes.retain(|node| self.may_know(conn, node));
+            }
+        }
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.report = Some(Arc::new(Report::new(presence.node, reported)));
     }

@@ -4,13 +4,13 @@
 //! which they can be reached. Each event that may help (a join, an observed or relayed address) retries it.
 //!
 //! If the peer is not present and the node does not want to wait, the registry is asked whether there is a node of this name, so
-//! that a typing error is told as such.
+//! that a typing error is told as such. Under rules it is not asked: absent, forbidden and unknown peers get the same answer.
 
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::{Refusal, ServerMessage};
-use meetpoint_proto::{Code, EffectiveNetwork};
+use meetpoint_proto::{Code, EffectiveNetwork, NodeId};
 
 use crate::api::{ConnId, Output};
 use crate::introduce::Cause;
@@ -60,6 +60,7 @@ impl Broker {
                 self.introduce(now, conn, target, Cause::Asked(request));
             }
             Err(Obstacle::Absent) if wait => self.park(conn, request, &peer),
+            Err(Obstacle::Absent) if self.has_rules(conn) => self.conceal(now, conn, request, &peer),
             Err(Obstacle::Absent) => self.search(conn, request, peer),
             Err(Obstacle::Refused(code)) => self.fail(conn, request, code),
             Err(Obstacle::NoCandidates) => {
@@ -89,10 +90,11 @@ impl Broker {
         let target = self.presence(target_conn).ok_or(Obstacle::Absent)?;
         // A node of an earlier release refuses to meet a peer whose name is not written as it has asked for it.
         let is_other_spelling = is_same_name(peer, target.name.as_str()) && peer != target.name.as_str();
-        if asker.instance.is_none() && is_other_spelling {
+        if (asker.instance.is_none() && is_other_spelling) || !cluster.may_ask(asker, target) {
             return Err(Obstacle::Absent);
         }
-        if !self.has_room(asker, target) {
+        let has_watches = cluster.has_watch_for(asker, target) && cluster.has_watch_for(target, asker);
+        if !has_watches || !self.has_room(asker, target) {
             return Err(Obstacle::Refused(Code::TooManyIntroductions));
         }
         let effective = cluster.config.effective;
@@ -132,9 +134,31 @@ impl Broker {
         self.outputs.push_back(Output::Search { conn, request, cluster, peer });
     }
 
+    /// Answers for an absent or forbidden peer. A node that comes from an earlier broker first waits for the others.
+    fn conceal(&mut self, now: Instant, conn: ConnId, request: u32, peer: &str) {
+        let is_returning = self.presence(conn).is_some_and(|presence| presence.access.is_returning);
+        if is_returning && self.await_return(now, conn, request, self.watched_peer(conn, peer)) {
+            self.park(conn, request, peer);
+        } else {
+            self.fail(conn, request, self.absence_code(conn, peer));
+        }
+    }
+
+    fn absence_code(&self, conn: ConnId, peer: &str) -> Code {
+        let is_known = !self.has_rules(conn) || self.watched_peer(conn, peer).is_some();
+        if is_known { Code::PeerOffline } else { Code::UnknownPeer }
+    }
+
+    fn watched_peer(&self, conn: ConnId, peer: &str) -> Option<NodeId> {
+        let node: NodeId = peer.parse().ok()?;
+        self.presence(conn)?.access.watched.contains_key(&node).then_some(node)
+    }
+
     /// There is no such node, or it is away.
     pub(crate) fn absent(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
         if self.take_request(conn, request) {
+            // The cluster may have got rules while the registry was asked.
+            let refusal = if self.has_rules(conn) { Refusal::new(Code::UnknownPeer) } else { refusal };
             self.send(conn, ServerMessage::ConnectFailed { request, refusal });
         }
     }
@@ -154,7 +178,8 @@ impl Broker {
         let is_absent = |peer| matches!(self.find_pair(now, conn, peer), Err(Obstacle::Absent));
         match asked {
             Some(Request { peer, wait: false }) if is_absent(peer) => {
-                self.fail(conn, request, Code::PeerOffline);
+                let code = self.absence_code(conn, peer);
+                self.fail(conn, request, code);
             }
             _ => self.fail(conn, request, Code::NoCandidates),
         }

@@ -63,6 +63,7 @@ impl Broker {
             version: String::new(),
             profile: Profile::default(),
             admission: None,
+            pass: None,
             visitor_until_unix_s: is_visitor.then_some(presence.certificate.not_after_unix_s),
             name_holder: None,
             is_resumed: true,
@@ -122,6 +123,7 @@ impl Broker {
         let (now_unix_ms, until_unix_s) = (self.unix_ms(now), presence.certificate.not_after_unix_s);
         let ruling = Ruling::new(&cluster.config, source, &Claims::from(presence));
         let effective = cluster.config.effective;
+        let has_rules = cluster.access.rules.is_some();
         let stun = self.stun_access(conn, cluster, credential);
         let is_hindered = until_unix_s <= now_unix_ms / 1000
             || cluster.is_revoked(&presence.node, until_unix_s)
@@ -133,8 +135,15 @@ impl Broker {
             // The cluster became PUBLIC while the registry was asked.
             || (effective == EffectiveNetwork::Public && stun.is_none());
         let revoked = self.clusters.get_mut(&presence.cluster)?.newest_revocations(now_unix_ms / 1000);
-        let resumption =
-            Resumption { session: presence.id, effective, now_unix_ms, stun, revoked, leaderless: false };
+        let resumption = Resumption {
+            session: presence.id,
+            effective,
+            now_unix_ms,
+            stun,
+            revoked,
+            leaderless: false,
+            has_rules,
+        };
         (!is_hindered).then_some((resumption, ruling))
     }
 

@@ -36,15 +36,21 @@ impl Broker {
         }
     }
 
-    /// Lets a request wait for a registered node. False if that is not expected back.
-    pub(crate) fn await_return(&mut self, now: Instant, conn: ConnId, request: u32, node: NodeId) -> bool {
+    /// Lets a request wait for a node, whose key may be unknown. False if that is not expected back.
+    pub(crate) fn await_return(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        request: u32,
+        node: Option<NodeId>,
+    ) -> bool {
         let asker = self.presence(conn).filter(|asker| asker.requests.contains_key(&request));
         let (Some(asker), Some(Returns { until, left })) = (asker, &self.returns) else { return false };
-        if *until <= now || left.contains(&(asker.cluster.clone(), node)) {
+        if *until <= now || node.is_some_and(|node| left.contains(&(asker.cluster.clone(), node))) {
             return false;
         }
         self.timers.set(Timer::Request(conn, request), Some(*until));
-        self.outputs.push_back(Output::Awaited { node });
+        self.outputs.extend(node.map(|node| Output::Awaited { node }));
         true
     }
 }

@@ -1,6 +1,8 @@
 //! The broker's state: connections, members, clusters and tickets.
 
+mod access;
 mod announced;
+mod backlog;
 mod cluster;
 mod leases;
 mod names;
@@ -20,6 +22,7 @@ use meetpoint_proto::{Capability, ClusterName, LeaseName, NodeId, NodeName, Pres
 
 use crate::api::{AdmissionProof, ConnId, Site};
 
+pub(crate) use access::{AbsentNode, Attestation, GRACE, RoomEntry, Standing, Watch};
 pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
 pub(crate) use cluster::Cluster;
 pub(crate) use leases::{Expiry, Turn};
@@ -40,12 +43,21 @@ pub(crate) struct Conn {
     /// A server holds the connection beyond the end of this broker.
     pub(crate) is_resumable: bool,
     pub(crate) last_heard: Instant,
+    pub(crate) attestation: Option<Box<Attestation>>,
     pub(crate) phase: Phase,
 }
 
 impl Conn {
     pub(crate) fn new(now: Instant, source: SocketAddr, phase: Phase) -> Self {
-        Self { source, site: None, polls: false, is_resumable: false, last_heard: now, phase }
+        Self {
+            source,
+            site: None,
+            polls: false,
+            is_resumable: false,
+            last_heard: now,
+            attestation: None,
+            phase,
+        }
     }
 }
 
@@ -126,6 +138,14 @@ pub(crate) enum Timer {
     Probation(ConnId),
     Request(ConnId, u32),
     Ticket(TicketId),
+    /// More permits and room updates may be sent.
+    Backlog(ConnId),
+    /// The grace period after a node's last presence ends.
+    Grace(ClusterName, NodeId),
+    /// The nodes of an earlier broker have had their time to come back.
+    Recovery(ClusterName),
+    /// The next listings follow new rules.
+    Listings(ClusterName),
     /// A lease may be over.
     Lease(ClusterName, LeaseName),
     /// An ephemeral node has not come back.

@@ -52,6 +52,10 @@ impl Broker {
 
     /// The messages to members, which the random nonce chooses.
     fn by_members(&self, cluster: &Cluster, conn: ConnId, run: DialBackRun) -> Vec<Output> {
+        if cluster.access.rules.is_some() {
+            // The node and its witness would learn each other's address.
+            return Vec::new();
+        }
         let DialBackRun { nonce, to } = run;
         let [high, low, ..] = *nonce.as_bytes();
         let count = cluster.witnesses.len();

@@ -6,6 +6,7 @@
 mod action;
 mod attributes;
 mod document;
+mod rule_set;
 mod rules;
 mod selector;
 #[cfg(test)]
@@ -16,5 +17,5 @@ pub use attributes::{
     Attributes, AttributesError, MAX_OWNER_BYTES, MAX_PASS_BYTES, MAX_PASS_ROOMS, MAX_TAGS, PassTerms, Permit,
 };
 pub use document::{Document, DocumentError, MAX_RULES, Rule, Test, TestNode};
-pub use rules::{Rules, Subject};
+pub use rules::{Matches, Rules, Subject};
 pub use selector::Selector;

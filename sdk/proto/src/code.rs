@@ -165,6 +165,18 @@ codes! {
     BadCertificate = "bad_certificate", "the certificate is not the wanted member's, or not signed by the cluster's key; check that both nodes are in the same cluster, and their clocks";
     /// The ticket ended without a direct path.
     NoPath = "no_path", "the NATs between the two nodes allow no direct path, and no relay was available; have the operator start the relay (`relay-ip`)";
+    /// The pass is not valid for this node and cluster.
+    BadPass = "bad_pass", "the pass is not valid for this node and cluster; check its claims, and that its issuer and key are registered (`meetpoint issuers list`)";
+    /// The pass has ended. The node may come back with a new one.
+    PassExpired = "pass_expired", "the pass has expired; the node asks its backend for a new one. If that is refused too, compare the clocks of backend and server";
+    /// The operator has locked out the node's owner.
+    LockedOut = "locked_out", "the node's owner is locked out; only the operator can let the owner in again (`meetpoint users unlock`)";
+    /// Neither a rule nor the node's pass allows the action.
+    AccessDenied = "access_denied", "neither an access rule nor the node's pass allows this; ask the operator for a rule (`meetpoint rules show`), or the backend for another pass";
+    /// The room has as many members as it may.
+    RoomFull = "room_full", "the room has 1,000 members, which is the limit; wait until one leaves, or use another room";
+    /// The node is in as many rooms as it may.
+    TooManyRooms = "too_many_rooms", "the node is in 32 rooms, which is the limit; leave one first";
 }
 
 impl fmt::Display for Code {

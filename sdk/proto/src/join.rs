@@ -138,7 +138,7 @@ fn members(hello: &Hello, challenge: &Challenge) -> Vec<u8> {
     // Both sides write the same struct with the same library, whatever white space travelled. A member that a later
     // revision adds is to be left out here, as the revision is; and a server then has to ignore it in a hello of
     // revision 0, since no signature covers it.
-    let known = Hello { revision: 0, instance: None, renamable: false, ..hello.clone() };
+    let known = Hello { revision: 0, instance: None, renamable: false, pass: None, ..hello.clone() };
     field(&mut body, &serde_json::to_vec(&known).unwrap_or_default());
     if let Some(server_key) = &challenge.server_key {
         field(&mut body, server_key.as_bytes());

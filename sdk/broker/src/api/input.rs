@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ed25519_dalek::SigningKey;
+use meetpoint_proto::access::{Attributes, PassTerms, Rules};
 use meetpoint_proto::directory::Announcement;
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::wire::{
@@ -265,6 +266,52 @@ pub enum Input {
         change: Box<LeaseChange>,
         /// The result.
         result: Result<LeaseChanged, Code>,
+    },
+    /// Directly precedes [`Input::Admitted`] if the node has attributes or a pass, and the [`Input::Renewed`] of a next pass.
+    Attested {
+        /// The connection.
+        conn: ConnId,
+        /// The node's owner and tags.
+        attributes: Attributes,
+        /// The terms of its pass.
+        pass: Option<PassTerms>,
+    },
+    /// Answers [`Output::RenewPass`]: the former pass holds until its end.
+    PassRefused {
+        /// The connection.
+        conn: ConnId,
+        /// The reason.
+        refusal: Refusal,
+    },
+    /// A cluster's access rules: directly after its first [`Input::Cluster`], and whenever they change.
+    Rules {
+        /// The cluster.
+        cluster: ClusterName,
+        /// `None`: every node may reach every other.
+        rules: Option<Arc<Rules>>,
+    },
+    /// The operator has changed a node's attributes.
+    Attributes {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The node.
+        node: NodeId,
+        /// The node's owner and tags.
+        attributes: Attributes,
+    },
+    /// The nodes of an owner lose their presences and permits. The registry refuses their next joins.
+    LockOut {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The owner.
+        owner: String,
+    },
+    /// A node's pass no longer counts: the node loses its presence and its permits.
+    EndPass {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The node.
+        node: NodeId,
     },
     /// The server will shut down. All members are told, so that they can go to another server.
     Drain {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use meetpoint_proto::id::{DialBackNonce, Mac, ResumeToken, SecretId, TokenId};
 use meetpoint_proto::join::Transcript;
-use meetpoint_proto::wire::{PresenceRecord, Profile, ServerMessage};
+use meetpoint_proto::wire::{Pass, PresenceRecord, Profile, ServerMessage};
 use meetpoint_proto::{
     ClusterName, Evidence, NetworkClass, NetworkType, NodeId, NodeName, PresenceId, SeedName, Signature,
 };
@@ -57,6 +57,33 @@ pub enum Output {
         cluster: ClusterName,
         /// The node.
         node: NodeId,
+    },
+    /// Verify a member's next pass, and answer with [`Input::Attested`] and [`Input::Renewed`], or with [`Input::PassRefused`].
+    RenewPass {
+        /// The connection.
+        conn: ConnId,
+        /// The cluster.
+        cluster: ClusterName,
+        /// The node.
+        node: NodeId,
+        /// The member's presence.
+        presence: PresenceId,
+        /// The next pass.
+        pass: Pass,
+    },
+    /// Have all relays stop passing packets between two members. This may be repeated.
+    Unpair {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The members' presences.
+        presences: [PresenceId; 2],
+    },
+    /// Have all relays end the allocations of a node that has lost its right to be a member.
+    EndAllocations {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The node's present or last presence.
+        presence: PresenceId,
     },
     /// The cluster has become effectively PUBLIC or has other seeds, and this member needs a STUN credential: answer with
     /// [`Input::Credential`].
@@ -145,6 +172,8 @@ pub struct AdmitRequest {
     pub profile: Profile,
     /// `None`: the cluster is open, or this is a foreign server.
     pub admission: Option<AdmissionProof>,
+    /// The node's pass, which is not verified yet.
+    pub pass: Option<Pass>,
     /// Set at a foreign server: until when the node is a member, in seconds since 1970. Nothing is to be stored.
     pub visitor_until_unix_s: Option<u64>,
     /// The present holder of the name, if that is another node.

@@ -7,6 +7,7 @@ use meetpoint_proto::NodeId;
 use meetpoint_proto::name::folded_name;
 use meetpoint_proto::wire::{MAX_REVOCATIONS, RevocationText};
 
+use super::access::ClusterAccess;
 use super::announced::Announced;
 use super::leases::Leases;
 use super::names::Names;
@@ -18,6 +19,7 @@ use crate::api::{ClusterConfig, ConnId, Seeds};
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) config: ClusterConfig,
+    pub(crate) access: ClusterAccess,
     pub(crate) seeds: Seeds,
     /// Publicly reachable members that can send dial-backs.
     pub(crate) witnesses: BTreeSet<ConnId>,
@@ -45,6 +47,7 @@ impl Cluster {
     pub(crate) fn new(config: ClusterConfig) -> Self {
         Self {
             config,
+            access: ClusterAccess::default(),
             seeds: Seeds::default(),
             witnesses: BTreeSet::new(),
             members: BTreeMap::new(),
@@ -67,6 +70,10 @@ impl Cluster {
             && *until_s <= now_unix_s
         {
             self.forget_first_revocation();
+        }
+        if self.access.rules.is_some() {
+            // They would name strangers. Permits end the paths to removed nodes.
+            return Vec::new();
         }
         self.revocations.values().rev().flatten().take(MAX_REVOCATIONS).cloned().collect()
     }

@@ -13,6 +13,8 @@ use meetpoint_proto::{
     PresenceId, Reachability, TicketId, addr,
 };
 
+use super::access::MemberAccess;
+use super::backlog::Backlog;
 use super::paths::PathReports;
 use super::reports::Report;
 use crate::api::{ConnId, PresenceView};
@@ -89,6 +91,8 @@ pub(crate) struct Presence {
     pub(crate) lease_requests: BTreeMap<u32, LeaseName>,
     pub(crate) requested: BTreeSet<TicketId>,
     pub(crate) targeted: BTreeSet<TicketId>,
+    pub(crate) access: MemberAccess,
+    pub(crate) backlog: Backlog,
     pub(crate) paths: PathReports,
     /// The node's report on the other members, if it runs the cluster layer.
     pub(crate) report: Option<Arc<Report>>,
@@ -223,6 +227,8 @@ impl Presence {
             lease_requests: BTreeMap::new(),
             requested: BTreeSet::new(),
             targeted: BTreeSet::new(),
+            access: MemberAccess::default(),
+            backlog: Backlog::default(),
             paths: PathReports::default(),
             report: None,
             offers: Arc::default(),

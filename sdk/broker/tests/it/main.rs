@@ -1,5 +1,6 @@
 //! Black-box tests of the broker: messages of nodes and times in, outputs out.
 
+mod access;
 mod announcements;
 mod broker;
 mod contention;
@@ -15,6 +16,7 @@ mod reports;
 mod resumption;
 mod returns;
 mod rig;
+mod rooms;
 mod sites;
 mod versions;
 mod windows;

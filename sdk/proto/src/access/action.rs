@@ -105,7 +105,7 @@ impl fmt::Display for Action<'_> {
 }
 
 /// Patterns of actions. The default allows nothing.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Allowed(pub Vec<String>);
 

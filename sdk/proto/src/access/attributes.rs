@@ -16,7 +16,7 @@ pub const MAX_PASS_BYTES: usize = 8_192;
 pub const MAX_PASS_ROOMS: usize = 32;
 
 /// A node's owner and tags. They come from its pass, its join token or the operator, never from the node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Attributes {
     /// The user to whom the node belongs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,7 +81,7 @@ impl PassTerms {
 }
 
 /// What a node and one peer may do at each other. The default allows nothing, and ends their path.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Permit {
     /// The peer's owner and tags.

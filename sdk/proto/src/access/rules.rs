@@ -1,12 +1,13 @@
-//! The evaluation of access rules. They are indexed by selector, so a decision looks only at rules that can match.
+//! The evaluation of access rules. They are indexed by selector, and a decision intersects two bit sets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{each, parse_action};
+use super::rule_set::RuleSet;
 use super::{Action, Allowed, Attributes, Document, DocumentError, Selector, Test, TestNode};
 
 /// A node as the rules see it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Subject {
     name: String,
     attributes: Attributes,
@@ -19,6 +20,11 @@ impl Subject {
         Self { name: name.to_ascii_lowercase(), attributes }
     }
 
+    /// Replaces the node's owner and tags.
+    pub fn set_attributes(&mut self, attributes: Attributes) {
+        self.attributes = attributes;
+    }
+
     /// The node's owner and tags.
     #[must_use]
     pub const fn attributes(&self) -> &Attributes {
@@ -26,35 +32,44 @@ impl Subject {
     }
 }
 
-/// The numbers of the rules that have each selector, in ascending order.
+/// The rules that select a node. They count only for the [`Rules`] that have found them.
+#[derive(Debug, Default)]
+pub struct Matches {
+    owner: Option<String>,
+    from: RuleSet,
+    to: RuleSet,
+}
+
+/// The rules that have each selector.
 #[derive(Debug, Default)]
 struct Index {
-    any: Vec<usize>,
-    same_owner: Vec<usize>,
-    same_room: Vec<usize>,
-    tags: BTreeMap<String, Vec<usize>>,
-    owners: BTreeMap<String, Vec<usize>>,
-    names: BTreeMap<String, Vec<usize>>,
+    any: RuleSet,
+    same_owner: RuleSet,
+    same_room: RuleSet,
+    tags: BTreeMap<String, RuleSet>,
+    owners: BTreeMap<String, RuleSet>,
+    names: BTreeMap<String, RuleSet>,
 }
 
 impl Index {
     fn insert(&mut self, selector: Selector, rule: usize) {
         match selector {
-            Selector::Any => self.any.push(rule),
-            Selector::SameOwner => self.same_owner.push(rule),
-            Selector::SameRoom => self.same_room.push(rule),
-            Selector::Tag(tag) => self.tags.entry(tag).or_default().push(rule),
-            Selector::Owner(owner) => self.owners.entry(owner).or_default().push(rule),
-            Selector::Name(name) => self.names.entry(name).or_default().push(rule),
+            Selector::Any => self.any.insert(rule),
+            Selector::SameOwner => self.same_owner.insert(rule),
+            Selector::SameRoom => self.same_room.insert(rule),
+            Selector::Tag(tag) => self.tags.entry(tag).or_default().insert(rule),
+            Selector::Owner(owner) => self.owners.entry(owner).or_default().insert(rule),
+            Selector::Name(name) => self.names.entry(name).or_default().insert(rule),
         }
     }
 
-    /// The lists of the selectors that match a node by itself.
-    fn lists(&self, node: &Subject) -> Vec<&Vec<usize>> {
+    /// The rules with a selector that matches a node by itself.
+    fn select(&self, node: &Subject) -> RuleSet {
         let Attributes { owner, tags } = &node.attributes;
         let by_owner = owner.as_ref().and_then(|owner| self.owners.get(owner));
         let by_tags = tags.iter().filter_map(|tag| self.tags.get(tag));
-        [&self.any].into_iter().chain(self.names.get(&node.name)).chain(by_owner).chain(by_tags).collect()
+        let sets = self.names.get(&node.name).into_iter().chain(by_owner).chain(by_tags);
+        sets.fold(self.any.clone(), RuleSet::union)
     }
 }
 
@@ -98,27 +113,44 @@ impl Rules {
     /// The numbers of the rules that allow one node something at another.
     #[must_use]
     pub fn between(&self, from: &Subject, to: &Subject, share_room: bool) -> BTreeSet<usize> {
-        let share_owner = from.attributes.owner.is_some() && from.attributes.owner == to.attributes.owner;
-        let mut peers = self.to.lists(to);
-        peers.extend(share_owner.then_some(&self.to.same_owner));
-        peers.extend(share_room.then_some(&self.to.same_room));
-        let mut sides = [self.from.lists(from), peers];
-        sides.sort_by_key(|lists| lists.iter().map(|list| list.len()).sum::<usize>());
-        let [fewer, more] = sides;
-        fewer
-            .into_iter()
-            .flatten()
-            .filter(|rule| more.iter().any(|list| list.binary_search(rule).is_ok()))
-            .copied()
-            .collect()
+        let from = self.matches(from);
+        let to = self.matches(to);
+        self.matching(&from, &to, share_room).collect()
+    }
+
+    /// Looks a node up once for many decisions.
+    #[must_use]
+    pub fn matches(&self, node: &Subject) -> Matches {
+        Matches {
+            owner: node.attributes.owner.clone(),
+            from: self.from.select(node),
+            to: self.to.select(node),
+        }
+    }
+
+    /// Like [`Self::between`], for nodes that were looked up.
+    pub fn matching(&self, from: &Matches, to: &Matches, share_room: bool) -> impl Iterator<Item = usize> {
+        let share_owner = from.owner.is_some() && from.owner == to.owner;
+        from.from.masked(move |index| {
+            let by_owner = if share_owner { self.to.same_owner.word(index) } else { 0 };
+            let by_room = if share_room { self.to.same_room.word(index) } else { 0 };
+            to.to.word(index) | by_owner | by_room
+        })
     }
 
     /// What one node may do at another.
     #[must_use]
     pub fn allowed(&self, from: &Subject, to: &Subject, share_room: bool) -> Allowed {
-        let rules = self.between(from, to, share_room);
-        let mut patterns: Vec<String> =
-            rules.into_iter().flat_map(|rule| &self.document.rules[rule].allow.0).cloned().collect();
+        self.allowed_by(self.between(from, to, share_room).into_iter())
+    }
+
+    /// What the rules with these numbers allow together.
+    #[must_use]
+    pub fn allowed_by(&self, rules: impl Iterator<Item = usize>) -> Allowed {
+        let mut patterns: Vec<String> = Vec::new();
+        for rule in rules.filter_map(|rule| self.document.rules.get(rule)) {
+            patterns.extend_from_slice(&rule.allow.0);
+        }
         patterns.sort_unstable();
         patterns.dedup();
         Allowed(patterns)
@@ -131,12 +163,8 @@ impl Rules {
     }
 
     fn at_server(&self, from: &Subject) -> impl Iterator<Item = usize> {
-        self.from
-            .lists(from)
-            .into_iter()
-            .flatten()
-            .copied()
-            .filter(|rule| self.document.rules[*rule].to.is_none())
+        let rules: Vec<usize> = self.from.select(from).masked(|_| u64::MAX).collect();
+        rules.into_iter().filter(|rule| self.document.rules[*rule].to.is_none())
     }
 
     fn run_test(&self, place: &str, test: &Test) -> Result<(), DocumentError> {

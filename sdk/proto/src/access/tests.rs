@@ -80,3 +80,11 @@ fn a_failing_test_refuses_the_document() {
         run(json!({"from": player, "to": player, "deny": ["*"]})).unwrap().ends_with("rules[0] allows it")
     );
 }
+
+#[test]
+fn each_rule_of_a_long_document_is_found_by_its_number() {
+    let rule = |n: usize| json!({"from": ["*"], "to": [format!("tag:t{n}")], "allow": ["connect"]});
+    let rules = rules(json!({"rules": (0..200).map(rule).collect::<Vec<_>>()})).unwrap();
+    let peer = node("b", None, &["t0", "t63", "t64", "t199"]);
+    assert_eq!(Vec::from_iter(rules.between(&node("a", None, &[]), &peer, false)), [0, 63, 64, 199]);
+}

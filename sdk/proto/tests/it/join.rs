@@ -36,6 +36,7 @@ fn hello() -> Hello {
         revision: REVISION,
         instance: None,
         renamable: false,
+        pass: None,
         digest: FrameDigest::default(),
     }
 }

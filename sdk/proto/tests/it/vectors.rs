@@ -137,6 +137,7 @@ fn hello(revision: u16) -> Hello {
         revision,
         instance: None,
         renamable: false,
+        pass: None,
         digest: FrameDigest::default(),
     }
 }

@@ -2,6 +2,8 @@
 #![allow(dead_code, reason = "each test file uses a part")]
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "the rig starts its own clock")]
 
+pub(crate) mod users;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -98,6 +100,7 @@ pub(crate) fn hello(n: u8, local: &str) -> Hello {
         revision: REVISION,
         instance: Some(InstanceId::from_bytes([n; 16])),
         renamable: false,
+        pass: None,
         digest: FrameDigest::default(),
     }
 }

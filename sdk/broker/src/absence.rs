@@ -1,0 +1,117 @@
+//! Carries a node's standing from one presence to the next.
+//!
+//! Connections between nodes outlast a lost control connection, and a node that says goodbye may still deliver its last bytes. So an
+//! absent node keeps its permits for a grace period. It is remembered beyond that for watchers that were away themselves.
+
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::access::Subject;
+use meetpoint_proto::wire::MAX_ROOMS_PER_NODE;
+use meetpoint_proto::{ClusterName, NodeId};
+
+use crate::Broker;
+use crate::api::ConnId;
+use crate::state::{AbsentNode, GRACE, Presence, Timer};
+
+impl Broker {
+    /// Gives a presence that begins its standing.
+    pub(crate) fn begin_standing(&mut self, conn: ConnId, presence: &mut Presence) {
+        let attestation = self.conns.get_mut(&conn).and_then(|state| state.attestation.take());
+        let attestation = attestation.map(|boxed| *boxed).unwrap_or_default();
+        let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
+        let before =
+            cluster.access.take_absent(presence.node).filter(|absent| absent.instance == presence.instance);
+        presence.ephemeral |= attestation.pass.is_some();
+        presence.access.is_returning = presence.is_unconfirmed;
+        let standing = &mut presence.access.standing;
+        standing.subject = Subject::new(presence.name.as_str(), attestation.attributes);
+        standing.pass = attestation.pass;
+        if let Some(before) = before.and_then(|absent| absent.standing) {
+            standing.former_rooms = before.former_rooms;
+        }
+        standing.refresh(cluster.access.rules.as_deref());
+        cluster.access.add_owned(standing, conn);
+    }
+
+    /// Takes a presence that has ended out of rooms and watches, and begins its grace period.
+    pub(crate) fn end_standing(&mut self, now: Instant, conn: ConnId, presence: &mut Presence) {
+        let mut standing = std::mem::take(&mut presence.access.standing);
+        let name = &presence.cluster;
+        let node = presence.node;
+        for room in &standing.rooms {
+            self.remove_from_room(now, name, room, (conn, node));
+        }
+        let Some(cluster) = self.clusters.get_mut(name) else { return };
+        cluster.access.remove_owned(&standing, conn);
+        for peer in presence.access.watched.keys() {
+            cluster.access.watches.remove(&(*peer, conn));
+        }
+        if !cluster.access.needs_permit(&standing) {
+            for watcher in cluster.access.watchers(node) {
+                self.unwatch(watcher, node);
+            }
+            return;
+        }
+        let timer = Timer::Grace(name.clone(), node);
+        let pass_end_ms =
+            standing.pass.as_ref().map_or(u64::MAX, |pass| pass.until_unix_s.saturating_mul(1000));
+        let until = now + GRACE.min(Duration::from_millis(pass_end_ms.saturating_sub(self.unix_ms(now))));
+        // Repeated joins must not keep a node in a room unseen.
+        let running = self.timers.get(&timer).filter(|_| !standing.former_rooms.is_empty());
+        self.timers.set(timer, Some(running.map_or(until, |running| running.min(until))));
+        let rooms = std::mem::take(&mut standing.rooms).into_iter();
+        let rooms = rooms.chain(std::mem::take(&mut standing.former_rooms));
+        standing.former_rooms = rooms.take(MAX_ROOMS_PER_NODE).collect();
+        let absent = AbsentNode {
+            standing: Some(Box::new(standing)),
+            presence: Some(presence.id),
+            instance: presence.instance,
+            is_overdue: false,
+        };
+        self.remember(now, name, node, absent);
+    }
+
+    /// Remembers an absent node. A full table forgets its oldest one.
+    fn remember(&mut self, now: Instant, name: &ClusterName, node: NodeId, absent: AbsentNode) {
+        let Some(cluster) = self.clusters.get_mut(name) else { return };
+        cluster.access.absent.insert(node, absent);
+        cluster.access.absent_since.set(node, Some(now));
+        if cluster.access.absent.len() > self.limits.connections
+            && let Some(oldest) = cluster.access.absent_since.pop_due(now)
+        {
+            self.end_grace(now, name, oldest);
+            if let Some(cluster) = self.clusters.get_mut(name) {
+                cluster.access.take_absent(oldest);
+                for watcher in cluster.access.watchers(oldest) {
+                    self.unwatch(watcher, oldest);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn end_grace(&mut self, now: Instant, name: &ClusterName, node: NodeId) {
+        self.timers.set(Timer::Grace(name.clone(), node), None);
+        let Some(cluster) = self.clusters.get_mut(name) else { return };
+        let standing = if let Some(&conn) = cluster.members.get(&node) {
+            self.presence_mut(conn).map(|presence| &mut presence.access.standing)
+        } else if let Some(absent) = cluster.access.absent.get_mut(&node) {
+            absent.is_overdue = true;
+            absent.standing.take_if(|standing| standing.pass.is_some());
+            absent.standing.as_deref_mut()
+        } else {
+            None
+        };
+        if let Some(standing) = standing {
+            standing.former_rooms.clear();
+        }
+        self.review_permits_of(now, name, node, false);
+    }
+
+    /// Withdraws all permits for an absent node, until it joins again.
+    pub(crate) fn deny_absent(&mut self, now: Instant, name: &ClusterName, node: NodeId) {
+        if self.clusters.get(name).is_some_and(|cluster| !cluster.members.contains_key(&node)) {
+            self.remember(now, name, node, AbsentNode::default());
+            self.end_grace(now, name, node);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Applies changes of rules and attributes.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use meetpoint_proto::access::{Action, Attributes, PassTerms, Rules};
+use meetpoint_proto::wire::{Refusal, ServerMessage, TAKES_PERMITS};
+use meetpoint_proto::{ClusterName, Code, NodeId};
+
+use crate::Broker;
+use crate::api::ConnId;
+use crate::state::{Attestation, Cluster, Standing};
+
+impl Broker {
+    pub(crate) fn has_rules(&self, conn: ConnId) -> bool {
+        self.cluster_of(conn).is_some_and(|cluster| cluster.access.rules.is_some())
+    }
+
+    /// The standing of a present or remembered node.
+    pub(crate) fn standing<'a>(&'a self, cluster: &'a Cluster, node: &NodeId) -> Option<&'a Standing> {
+        match cluster.members.get(node) {
+            Some(conn) => Some(&self.presence(*conn)?.access.standing),
+            None => cluster.access.absent.get(node)?.standing.as_deref(),
+        }
+    }
+
+    /// Whether a member may know of a node.
+    pub(crate) fn may_know(&self, conn: ConnId, node: &NodeId) -> bool {
+        let Some((presence, cluster)) = self.with_cluster(conn) else { return false };
+        let own = &presence.access.standing;
+        let is_known = |peer: &Standing| own.shares_room(peer) || cluster.access.reaches(own, peer, false);
+        cluster.access.rules.is_none()
+            || presence.node == *node
+            || self.standing(cluster, node).is_some_and(is_known)
+    }
+
+    /// Checks a member's action at the server.
+    pub(crate) fn authorize(&self, conn: ConnId, action: Action<'_>) -> Result<(), Refusal> {
+        if let Some((presence, cluster)) = self.with_cluster(conn)
+            && let Some(rules) = &cluster.access.rules
+            && !rules.allows_at_server(&presence.access.standing.subject, action)
+        {
+            return Err(Refusal::new(Code::AccessDenied).detail(format!("no rule allows {action}")));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn set_rules(&mut self, now: Instant, name: &ClusterName, rules: Option<Arc<Rules>>) {
+        let Some(Cluster { access, members, directory, .. }) = self.clusters.get_mut(name) else { return };
+        if access.rules.as_deref().map(Rules::document) == rules.as_deref().map(Rules::document) {
+            return;
+        }
+        let has_rules = rules.is_some();
+        let is_toggled = has_rules != access.rules.is_some();
+        access.rules = rules;
+        *directory = None;
+        for standing in access.absent.values_mut().filter_map(|absent| absent.standing.as_mut()) {
+            standing.refresh(access.rules.as_deref());
+        }
+        if members.is_empty() && is_toggled {
+            // The rules with which a broker starts do not end the recovery.
+            return;
+        }
+        let members: Vec<ConnId> = members.values().copied().collect();
+        access.outdated = if has_rules { members.clone() } else { Vec::new() };
+        for &conn in &members {
+            let Some((presence, cluster)) = self.with_cluster_mut(conn) else { continue };
+            presence.access.standing.refresh(cluster.access.rules.as_deref());
+            if is_toggled {
+                if presence.revision >= TAKES_PERMITS {
+                    self.send(conn, ServerMessage::Rules { has_rules });
+                }
+                self.switch_directory(conn);
+            }
+            self.leave_forbidden_rooms(now, conn);
+        }
+        self.review_permits(now, name);
+        self.update_listings(now, name);
+        for conn in members {
+            self.retry_own(now, conn);
+        }
+    }
+
+    pub(crate) fn attested(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        attributes: Attributes,
+        pass: Option<PassTerms>,
+    ) {
+        if let Some(presence) = self.presence_mut(conn) {
+            presence.access.standing.pass = pass;
+            return self.update_member(now, conn, attributes);
+        }
+        if let Some(state) = self.conns.get_mut(&conn) {
+            state.attestation = Some(Box::new(Attestation { attributes, pass }));
+        }
+    }
+
+    pub(crate) fn set_attributes(
+        &mut self,
+        now: Instant,
+        name: &ClusterName,
+        node: NodeId,
+        attributes: Attributes,
+    ) {
+        let Some(Cluster { access, members, .. }) = self.clusters.get_mut(name) else { return };
+        if let Some(&conn) = members.get(&node) {
+            return self.update_member(now, conn, attributes);
+        }
+        if let Some(standing) = access.absent.get_mut(&node).and_then(|absent| absent.standing.as_mut()) {
+            standing.subject.set_attributes(attributes);
+            standing.refresh(access.rules.as_deref());
+        }
+        self.review_permits_of(now, name, node, true);
+    }
+
+    /// Applies a member's new attributes or pass.
+    fn update_member(&mut self, now: Instant, conn: ConnId, attributes: Attributes) {
+        let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
+        let name = presence.cluster.clone();
+        let node = presence.node;
+        let is_changed = *presence.access.standing.subject.attributes() != attributes;
+        let mut viewers = if is_changed { cluster.viewers(presence) } else { Vec::new() };
+        let standing = &mut presence.access.standing;
+        cluster.access.remove_owned(standing, conn);
+        standing.subject.set_attributes(attributes);
+        standing.refresh(cluster.access.rules.as_deref());
+        cluster.access.add_owned(standing, conn);
+        if is_changed && cluster.access.rules.is_some() {
+            viewers.extend(cluster.viewers(presence));
+            viewers.sort_unstable();
+            viewers.dedup();
+            self.show_to(conn, viewers);
+            self.update_listing(conn);
+        }
+        let has_left = self.leave_forbidden_rooms(now, conn);
+        self.review_permits_of(now, &name, node, is_changed || has_left);
+        if is_changed {
+            self.describe_in_rooms(now, conn);
+            self.retry_own(now, conn);
+            self.retry_waiting_for(now, conn);
+        }
+    }
+}

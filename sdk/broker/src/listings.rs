@@ -1,0 +1,128 @@
+//! The directory under rules, where each member has a listing of its own.
+//!
+//! A listing has those nodes of the directory and of the member's owner that it may reach outside of rooms. Both sets are bounded, so
+//! no change looks at all pairs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::ClusterName;
+use meetpoint_proto::wire::{PeerInfo, ServerMessage, encode};
+
+use crate::Broker;
+use crate::api::{ConnId, Output};
+use crate::directory::pages;
+use crate::state::{Cluster, Presence, Timer};
+
+/// The nodes of an owner who has more than this are listed only if they are in the directory.
+const MAX_LISTED_OF_OWNER: usize = 100;
+/// New rules reach the listings in steps, so that the broker keeps answering.
+const LISTINGS_PER_STEP: usize = 100;
+const STEP_INTERVAL: Duration = Duration::from_millis(10);
+
+impl Cluster {
+    /// The members whose listings may have this one.
+    pub(crate) fn viewers(&self, peer: &Presence) -> Vec<ConnId> {
+        if peer.announced {
+            self.members.values().copied().collect()
+        } else {
+            self.access.owned_by(peer.access.standing.owner()).iter().copied().collect()
+        }
+    }
+
+    /// The nodes of a member's owner, unless they are too many to list.
+    pub(crate) fn siblings(&self, member: &Presence) -> Option<&BTreeSet<ConnId>> {
+        let owned = self.access.owned_by(member.access.standing.owner());
+        (owned.len() <= MAX_LISTED_OF_OWNER).then_some(owned)
+    }
+
+    fn lists(&self, viewer: &Presence, peer: &Presence) -> bool {
+        let from = &viewer.access.standing;
+        let to = &peer.access.standing;
+        let is_candidate = peer.announced || (from.owner().is_some() && from.owner() == to.owner());
+        is_candidate && viewer.node != peer.node && self.access.reaches(from, to, false)
+    }
+}
+
+impl Broker {
+    /// Takes a member from the common directory to a listing, or back.
+    pub(crate) fn switch_directory(&mut self, conn: ConnId) {
+        let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
+        if cluster.access.rules.is_some() {
+            presence.access.listed.clone_from(&cluster.announced);
+            presence.access.listed.remove(&conn);
+            return;
+        }
+        let listed = std::mem::take(&mut presence.access.listed);
+        for peer in &listed - &cluster.announced {
+            self.hide(conn, peer);
+        }
+        self.send_directory(conn);
+    }
+
+    pub(crate) fn update_listings(&mut self, now: Instant, name: &ClusterName) {
+        for _ in 0..LISTINGS_PER_STEP {
+            let Some(conn) = self.clusters.get_mut(name).and_then(|cluster| cluster.access.outdated.pop())
+            else {
+                return;
+            };
+            self.update_listing(conn);
+        }
+        self.timers.set(Timer::Listings(name.clone()), Some(now + STEP_INTERVAL));
+    }
+
+    /// Sends a member the changes of its listing.
+    pub(crate) fn update_listing(&mut self, conn: ConnId) {
+        let Some((viewer, cluster)) = self.with_cluster(conn) else { return };
+        let candidates = cluster.announced.iter().chain(cluster.siblings(viewer).into_iter().flatten());
+        let is_listed = |peer: &ConnId| self.presence(*peer).is_some_and(|peer| cluster.lists(viewer, peer));
+        let listed: BTreeSet<ConnId> = candidates.copied().filter(is_listed).collect();
+        let added = listed.difference(&viewer.access.listed).filter_map(|peer| self.presence(*peer));
+        let added: Vec<PeerInfo> = added.map(Presence::peer_info).collect();
+        for peer in &viewer.access.listed - &listed {
+            self.hide(conn, peer);
+        }
+        self.outputs.extend(pages(&added).into_iter().map(|frame| Output::SendFrame { conn, frame }));
+        if let Some(viewer) = self.presence_mut(conn) {
+            viewer.access.listed = listed;
+        }
+    }
+
+    /// Updates one member in the listings of these others.
+    pub(crate) fn show_to(&mut self, peer: ConnId, viewers: Vec<ConnId>) {
+        let Some(info) = self.presence(peer).map(Presence::peer_info) else { return };
+        let frame: Arc<str> = encode(&ServerMessage::Peers { peers: vec![info] }).into();
+        for conn in viewers {
+            let both = self.with_cluster(conn).zip(self.presence(peer));
+            let is_listed = both.is_some_and(|((viewer, cluster), peer)| cluster.lists(viewer, peer));
+            let Some(viewer) = self.presence_mut(conn) else { continue };
+            if is_listed {
+                viewer.access.listed.insert(peer);
+                self.outputs.push_back(Output::SendFrame { conn, frame: Arc::clone(&frame) });
+            } else if viewer.access.listed.remove(&peer) {
+                self.hide(conn, peer);
+            }
+        }
+    }
+
+    /// Tells a departure to the members that list the node or have a path to it.
+    pub(crate) fn unlist(&mut self, peer: ConnId, presence: &Presence, message: &ServerMessage) {
+        let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
+        let connected = presence.paths.peers().filter_map(|node| cluster.members.get(node));
+        let mut told: BTreeSet<ConnId> = connected.copied().collect();
+        for conn in cluster.viewers(presence) {
+            if self.presence_mut(conn).is_some_and(|viewer| viewer.access.listed.remove(&peer)) {
+                told.insert(conn);
+            }
+        }
+        self.outputs.extend(told.into_iter().map(|conn| Output::Send { conn, message: message.clone() }));
+    }
+
+    /// The departure is a silent one, because only a permit decides about open connections.
+    fn hide(&mut self, conn: ConnId, peer: ConnId) {
+        if let Some(id) = self.presence(peer).map(|peer| peer.node) {
+            self.send(conn, ServerMessage::PeerLeft { id, silent: true });
+        }
+    }
+}

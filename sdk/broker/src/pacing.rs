@@ -1,0 +1,61 @@
+//! Paces permits and room updates. One change can cause thousands for a member, and the shell closes a connection whose queue is full.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use meetpoint_proto::access::Permit;
+use meetpoint_proto::wire::{Refusal, ServerMessage, TAKES_PERMITS, encode};
+use meetpoint_proto::{Code, NodeId};
+
+use crate::Broker;
+use crate::api::{ConnId, Output};
+use crate::state::{Phase, Timer};
+
+/// Twice a full room with the longest descriptions.
+const MAX_BACKLOG_BYTES: usize = 8 << 20;
+
+impl Broker {
+    pub(crate) fn send_permit(&mut self, now: Instant, conn: ConnId, peer: NodeId, permit: Permit) {
+        if let Some(presence) = self.presence_mut(conn).filter(|presence| presence.revision >= TAKES_PERMITS)
+        {
+            let frame = encode(&ServerMessage::Permit { peer, permit: Box::new(permit) });
+            presence.backlog.permits.insert(peer, frame.into());
+            self.flush(now, conn);
+        }
+    }
+
+    pub(crate) fn send_update(&mut self, now: Instant, conn: ConnId, frame: Arc<str>) {
+        if let Some(presence) = self.presence_mut(conn) {
+            presence.backlog.updates.push_back(frame);
+            self.flush(now, conn);
+        }
+    }
+
+    pub(crate) fn backlog_due(&mut self, now: Instant, conn: ConnId) {
+        let Some(backlog) = self.presence(conn).map(|presence| &presence.backlog) else { return };
+        let bytes: usize = backlog.permits.values().chain(&backlog.updates).map(|frame| frame.len()).sum();
+        if bytes > MAX_BACKLOG_BYTES {
+            self.close(now, conn, Refusal::new(Code::TooSlow));
+        } else {
+            self.flush(now, conn);
+        }
+    }
+
+    fn flush(&mut self, now: Instant, conn: ConnId) {
+        if self.timers.get(&Timer::Backlog(conn)).is_some() {
+            return;
+        }
+        let Some(Phase::Member(presence)) = self.conns.get_mut(&conn).map(|state| &mut state.phase) else {
+            return;
+        };
+        let backlog = &mut presence.backlog;
+        while !backlog.permits.is_empty() || !backlog.updates.is_empty() {
+            if let Err(next) = backlog.window.take(now) {
+                return self.timers.set(Timer::Backlog(conn), Some(next));
+            }
+            let permit = backlog.permits.pop_first().map(|(_, frame)| frame);
+            let frame = permit.or_else(|| backlog.updates.pop_front());
+            self.outputs.extend(frame.map(|frame| Output::SendFrame { conn, frame }));
+        }
+    }
+}

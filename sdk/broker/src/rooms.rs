@@ -1,0 +1,209 @@
+//! Rooms: presence by a name. They are kept only in memory, and a node enters its rooms again with each presence.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use meetpoint_proto::name::MAX_NAME_LEN;
+use meetpoint_proto::wire::{
+    MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, Profile, Refusal, RoomMember, RoomUpdate, ServerMessage, encode,
+};
+use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
+
+use crate::api::ConnId;
+use crate::state::RoomEntry;
+use crate::{Broker, millis};
+
+/// A page of members ends after this size, because a connection's buffers do not shrink. One member has at most 4 KiB.
+const PAGE_BYTES: usize = 16 << 10;
+
+impl Broker {
+    /// The rooms that a node is in.
+    #[must_use]
+    pub fn rooms_of(&self, cluster: &ClusterName, node: &NodeId) -> Vec<String> {
+        let standing = self.clusters.get(cluster).and_then(|cluster| self.standing(cluster, node));
+        standing.into_iter().flat_map(|standing| &standing.rooms).cloned().collect()
+    }
+
+    /// The other nodes in a node's rooms.
+    #[must_use]
+    pub fn room_mates(&self, cluster: &ClusterName, node: &NodeId) -> BTreeSet<NodeId> {
+        self.rooms_of(cluster, node)
+            .iter()
+            .filter_map(|room| self.clusters.get(cluster)?.access.rooms.get(room))
+            .flat_map(BTreeMap::keys)
+            .filter_map(|conn| Some(self.presence(*conn)?.node))
+            .filter(|mate| mate != node)
+            .collect()
+    }
+
+    pub(crate) fn enter_room(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        room: &str,
+        metadata: BTreeMap<String, String>,
+    ) {
+        let profile = Profile { metadata, ..Profile::default() };
+        if let Err(refusal) = self.check_entry(now, conn, room, &profile) {
+            // The answer to the longest request has to fit a frame too.
+            let shown: String = room.chars().take(16 * MAX_NAME_LEN).collect();
+            self.send_update(now, conn, frame(&shown, RoomUpdate::Refused(refusal)));
+            return self.leave_room(now, conn, room);
+        }
+        self.describe(now, conn, room, profile.metadata);
+        let members = self.cluster_of(conn).and_then(|cluster| cluster.access.rooms.get(room));
+        let others = members.into_iter().flatten().filter(|(other, _)| **other != conn);
+        let pages = pages(room, others.map(|(_, entry)| entry.json.as_str()));
+        for page in pages {
+            self.send_update(now, conn, page);
+        }
+        self.send_update(now, conn, frame(room, RoomUpdate::Entered));
+        self.rooms_changed(now, conn, false);
+    }
+
+    fn check_entry(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        room: &str,
+        profile: &Profile,
+    ) -> Result<(), Refusal> {
+        let member = self.with_cluster_mut(conn).filter(|(_, cluster)| cluster.config.home.is_none());
+        let (presence, cluster) = member.ok_or_else(|| Refusal::new(Code::NotHome))?;
+        room.parse::<NodeName>().map_err(|error| Refusal::new(Code::BadName).detail(error))?;
+        profile.check().map_err(|error| Refusal::new(Code::BadMessage).detail(error))?;
+        let standing = &presence.access.standing;
+        if !standing.may_enter(cluster.access.rules.as_deref(), room) {
+            return Err(forbidden(room));
+        }
+        let is_new = !standing.rooms.contains(room);
+        if is_new && standing.rooms.len() >= MAX_ROOMS_PER_NODE {
+            return Err(Refusal::new(Code::TooManyRooms));
+        }
+        if is_new && cluster.access.rooms.get(room).is_some_and(|members| members.len() >= MAX_ROOM_MEMBERS) {
+            return Err(Refusal::new(Code::RoomFull));
+        }
+        presence.access.entries.take(now).map_err(|next| {
+            Refusal::new(Code::RateLimited)
+                .detail("the node enters rooms too often")
+                .retry_after_ms(millis(next - now))
+        })
+    }
+
+    /// Writes a member's entry in a room, and tells the others if it is news.
+    fn describe(&mut self, now: Instant, conn: ConnId, room: &str, metadata: BTreeMap<String, String>) {
+        let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
+        let standing = &mut presence.access.standing;
+        standing.former_rooms.remove(room);
+        standing.rooms.insert(room.to_owned());
+        let attributes = standing.subject.attributes().clone();
+        let member = RoomMember { id: presence.node, name: presence.name.to_string(), attributes, metadata };
+        let json = encode(&member);
+        let members = cluster.access.rooms.entry(room.to_owned()).or_default();
+        let is_news = members.remove(&conn).is_none_or(|entry| entry.json != json);
+        let others = members.keys().copied().collect();
+        members.insert(conn, RoomEntry { metadata: member.metadata.clone(), json });
+        if is_news {
+            self.tell_room(now, room, others, RoomUpdate::Joined(vec![member]));
+        }
+    }
+
+    /// Tells a member's rooms its new attributes.
+    pub(crate) fn describe_in_rooms(&mut self, now: Instant, conn: ConnId) {
+        let Some((presence, cluster)) = self.with_cluster(conn) else { return };
+        let entry = |room: &String| {
+            Some((room.clone(), cluster.access.rooms.get(room)?.get(&conn)?.metadata.clone()))
+        };
+        let entries: Vec<_> = presence.access.standing.rooms.iter().filter_map(entry).collect();
+        for (room, metadata) in entries {
+            self.describe(now, conn, &room, metadata);
+        }
+    }
+
+    pub(crate) fn leave_room(&mut self, now: Instant, conn: ConnId, room: &str) {
+        if self.take_room(now, conn, room) {
+            self.rooms_changed(now, conn, true);
+        }
+    }
+
+    /// Takes a member out of the rooms that it may no longer be in. True if there were any; the caller reviews the permits.
+    pub(crate) fn leave_forbidden_rooms(&mut self, now: Instant, conn: ConnId) -> bool {
+        let Some((presence, cluster)) = self.with_cluster(conn) else { return false };
+        let standing = &presence.access.standing;
+        let rules = cluster.access.rules.as_deref();
+        let rooms: Vec<String> =
+            standing.rooms.iter().filter(|room| !standing.may_enter(rules, room)).cloned().collect();
+        for room in &rooms {
+            self.take_room(now, conn, room);
+            self.send_update(now, conn, frame(room, RoomUpdate::Refused(forbidden(room))));
+        }
+        !rooms.is_empty()
+    }
+
+    /// False if the room did not count for the member.
+    fn take_room(&mut self, now: Instant, conn: ConnId, room: &str) -> bool {
+        let Some(presence) = self.presence_mut(conn) else { return false };
+        if !presence.access.standing.rooms.remove(room) {
+            return presence.access.standing.former_rooms.remove(room);
+        }
+        let name = presence.cluster.clone();
+        let node = presence.node;
+        self.remove_from_room(now, &name, room, (conn, node));
+        true
+    }
+
+    pub(crate) fn remove_from_room(
+        &mut self,
+        now: Instant,
+        name: &ClusterName,
+        room: &str,
+        (conn, node): (ConnId, NodeId),
+    ) {
+        let Some(cluster) = self.clusters.get_mut(name) else { return };
+        let Some(members) = cluster.access.rooms.get_mut(room) else { return };
+        members.remove(&conn);
+        let others: Vec<ConnId> = members.keys().copied().collect();
+        if others.is_empty() {
+            cluster.access.rooms.remove(room);
+        }
+        self.tell_room(now, room, others, RoomUpdate::Left(node));
+    }
+
+    fn tell_room(&mut self, now: Instant, room: &str, members: Vec<ConnId>, update: RoomUpdate) {
+        let frame = frame(room, update);
+        for conn in members {
+            self.send_update(now, conn, Arc::clone(&frame));
+        }
+    }
+
+    fn rooms_changed(&mut self, now: Instant, conn: ConnId, has_left: bool) {
+        let Some(presence) = self.presence(conn).filter(|_| self.has_rules(conn)) else { return };
+        let name = presence.cluster.clone();
+        let node = presence.node;
+        self.review_permits_of(now, &name, node, has_left);
+        self.retry_own(now, conn);
+        self.retry_waiting_for(now, conn);
+    }
+}
+
+fn forbidden(room: &str) -> Refusal {
+    Refusal::new(Code::AccessDenied).detail(format!("neither a pass nor a rule allows room:{room}"))
+}
+
+fn frame(room: &str, update: RoomUpdate) -> Arc<str> {
+    encode(&ServerMessage::Room { room: room.to_owned(), update }).into()
+}
+
+/// Puts encoded members into frames. The name of a room has no brackets.
+fn pages<'a>(room: &str, members: impl Iterator<Item = &'a str>) -> Vec<Arc<str>> {
+    let mut lists: Vec<String> = Vec::new();
+    for member in members {
+        match lists.last_mut().filter(|list| list.len() < PAGE_BYTES) {
+            Some(list) => list.extend([",", member]),
+            None => lists.push(member.to_owned()),
+        }
+    }
+    let empty = frame(room, RoomUpdate::Joined(Vec::new()));
+    lists.iter().map(|list| empty.replace("[]", &format!("[{list}]")).into()).collect()
+}

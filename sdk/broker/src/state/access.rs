@@ -1,0 +1,200 @@
+//! The state behind access decisions: the standing of present and absent nodes, and who watches whom.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::access::{Action, Allowed, Attributes, Matches, PassTerms, Permit, Rules, Subject};
+use meetpoint_proto::id::InstanceId;
+use meetpoint_proto::rate::FixedWindow;
+use meetpoint_proto::{NodeId, PresenceId, Timers};
+
+use crate::api::ConnId;
+
+/// How long a peer keeps its permits and rooms without a control connection.
+pub(crate) const GRACE: Duration = Duration::from_secs(60);
+const RATE_WINDOW: Duration = Duration::from_secs(10);
+/// Each pass costs a verification and a write.
+const PASSES_PER_WINDOW: u32 = 10;
+/// Each entry costs a message to all members of the room.
+const ENTRIES_PER_WINDOW: u32 = 128;
+
+/// The facts on which a node's rights depend.
+#[derive(Debug, Default)]
+pub(crate) struct Standing {
+    pub(crate) subject: Subject,
+    pub(crate) pass: Option<PassTerms>,
+    matches: Matches,
+    pub(crate) rooms: BTreeSet<String>,
+    /// The rooms of the node's last presence, which count during the grace period.
+    pub(crate) former_rooms: BTreeSet<String>,
+}
+
+impl Standing {
+    pub(crate) fn owner(&self) -> Option<&str> {
+        self.subject.attributes().owner.as_deref()
+    }
+
+    /// Has to follow each change of the rules, the subject or the pass.
+    pub(crate) fn refresh(&mut self, rules: Option<&Rules>) {
+        self.matches = rules.map(|rules| rules.matches(&self.subject)).unwrap_or_default();
+        let mut rooms = std::mem::take(&mut self.former_rooms);
+        rooms.retain(|room| self.may_enter(rules, room));
+        self.former_rooms = rooms;
+    }
+
+    pub(crate) fn may_enter(&self, rules: Option<&Rules>, room: &str) -> bool {
+        self.pass.as_ref().is_some_and(|pass| pass.has_room(room))
+            || rules.map_or(self.pass.is_none(), |rules| {
+                rules.allows_at_server(&self.subject, Action::Room(room))
+            })
+    }
+
+    pub(crate) fn shares_room(&self, peer: &Self) -> bool {
+        let mut rooms = self.rooms.iter().chain(&self.former_rooms);
+        rooms.any(|room| peer.rooms.contains(room) || peer.former_rooms.contains(room))
+    }
+}
+
+/// The registry's statements about a node that is still joining.
+#[derive(Debug, Default)]
+pub(crate) struct Attestation {
+    pub(crate) attributes: Attributes,
+    pub(crate) pass: Option<PassTerms>,
+}
+
+/// A member's interest in the permit for one peer.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Watch {
+    /// The hash of the last permit sent. The permit itself may have many kilobytes.
+    pub(crate) sent: Option<u64>,
+    pub(crate) introduced_at: Option<Instant>,
+}
+
+/// The access state of a member.
+#[derive(Debug)]
+pub(crate) struct MemberAccess {
+    pub(crate) standing: Standing,
+    pub(crate) watched: BTreeMap<NodeId, Watch>,
+    /// The member's directory under rules.
+    pub(crate) listed: BTreeSet<ConnId>,
+    /// The node was resumed, or has paths from an earlier presence.
+    pub(crate) is_returning: bool,
+    pub(crate) passes: FixedWindow,
+    pub(crate) entries: FixedWindow,
+}
+
+impl Default for MemberAccess {
+    fn default() -> Self {
+        Self {
+            standing: Standing::default(),
+            watched: BTreeMap::new(),
+            listed: BTreeSet::new(),
+            is_returning: false,
+            passes: FixedWindow::new(PASSES_PER_WINDOW, RATE_WINDOW),
+            entries: FixedWindow::new(ENTRIES_PER_WINDOW, RATE_WINDOW),
+        }
+    }
+}
+
+/// A node whose presence has ended.
+#[derive(Debug, Default)]
+pub(crate) struct AbsentNode {
+    /// `None`: the node has lost all permits.
+    pub(crate) standing: Option<Box<Standing>>,
+    /// The last presence, whose allocations may still exist.
+    pub(crate) presence: Option<PresenceId>,
+    pub(crate) instance: Option<InstanceId>,
+    /// The grace period has ended.
+    pub(crate) is_overdue: bool,
+}
+
+/// The access state of a cluster.
+#[derive(Debug, Default)]
+pub(crate) struct ClusterAccess {
+    pub(crate) rules: Option<Arc<Rules>>,
+    /// Until then the nodes of an earlier broker may be on their way back, also into their rooms.
+    pub(crate) recovery_until: Option<Instant>,
+    /// Each watched peer with each member that watches it.
+    pub(crate) watches: BTreeSet<(NodeId, ConnId)>,
+    pub(crate) absent: BTreeMap<NodeId, AbsentNode>,
+    /// Orders the absent nodes by age.
+    pub(crate) absent_since: Timers<NodeId>,
+    owners: BTreeMap<String, BTreeSet<ConnId>>,
+    /// The members of each room, with their encoded descriptions.
+    pub(crate) rooms: BTreeMap<String, BTreeMap<ConnId, RoomEntry>>,
+    /// Members whose directory still follows earlier rules.
+    pub(crate) outdated: Vec<ConnId>,
+}
+
+/// A member's entry in a room.
+#[derive(Debug)]
+pub(crate) struct RoomEntry {
+    pub(crate) metadata: BTreeMap<String, String>,
+    /// The encoded member, which every newcomer gets.
+    pub(crate) json: String,
+}
+
+impl ClusterAccess {
+    pub(crate) fn is_recovering(&self, now: Instant) -> bool {
+        self.recovery_until.is_some_and(|until| now < until)
+    }
+
+    /// Whether the peers of this node need a permit for it.
+    pub(crate) fn needs_permit(&self, node: &Standing) -> bool {
+        self.rules.is_some() || node.pass.is_some() || !node.subject.attributes().is_empty()
+    }
+
+    /// Whether one node may do anything at another.
+    pub(crate) fn reaches(&self, from: &Standing, to: &Standing, share_room: bool) -> bool {
+        let rules = self.rules.as_ref();
+        rules.is_none_or(|rules| rules.matching(&from.matches, &to.matches, share_room).next().is_some())
+    }
+
+    pub(crate) fn allowed(&self, from: &Standing, to: &Standing, share_room: bool) -> Allowed {
+        let Some(rules) = &self.rules else { return Allowed::all() };
+        rules.allowed_by(rules.matching(&from.matches, &to.matches, share_room))
+    }
+
+    /// A node's permit for a peer. A denial tells nothing about the peer.
+    pub(crate) fn permit(&self, own: &Standing, peer: &Standing, share_room: bool) -> Permit {
+        let inbound = self.allowed(peer, own, share_room);
+        let outbound = self.allowed(own, peer, share_room);
+        let mut permit = Permit { peer: Attributes::default(), inbound, outbound };
+        if !permit.is_denial() {
+            permit.peer.clone_from(peer.subject.attributes());
+        }
+        permit
+    }
+
+    pub(crate) fn watchers(&self, peer: NodeId) -> Vec<ConnId> {
+        self.watches.range((peer, ConnId(0))..=(peer, ConnId(u64::MAX))).map(|(_, conn)| *conn).collect()
+    }
+
+    /// The present members of an owner.
+    pub(crate) fn owned_by(&self, owner: Option<&str>) -> &BTreeSet<ConnId> {
+        static NOBODY: BTreeSet<ConnId> = BTreeSet::new();
+        owner.and_then(|owner| self.owners.get(owner)).unwrap_or(&NOBODY)
+    }
+
+    pub(crate) fn add_owned(&mut self, node: &Standing, conn: ConnId) {
+        if let Some(owner) = node.owner() {
+            self.owners.entry(owner.to_owned()).or_default().insert(conn);
+        }
+    }
+
+    pub(crate) fn remove_owned(&mut self, node: &Standing, conn: ConnId) {
+        if let Some(owner) = node.owner()
+            && let Some(owned) = self.owners.get_mut(owner)
+            && owned.remove(&conn)
+            && owned.is_empty()
+        {
+            self.owners.remove(owner);
+        }
+    }
+
+    pub(crate) fn take_absent(&mut self, node: NodeId) -> Option<AbsentNode> {
+        self.absent_since.set(node, None);
+        self.absent.remove(&node)
+    }
+}

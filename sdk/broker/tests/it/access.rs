@@ -1,0 +1,201 @@
+//! Rules, permits and passes.
+
+use std::time::Duration;
+
+use meetpoint_broker::{ConnId, Event, Input, LeaseHolder, Limits, Output};
+use meetpoint_proto::wire::{
+    ClientMessage, Hello, LeaseOperation, LeaseRequest, LeaseState, Pass, ServerMessage, encode,
+};
+use meetpoint_proto::{Code, EffectiveNetwork};
+
+use crate::rig::users::{cluster, enter, id, owner, rule, rules, terms};
+use crate::rig::{Rig, config, connect, hello, key, token};
+
+fn with_rule(from: &str, to: &str) -> Rig {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    rig.feed(rules(vec![rule(from, to, "connect"), rule("*", "", "lease:job")]));
+    rig
+}
+
+/// Ann's node 1 and Bob's node 2, introduced in a room.
+fn introduced(mut rig: Rig) -> (Rig, ConnId, ConnId) {
+    let ann = rig.attested(1, owner("ann"), terms(1_000));
+    let bob = rig.user(2, "bob");
+    rig.say(ann, enter("game"));
+    rig.say(ann, connect("node-2", true));
+    rig.say(bob, enter("game"));
+    assert_eq!(rig.introductions(ann)[0].permit.as_ref().map(|permit| &permit.peer), Some(&owner("bob")));
+    rig.log.clear();
+    (rig, ann, bob)
+}
+
+/// Whether each permit for this peer allowed anything.
+fn permits(rig: &Rig, conn: ConnId, n: u16) -> Vec<bool> {
+    rig.sent(conn)
+        .filter_map(|message| match message {
+            ServerMessage::Permit { peer, permit } if *peer == id(n) => Some(!permit.is_denial()),
+            _ => None,
+        })
+        .collect()
+}
+
+fn heard(rig: &Rig, conn: ConnId) -> String {
+    rig.sent(conn).map(encode).collect()
+}
+
+fn lease(name: &str, ask: LeaseOperation) -> ClientMessage {
+    ClientMessage::Lease(LeaseRequest { request: 1, name: name.into(), ask })
+}
+
+#[test]
+fn a_stranger_looks_like_no_node() {
+    let mut rig = with_rule("*", "same-owner");
+    let early = rig.user(1, "ann");
+    rig.user(2, "bob");
+    let late = rig.user(3, "ann");
+    let name = "node-2".parse().unwrap();
+    let holder = LeaseHolder { node: id(2), name, request: 1, token: 1, ttl: Duration::from_secs(9) };
+    rig.feed(Input::Lease { cluster: cluster(), name: "job".parse().unwrap(), holder: Some(holder) });
+    rig.say(early, lease("job", LeaseOperation::Take { ttl_ms: 5_000, wait: false }));
+    assert!(heard(&rig, early).contains("hidden"));
+    rig.say(early, connect("node-2", false));
+    rig.say(late, connect("nobody", false));
+    assert_eq!(rig.connect_failure(early), Some(Code::UnknownPeer));
+    assert_eq!(rig.sent(early).last(), rig.sent(late).last());
+    rig.feed(Input::Revoke { cluster: cluster(), node: id(2), until_unix_s: 1_900_000_000 });
+    let last = rig.user(4, "ann");
+    for conn in [early, late, last] {
+        let text = heard(&rig, conn);
+        assert!(text.contains("node-1") && text.contains("node-4"), "{text}");
+        assert!(!text.contains("node-2") && !text.contains(&id(2).to_string()), "{text}");
+    }
+}
+
+#[test]
+fn listings_have_own_nodes_beyond_the_directory_and_follow_the_rules() {
+    let limits = Limits { announced_peers: 0, ..Limits::default() };
+    let mut rig = Rig::with(limits, config(EffectiveNetwork::Private));
+    let ann = rig.user(1, "ann");
+    rig.user(2, "ann");
+    rig.feed(rules(vec![rule("*", "same-owner", "*")]));
+    assert!(heard(&rig, ann).contains("node-2"));
+    rig.feed(rules(Vec::new()));
+    assert_eq!(rig.sent(ann).last(), Some(&ServerMessage::PeerLeft { id: id(2), silent: true }));
+}
+
+#[test]
+fn a_lost_right_ends_permits_tickets_and_the_relayed_pair() {
+    let conn = ConnId(1);
+    for change in [
+        rules(Vec::new()),
+        Input::Attributes { cluster: cluster(), node: id(1), attributes: owner("eve") },
+        Input::Message { conn, message: ClientMessage::LeaveRoom { room: "game".into() } },
+        Input::Attested { conn, attributes: owner("ann"), pass: None },
+        Input::LockOut { cluster: cluster(), owner: "bob".into() },
+        Input::EndPass { cluster: cluster(), node: id(2) },
+    ] {
+        let (mut rig, ann, bob) = introduced(with_rule("owner:ann", "same-room"));
+        // This report on an earlier path has crossed the introduction.
+        rig.say(ann, ClientMessage::PathEnded { peer: id(2) });
+        rig.feed(change);
+        assert_eq!(permits(&rig, ann, 2), [false]);
+        assert_eq!(permits(&rig, bob, 1), [false]);
+        assert!(rig.log.iter().any(|output| matches!(output, Output::Unpair { .. })));
+        assert!(rig.log.iter().any(|output| matches!(output, Output::Event(Event::TicketEnded { .. }))));
+    }
+}
+
+#[test]
+fn the_receiver_of_a_one_way_rule_only_repairs() {
+    let (mut rig, _, bob) = introduced(with_rule("owner:ann", "owner:bob"));
+    rig.user(3, "ann");
+    rig.say(bob, ClientMessage::WatchPermits { peers: vec![id(3)] });
+    rig.say(bob, connect("node-3", false));
+    assert!(rig.introductions(bob).is_empty());
+    rig.say(bob, connect("node-1", false));
+    assert!(rig.introductions(bob)[0].permit.as_ref().unwrap().outbound.is_empty());
+}
+
+#[test]
+fn a_peer_has_a_minute_to_be_back_in_its_room() {
+    for (joins, enters) in [(false, false), (true, false), (true, true)] {
+        let (mut rig, ann, bob) = introduced(with_rule("*", "same-room"));
+        rig.feed(Input::Closed { conn: bob });
+        let back = joins.then(|| rig.user(2, "bob"));
+        rig.live(Duration::from_secs(59));
+        assert!(permits(&rig, ann, 2).is_empty());
+        if let Some(bob) = back.filter(|_| enters) {
+            rig.say(bob, enter("game"));
+        }
+        rig.live(Duration::from_secs(2));
+        assert_eq!(permits(&rig, ann, 2).is_empty(), enters);
+    }
+}
+
+#[test]
+fn a_new_broker_waits_for_peers_and_their_rooms() {
+    let mut rig = with_rule("*", "same-room");
+    let ann = rig.user(1, "ann");
+    rig.say(ann, ClientMessage::WatchPermits { peers: vec![id(2), id(3)] });
+    let bob = rig.user(2, "bob");
+    rig.say(ann, enter("game"));
+    rig.say(bob, enter("game"));
+    assert!(permits(&rig, ann, 3).is_empty());
+    rig.live(Duration::from_secs(61));
+    assert_eq!(permits(&rig, ann, 2), [true]);
+    assert_eq!(permits(&rig, ann, 3), [false]);
+}
+
+#[test]
+fn a_lock_out_reaches_absent_nodes_and_watchers() {
+    let (mut rig, ann, bob) = introduced(Rig::new(EffectiveNetwork::Private));
+    rig.feed(Input::Closed { conn: ann });
+    rig.feed(Input::Closed { conn: bob });
+    rig.feed(Input::LockOut { cluster: cluster(), owner: "bob".into() });
+    assert!(rig.log.iter().any(|output| matches!(output, Output::EndAllocations { .. })));
+    let ann = rig.user(1, "ann");
+    rig.say(ann, ClientMessage::WatchPermits { peers: vec![id(2)] });
+    assert_eq!(permits(&rig, ann, 2), [false]);
+}
+
+#[test]
+fn only_a_next_pass_prolongs_a_membership_and_at_a_limited_rate() {
+    let (mut rig, ann, conn) = introduced(Rig::new(EffectiveNetwork::Private));
+    rig.say(conn, ClientMessage::Renew);
+    assert!(rig.log.is_empty());
+    for _ in 0..11 {
+        rig.say(conn, ClientMessage::Pass { pass: Pass("next".into()) });
+        rig.feed(Input::Attested { conn, attributes: owner("bob"), pass: terms(120) });
+        rig.feed(Input::Renewed { conn, not_after_unix_s: 1_800_000_120, credential: None });
+    }
+    assert_eq!(rig.log.iter().filter(|output| matches!(output, Output::RenewPass { .. })).count(), 10);
+    rig.live(Duration::from_secs(119));
+    assert!(!rig.closed(conn));
+    rig.live(Duration::from_secs(1));
+    assert_eq!(rig.refusal(conn), Some(Code::PassExpired));
+    assert_eq!(permits(&rig, ann, 2), [false]);
+}
+
+#[test]
+fn a_pass_counts_only_if_the_transcript_covers_it() {
+    for revision in [0, 4] {
+        let mut rig = Rig::new(EffectiveNetwork::Private);
+        let hello = Hello { revision, pass: Some(Pass("jwt".into())), ..hello(1, "10.0.0.1") };
+        rig.handshake("10.0.0.1:5000", &hello, &key(1), &token());
+        let has_pass = |output: &Output| matches!(output, Output::Admit(request) if request.pass.is_some());
+        assert_eq!(rig.log.iter().any(has_pass), revision > 0);
+    }
+}
+
+#[test]
+fn each_name_in_a_decision_needs_a_rule() {
+    for names in [["job"; 3], ["x", "job", "job"], ["job", "x", "job"], ["job", "job", "x"]] {
+        let mut rig = with_rule("*", "*");
+        let ann = rig.user(1, "ann");
+        let more = vec![(names[1].into(), LeaseState::default())];
+        let ask =
+            LeaseOperation::Decide { value: LeaseState::default(), more, forget: vec![names[2].into()] };
+        rig.say(ann, lease(names[0], ask));
+        assert_eq!(heard(&rig, ann).contains("access_denied"), names.contains(&"x"));
+    }
+}
