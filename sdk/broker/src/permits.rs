@@ -71,8 +71,8 @@ impl Broker {
         }
         for peer in peers {
             let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
-            if cluster.config.home.is_some() {
-                return;
+            if cluster.config.home.is_some() || peer == presence.node {
+                continue;
             }
             presence.access.is_returning = true;
             if cluster.can_watch(presence, &peer, MAX_WATCHES / 2) {

@@ -129,7 +129,12 @@ impl Rules {
     }
 
     /// Like [`Self::between`], for nodes that were looked up.
-    pub fn matching(&self, from: &Matches, to: &Matches, share_room: bool) -> impl Iterator<Item = usize> {
+    pub fn matching<'a>(
+        &'a self,
+        from: &'a Matches,
+        to: &'a Matches,
+        share_room: bool,
+    ) -> impl Iterator<Item = usize> {
         let share_owner = from.owner.is_some() && from.owner == to.owner;
         from.from.masked(move |index| {
             let by_owner = if share_owner { self.to.same_owner.word(index) } else { 0 };
