@@ -236,6 +236,18 @@ impl BrokerTask {
             Input::Renamed { cluster, node } => {
                 self.repeat_after_join(cluster, *node, |cluster, node| Input::Renamed { cluster, node });
             }
+            Input::EndPass { cluster, node } => {
+                self.repeat_after_join(cluster, *node, |cluster, node| Input::EndPass { cluster, node });
+            }
+            Input::Attributes { cluster, node, attributes } => {
+                self.repeat_after_join(cluster, *node, |cluster, node| Input::Attributes { cluster, node, attributes: attributes.clone() });
+            }
+            Input::LockOut { cluster, owner } => {
+                // The owners of joining nodes are not known yet.
+                for (_, repeated) in self.joining.iter_mut().filter(|((joined, ..), _)| joined == cluster) {
+                    repeated.push(Input::LockOut { cluster: cluster.clone(), owner: owner.clone() });
+                }
+            }
             Input::Cluster(config) => {
                 // Refresh the seeds before the change, so that members get both together, and again after it,
                 // because a new cluster exists only then.
@@ -253,7 +265,7 @@ impl BrokerTask {
         &mut self,
         cluster: &ClusterName,
         node: NodeId,
-        input: fn(ClusterName, NodeId) -> Input,
+        input: impl Fn(ClusterName, NodeId) -> Input,
     ) {
         let joining = self.joining.iter_mut().filter(|((c, n, _), _)| (c, *n) == (cluster, node));
         joining.for_each(|(_, repeated)| repeated.push(input(cluster.clone(), node)));
@@ -290,6 +302,9 @@ impl BrokerTask {
                 Output::Admit(request) => self.admit(*request),
                 Output::Renew { conn, presence, cluster, node } => {
                     self.renew(conn, presence, cluster, node);
+                }
+                Output::RenewPass { conn, cluster, node, presence, pass } => {
+                    self.renew_pass(conn, presence, cluster, node, pass);
                 }
                 Output::Mint { conn, presence } => self.mint(conn, presence),
                 Output::Search { conn, request, cluster, peer } => self.search(conn, request, cluster, peer),

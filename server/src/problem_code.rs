@@ -438,6 +438,46 @@ problems! {
         ],
         hint: "ask the operator for a fresh join token: of the scope `node` for a node, `seed` for a seed",
     }
+    BadPass = UNAUTHORIZED, "bad_pass" {
+        meaning: "The pass is not valid for this request.",
+        causes: ["It has ended.", "Its issuer, audience or key is not registered.", "It is the pass of a node."],
+        hint: "get a new pass from the application's backend; the detail names what is wrong",
+    }
+    LockedOut = FORBIDDEN, "locked_out" {
+        meaning: "The operator has locked this user out.",
+        causes: ["The user is the owner of the node, or the subject of the pass."],
+        hint: "the operator can lift that by `meetpoint users unlock`",
+    }
+    AccessDenied = FORBIDDEN, "access_denied" {
+        meaning: "The cluster's access rules do not allow the node this.",
+        causes: ["No rule names the action.", "The node lacks an owner or a tag."],
+        hint: "ask the operator for a rule that allows it; `meetpoint rules show` prints the rules",
+    }
+    UnknownLockout = NOT_FOUND, "unknown_lockout" {
+        meaning: "This user is not locked out.",
+        causes: ["The lock-out was lifted.", "Owners are case-sensitive."],
+        hint: "GET /v1/clusters/{cluster}/lockouts lists the users who are locked out",
+    }
+    UnknownIssuer = NOT_FOUND, "unknown_issuer" {
+        meaning: "The cluster has no issuer of that name.",
+        causes: ["It was removed.", "The claim `iss` was given instead of the name."],
+        hint: "GET /v1/clusters/{cluster}/issuers lists the issuers",
+    }
+    KnownIssuer = CONFLICT, "known_issuer" {
+        meaning: "Another issuer accepts the same passes.",
+        causes: ["A second key was registered under a new name.", "Two clusters were given the same audience."],
+        hint: "give one issuer all keys of a backend, and each cluster its own audience",
+    }
+    NoRules = NOT_FOUND, "no_rules" {
+        meaning: "The cluster has no access rules, so its nodes may do everything.",
+        causes: ["None were set, or they were removed."],
+        hint: "PUT /v1/clusters/{cluster}/rules sets them",
+    }
+    OlderServers = CONFLICT, "older_servers" {
+        meaning: "Not all servers are known to enforce this.",
+        causes: ["A server is of an earlier release.", "A server has not answered since the upgrade."],
+        hint: "upgrade or remove the other servers, then try again; GET /v1/servers lists them",
+    }
     NotHere = MISDIRECTED_REQUEST, "not_here" {
         meaning: "The request names an address that this server does not know as its own.",
         causes: ["The server is behind a NAT and does not know its public address.", "A name resolves to another server."],
@@ -502,7 +542,7 @@ problems! {
     TooLarge = PAYLOAD_TOO_LARGE, "body_too_large" {
         meaning: "The request's body is too long.",
         causes: ["A file was sent instead of a small object."],
-        hint: "keep the body under 64 KiB; a sketch of blocks may have 256 KiB, the payload of a log's entry 1 MiB",
+        hint: "keep the body under 64 KiB; a sketch of blocks may have 256 KiB, access rules and the payload of a log's entry 1 MiB",
     }
     UrlTooLong = URI_TOO_LONG, "url_too_long" {
         meaning: "Path and query are too long.",

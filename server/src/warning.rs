@@ -74,6 +74,8 @@ pub enum Warning {
     RelayIpMissing(IpAddr),
     /// This cluster admits nodes that can only be relayed, but has no relay.
     NoRelay(ClusterName),
+    /// This cluster admits nodes by passes, but has no access rules.
+    IssuerWithoutRules(ClusterName),
     /// The name of the seed that is this server leads to other addresses than this server's.
     SeedElsewhere {
         /// The seed.
@@ -108,6 +110,7 @@ impl Warning {
             Self::ExternalIpUnresolved { .. } => "external_ip_unresolved",
             Self::RelayIpMissing(_) => "relay_ip_missing",
             Self::NoRelay(_) => "no_relay",
+            Self::IssuerWithoutRules(_) => "issuer_without_rules",
             Self::SeedElsewhere { .. } => "seed_elsewhere",
         }
     }
@@ -179,6 +182,10 @@ impl fmt::Display for Warning {
                 f,
                 "the cluster {cluster} admits nodes that can only be relayed, but THERE IS NO RELAY; start the server with --public \
                  ADDRESS or --relay-ip auto, or set admit_relayed to false",
+            ),
+            Self::IssuerWithoutRules(cluster) => write!(
+                f,
+                "the cluster {cluster} has an issuer but no access rules, so EVERY USER REACHES EVERY NODE; run `meetpoint rules set FILE`",
             ),
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
         }

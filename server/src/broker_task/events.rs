@@ -150,7 +150,7 @@ impl BrokerTask {
         self.limiters.count_failure(source.ip());
     }
 
-    /// Handles a refused join token or cluster secret: writes an audit entry, and counts a failed join if it can be a guess. A repeated
+    /// Handles a refused pass, join token or cluster secret: writes an audit entry, and counts a failed join if it can be a guess. A repeated
     /// refusal that is no guess is recorded only once, because forgotten devices retry for years.
     pub(super) fn right_refused(
         &mut self,
@@ -163,6 +163,7 @@ impl BrokerTask {
             // The node has proven that it holds the token.
             ServiceError::BadToken(TokenFault::Revoked | TokenFault::Expired | TokenFault::UsedUp) => false,
             ServiceError::BadToken(TokenFault::Unknown(token)) => self.limiters.is_new_token(*token),
+            ServiceError::BadPass(_) => false,
             _ => true,
         };
         if is_guess {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_broker::{AdmitRequest, ConnId, Input, LeaseChange, LeaseChanged, StunCredential};
-use meetpoint_proto::wire::Refusal;
+use meetpoint_proto::wire::{Pass, Refusal};
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName, PresenceId};
 use tracing::{debug, info, warn};
 
@@ -14,6 +14,7 @@ use super::BrokerTask;
 use crate::clock::UnixMs;
 use crate::limits::{Key, Verdict};
 use crate::service::{Admission, CERTIFICATE_LIFETIME_S, Service, ServiceError};
+use crate::store::attestations::Attestation;
 
 /// An answer of the registry.
 pub(super) enum Answer {
@@ -23,6 +24,8 @@ pub(super) enum Answer {
     Absent { conn: ConnId, request: u32, registered: Option<NodeId>, refusal: Refusal },
     /// The outcome of a member's request to renew its certificate.
     Renewal(ConnId, Result<Admission, ServiceError>),
+    /// The outcome of a member's next pass.
+    NextPass(ConnId, Result<Admission, ServiceError>),
     /// A credential for a member of a cluster that became PUBLIC; `None`: it could not be made.
     Credential(ConnId, Option<StunCredential>),
     /// The outcome of a lease change.
@@ -36,6 +39,7 @@ pub(super) struct Join {
     name: NodeName,
     source: IpAddr,
     ephemeral: bool,
+    has_pass: bool,
     result: Result<Admission, NotAdmitted>,
 }
 
@@ -55,7 +59,9 @@ impl BrokerTask {
     pub(super) fn admit(&mut self, request: AdmitRequest) {
         let (conn, source, ephemeral) = (request.conn, request.source, request.ephemeral);
         let now = Instant::now();
-        let held = self.limiters.failures.wait(now, Key::source(request.source));
+        let has_pass = request.pass.is_some();
+        // A pass can't be guessed, and an application's users share addresses with strangers.
+        let held = self.limiters.failures.wait(now, Key::source(request.source)).filter(|_| !has_pass);
         if held.is_some()
             && let Verdict::Refuse { wait } = self.limiters.returns.count(now, Key::Node(request.node))
         {
@@ -66,7 +72,7 @@ impl BrokerTask {
         let service = Arc::clone(&self.service);
         self.ask(async move {
             let result = join(&service, request, held).await;
-            Answer::Join(Join { conn, who, name, source, ephemeral, result })
+            Answer::Join(Join { conn, who, name, source, ephemeral, has_pass, result })
         });
     }
 
@@ -85,6 +91,12 @@ impl BrokerTask {
         self.ask(async move {
             Answer::Renewal(conn, service.renew(UnixMs::now(), &cluster, node, presence).await)
         });
+    }
+
+    /// Asks the registry to replace a member's pass.
+    pub(super) fn renew_pass(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId, pass: Pass) {
+        let service = Arc::clone(&self.service);
+        self.ask(async move { Answer::NextPass(conn, service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await) });
     }
 
     /// Requests a STUN credential for a member of a cluster that became PUBLIC.
@@ -130,6 +142,18 @@ impl BrokerTask {
                 info!(conn = conn.0, %error, "a membership certificate was not renewed");
                 Input::NotRenewed { conn, code: error.code() }
             }
+            Answer::NextPass(conn, Ok(Admission { not_after_unix_s, credential, attestation, .. })) => {
+                self.attest(conn, attestation);
+                Input::Renewed { conn, not_after_unix_s, credential }
+            }
+            Answer::NextPass(conn, Err(error)) => {
+                debug!(conn = conn.0, %error, "a node's next pass was refused");
+                let refusal = match error.code() {
+                    Code::Storage => Refusal::new(Code::Storage),
+                    code => Refusal::new(code).detail(error),
+                };
+                Input::PassRefused { conn, refusal }
+            }
             Answer::Credential(conn, credential) => Input::Credential { conn, credential },
             Answer::Lease(change, result) => {
                 let result = result.map_err(|error| {
@@ -143,12 +167,22 @@ impl BrokerTask {
         self.broker.handle(Instant::now(), input);
     }
 
+    fn attest(&mut self, conn: ConnId, attestation: Attestation) {
+        if !attestation.is_empty() {
+            let Attestation { attributes, pass } = attestation;
+            self.broker.handle(Instant::now(), Input::Attested { conn, attributes, pass: pass.map(|pass| pass.terms) });
+        }
+    }
+
     fn joined(&mut self, join: Join) {
-        let Join { conn, who: (cluster, node), name, source, ephemeral, result } = join;
-        let repeated = self.joining.remove(&(cluster.clone(), node, conn)).unwrap_or_default();
+        let Join { conn, who: (cluster, node), name, source, ephemeral, has_pass, result } = join;
+        let mut repeated = self.joining.remove(&(cluster.clone(), node, conn)).unwrap_or_default();
+        let own = result.as_ref().ok().and_then(|admission| admission.attestation.attributes.owner.as_ref());
+        repeated.retain(|input| !matches!(input, Input::LockOut { owner, .. } if Some(owner) != own));
         let input = match result {
-            Ok(Admission { not_after_unix_s, credential, session_token, given_name }) => {
-                if ephemeral && !self.connections.contains_key(&conn) {
+            Ok(Admission { not_after_unix_s, credential, session_token, given_name, attestation }) => {
+                self.attest(conn, attestation);
+                if (ephemeral || has_pass) && !self.connections.contains_key(&conn) {
                     // The node disconnected while its join was being stored. It has no presence whose end
                     // would remove it, so remove it here.
                     self.forget(&cluster, node);
@@ -164,7 +198,7 @@ impl BrokerTask {
             Err(NotAdmitted::Held(wait)) => Input::Held { conn, wait },
             Err(NotAdmitted::Refused(error)) => {
                 let code = error.code();
-                if matches!(code, Code::BadToken | Code::BadSecret) {
+                if matches!(code, Code::BadToken | Code::BadSecret | Code::BadPass) {
                     self.right_refused(node, source, &cluster, &error);
                 }
                 if matches!(error, ServiceError::TooManyNodes) {
@@ -174,7 +208,9 @@ impl BrokerTask {
                     warn!(%cluster, %node, %error, "a join could not be stored");
                     Input::Refused { conn, code, detail: None }
                 } else {
-                    let holder = (code == Code::NameTaken).then(|| self.holder(&cluster, &name)).flatten();
+                    // Strangers must not learn the holder's address.
+                    let is_trusted = !has_pass && self.service.rules(cluster.as_str()).is_none();
+                    let holder = (code == Code::NameTaken && is_trusted).then(|| self.holder(&cluster, &name)).flatten();
                     Input::Refused { conn, code, detail: Some(holder.unwrap_or_else(|| error.to_string())) }
                 }
             }

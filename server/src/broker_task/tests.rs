@@ -119,6 +119,7 @@ async fn prove(broker: &BrokerHandle, key: u8) -> Connection {
         revision: REVISION,
         instance: None,
         renamable: false,
+        pass: None,
         digest: FrameDigest::default(),
     };
     let opening = ClientMessage::Hello(Box::new(hello.clone()));

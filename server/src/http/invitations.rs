@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::App;
+use super::attributes::{self, Tag};
 use super::extract::{Admin, Body, Path, Reader, whole};
 use super::problem::{Problem, ProblemCode};
 use super::tokens::parse_id;
@@ -43,6 +44,13 @@ pub(super) struct NewInvitation {
     #[serde(default)]
     #[schema(max_items = 16)]
     offers: Vec<String>,
+    /// The owner of the machine: at most 255 bytes.
+    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "user-42")]
+    owner: Option<String>,
+    /// The tags of the machine.
+    #[serde(default)]
+    #[schema(max_items = 16)]
+    tags: Vec<Tag>,
 }
 
 /// An invitation, without its secret.
@@ -156,11 +164,12 @@ pub(super) async fn create(
     Body(body): Body<NewInvitation>,
 ) -> Result<(StatusCode, [(HeaderName, String); 1], Json<CreatedInvitation>), Problem> {
     let lifetime = body.check()?;
+    let attributes = attributes::parse(body.owner.as_deref(), &body.tags)?;
     let cluster = app.service.cluster(&cluster)?;
     let fingerprint = app.keys.identity.fingerprint();
     let server = address::find(&app, &cluster, body.url.as_deref(), &headers, fingerprint).await?;
     let (now, cluster, url) = (UnixMs::now(), cluster.name.as_str(), server.url.clone());
-    let (invitation, secret) = app.service.invite(now, &actor, cluster, lifetime, fingerprint).await?;
+    let (invitation, secret) = app.service.invite(now, &actor, cluster, lifetime, attributes, fingerprint).await?;
     let lines = Lines::new(server, &secret, cluster, body.offers);
     let location = [(LOCATION, format!("/v1/clusters/{cluster}/invitations/{}", invitation.token.id))];
     let created = CreatedInvitation {

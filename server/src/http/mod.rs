@@ -5,6 +5,7 @@
 
 mod api_tokens;
 pub(crate) mod arrival;
+mod attributes;
 mod audit;
 mod backup;
 mod clusters;
@@ -22,8 +23,10 @@ pub(crate) mod handoff;
 mod health;
 mod install;
 mod invitations;
+mod issuers;
 mod leases;
 mod limit;
+mod lockouts;
 mod logins;
 pub(crate) mod member;
 mod members;
@@ -47,6 +50,7 @@ mod retry_after;
 mod revocations;
 pub(crate) mod right;
 pub(crate) mod route_groups;
+mod rules;
 mod secrets;
 mod seed_invitations;
 pub(crate) mod seed_links;
@@ -152,7 +156,19 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(servers::remove))
         .routes(routes!(servers::restart))
         .routes(routes!(audit::list))
+        .merge(access_api())
         .merge(relay_api())
+}
+
+/// The part of [`api`] about an application's users.
+fn access_api() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(issuers::list))
+        .routes(routes!(issuers::put, issuers::remove))
+        .routes(routes!(rules::explain))
+        .routes(routes!(nodes::set_attributes))
+        .routes(routes!(lockouts::list))
+        .routes(routes!(lockouts::put, lockouts::remove))
 }
 
 /// The part of [`api`] about the relay.
@@ -183,7 +199,11 @@ fn all_routes() -> Routes {
         slow: OpenApiRouter::new().routes(routes!(backup::make)),
         polling: polling_api().merge(relay_sessions.into()),
         upgrades: Router::new().route(CONTROL_PATH, any(control::upgrade)),
-        bulk: Vec::new(),
+        bulk: vec![BulkRoutes {
+            routes: OpenApiRouter::new().routes(routes!(rules::get, rules::put, rules::remove)),
+            max_body_bytes: rules::MAX_BODY_BYTES,
+            confirms_leader: true,
+        }],
     };
     addons::routes().into_iter().fold(core, Routes::merge)
 }

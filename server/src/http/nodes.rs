@@ -15,10 +15,12 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::App;
+use super::attributes::{self, Tag};
 use super::extract::{Admin, Body, PageQuery, Path, Query, Reader};
 use super::problem::{Problem, ProblemCode};
 use super::refusals::Refusal;
 use crate::clock::UnixMs;
+use crate::store::attestations::Attestation;
 use crate::store::nodes::NodeRow;
 use crate::util::page::Page;
 
@@ -32,6 +34,14 @@ pub(super) struct NodeView {
     /// The name, which is unique in the cluster.
     #[schema(example = "alice")]
     name: String,
+    /// The user to whom the node belongs, by its pass, its join token or the operator.
+    owner: Option<String>,
+    /// The node's tags, from the same source.
+    tags: Vec<String>,
+    /// The name of the issuer by whose pass the node has joined.
+    issuer: Option<String>,
+    /// When that pass ends.
+    pass_expires_unix_ms: Option<u64>,
     /// Whether the registry forgets the node when it leaves.
     ephemeral: bool,
     /// Whether the operator can rename the node.
@@ -169,11 +179,15 @@ pub(super) struct NodePage {
 }
 
 impl NodeView {
-    fn new(row: NodeRow, activity: NodeActivity, now: UnixMs) -> Self {
+    fn new(row: NodeRow, Attestation { attributes, pass }: Attestation, activity: NodeActivity, now: UnixMs) -> Self {
         let reachability = activity.connected.as_ref().and_then(|presence| presence.reachability);
         Self {
             id: row.id.to_string(),
             name: row.name.to_string(),
+            owner: attributes.owner,
+            tags: attributes.tags,
+            pass_expires_unix_ms: pass.as_ref().map(|pass| pass.terms.until_unix_s.saturating_mul(1000)),
+            issuer: pass.map(|pass| pass.issuer),
             ephemeral: row.ephemeral,
             renamable: row.renamable,
             declared: row.declared.map(meetpoint_proto::NetworkType::as_str),
@@ -237,12 +251,17 @@ pub(super) async fn list(
     let name = app.service.cluster(&cluster)?.name.clone();
     let Page { items: rows, next } = app.service.nodes(&cluster, after, limit).await?;
     let ids: Vec<NodeId> = rows.iter().map(|row| row.id).collect();
+    let keys: Vec<&[u8]> = rows.iter().map(|row| row.id.as_bytes().as_slice()).collect();
+    let attestations = app.service.attestations(&cluster, &keys).await?;
     let look_up = move |broker: &Broker| -> Vec<NodeActivity> {
         ids.iter().map(|id| NodeActivity::of(broker, &name, id)).collect()
     };
     let activities = app.broker.query(look_up).await?;
     let now = UnixMs::now();
-    let items = rows.into_iter().zip(activities).map(|(row, activity)| NodeView::new(row, activity, now));
+    let items = rows.into_iter().zip(activities).map(|(row, activity)| {
+        let attestation = attestations.of(row.id.as_bytes()).unwrap_or_default();
+        NodeView::new(row, attestation, activity, now)
+    });
     Ok(Json(NodePage { items: items.collect(), next }))
 }
 
@@ -296,7 +315,8 @@ async fn view(app: &App, cluster: &str, id: &str) -> Result<Json<NodeView>, Prob
     let id = parse_id(id)?;
     let row = app.service.node(cluster, &id).await?;
     let activity = app.broker.query(move |broker| NodeActivity::of(broker, &name, &id)).await?;
-    Ok(Json(NodeView::new(row, activity, UnixMs::now())))
+    let attestation = app.service.attestation(cluster, id.as_bytes()).await?;
+    Ok(Json(NodeView::new(row, attestation, activity, UnixMs::now())))
 }
 
 /// Changes to a node.
@@ -332,6 +352,40 @@ pub(super) async fn rename(
         ));
     }
     app.service.rename_node(UnixMs::now(), &actor, &cluster, parse_id(&id)?, name).await?;
+    view(&app, &cluster, &id).await
+}
+
+/// A node's owner and tags. What is absent is removed.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NodeAttributes {
+    /// The owner of the node: at most 255 bytes.
+    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "user-42")]
+    owner: Option<String>,
+    /// The tags of the node.
+    #[serde(default)]
+    #[schema(max_items = 16)]
+    tags: Vec<Tag>,
+}
+
+/// Sets a node's owner and tags.
+///
+/// They apply at once, and to the later commands of an invited machine. Those of a node with a pass can't be set.
+#[utoipa::path(
+    put, path = "/v1/clusters/{cluster}/nodes/{id}/attributes", tag = "nodes", operation_id = "set_node_attributes", security(("admin" = [])),
+    request_body = NodeAttributes,
+    responses(
+        (status = OK, body = NodeView, description = "The node")
+    )
+)]
+pub(super) async fn set_attributes(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, id)): Path<(String, String)>,
+    Body(body): Body<NodeAttributes>,
+) -> Result<Json<NodeView>, Problem> {
+    let attributes = attributes::parse(body.owner.as_deref(), &body.tags)?;
+    app.service.set_attributes(UnixMs::now(), actor, &cluster, parse_id(&id)?, attributes).await?;
     view(&app, &cluster, &id).await
 }
 

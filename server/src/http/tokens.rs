@@ -7,12 +7,14 @@ use axum::extract::State;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderName, StatusCode};
 use meetpoint_proto::TokenScope;
+use meetpoint_proto::access::Attributes;
 use meetpoint_proto::id::TokenId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::query::OriginQuery;
 use super::App;
+use super::attributes::{self, Tag};
 use super::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
 use super::nodes::RemovedNodes;
 use super::problem::{Problem, ProblemCode};
@@ -55,6 +57,13 @@ pub(super) struct NewTokenBody {
     max_uses: Option<u32>,
     /// A new machine with this token waits until the operator approves it. Only for the scope `node`.
     approval: Option<bool>,
+    /// The owner of new nodes: at most 255 bytes.
+    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "user-42")]
+    owner: Option<String>,
+    /// The tags of new nodes.
+    #[serde(default)]
+    #[schema(max_items = 16)]
+    tags: Vec<Tag>,
 }
 
 /// A join token, without its secret.
@@ -72,6 +81,10 @@ pub(super) struct TokenView {
     kind: &'static str,
     /// Whether this is the own token of an invited or approved machine, which `label` names.
     machine: bool,
+    /// The owner of new nodes.
+    owner: Option<String>,
+    /// The tags of new nodes.
+    tags: Vec<String>,
     /// The names that the token allows; all if absent.
     #[schema(example = "web-*")]
     name_pattern: Option<String>,
@@ -109,7 +122,7 @@ pub(super) struct TokenPage {
 }
 
 impl TokenView {
-    fn new(row: TokenRow, now: UnixMs) -> Self {
+    fn new(row: TokenRow, Attributes { owner, tags }: Attributes, now: UnixMs) -> Self {
         let state = if row.revoked_ms.is_some() {
             "revoked"
         } else if row.expires_ms.is_some_and(|expires_ms| expires_ms <= now.0) {
@@ -125,6 +138,8 @@ impl TokenView {
             scope: row.scope.as_str(),
             kind: row.kind.as_str(),
             machine: row.came_by.is_some(),
+            owner,
+            tags,
             name_pattern: row.names.map(|names| names.to_string()),
             state,
             uses: row.uses,
@@ -167,6 +182,7 @@ impl NewTokenBody {
             expires_ms: lifetime_ms.map(|lifetime_ms| now.0.saturating_add(lifetime_ms)),
             max_uses: self.max_uses.map(i64::from),
             came_by,
+            attributes: attributes::parse(self.owner.as_deref(), &self.tags)?,
         })
     }
 }
@@ -188,7 +204,13 @@ pub(super) async fn list(
     let (after, limit) = page.parse::<TokenId>()?;
     let Page { items: rows, next } = app.service.tokens(&cluster, after, limit).await?;
     let now = UnixMs::now();
-    Ok(Json(TokenPage { items: rows.into_iter().map(|row| TokenView::new(row, now)).collect(), next }))
+    let ids: Vec<&[u8]> = rows.iter().map(|row| row.id.as_bytes().as_slice()).collect();
+    let attestations = app.service.attestations(&cluster, &ids).await?;
+    let view = |row: TokenRow| {
+        let attestation = attestations.of(row.id.as_bytes()).unwrap_or_default();
+        TokenView::new(row, attestation.attributes, now)
+    };
+    Ok(Json(TokenPage { items: rows.into_iter().map(view).collect(), next }))
 }
 
 /// Makes a join token.
@@ -214,7 +236,8 @@ pub(super) async fn create(
     let new = body.check(now, invitation.as_deref().map(parse_id).transpose()?)?;
     let (row, token) = app.service.create_token(now, &actor, &cluster, new, fingerprint).await?;
     let location = [(LOCATION, format!("/v1/clusters/{cluster}/join-tokens/{}", row.id))];
-    let created = CreatedToken { token: TokenView::new(row, now), secret: token.reveal().to_owned() };
+    let attributes = app.service.attestation(&cluster, row.id.as_bytes()).await?.attributes;
+    let created = CreatedToken { token: TokenView::new(row, attributes, now), secret: token.reveal().to_owned() };
     Ok((StatusCode::CREATED, location, Json(created)))
 }
 
@@ -231,7 +254,8 @@ pub(super) async fn get(
     Path((cluster, id)): Path<(String, String)>,
 ) -> Result<Json<TokenView>, Problem> {
     let row = app.service.token(&cluster, &parse_id(&id)?).await?;
-    Ok(Json(TokenView::new(row, UnixMs::now())))
+    let attributes = app.service.attestation(&cluster, row.id.as_bytes()).await?.attributes;
+    Ok(Json(TokenView::new(row, attributes, UnixMs::now())))
 }
 
 /// Revokes a join token.

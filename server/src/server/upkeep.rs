@@ -29,6 +29,9 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// The delay of the full registry check, because all nodes rejoin after a start.
 const CHECK_DELAY: Duration = Duration::from_secs(60);
 
+/// How often the keys of issuers are fetched again.
+const KEYS_INTERVAL: Duration = Duration::from_secs(5 * 60);
+
 /// Removes expired data from time to time.
 pub(super) struct Upkeep {
     pub(super) app: App,
@@ -48,6 +51,7 @@ impl Upkeep {
                 self.shorten_audit(),
                 self.note_present(),
                 self.check_registry(),
+                self.refresh_issuer_keys(),
                 addons::upkeep(&self.app),
             )
         };
@@ -92,6 +96,14 @@ impl Upkeep {
                     }
                 }
             }
+        }
+    }
+
+    /// Drops the keys that issuers have withdrawn, and learns their new ones.
+    async fn refresh_issuer_keys(&self) {
+        loop {
+            self.app.service.refresh_all_keys().await;
+            sleep(KEYS_INTERVAL).await;
         }
     }
 

@@ -10,8 +10,11 @@ use meetpoint_proto::id::TokenId;
 use meetpoint_proto::name::{folded_name, is_same_name};
 use meetpoint_proto::{NodeId, NodeName, TokenScope};
 
+use super::passes::check_issuer;
+use super::passes::claims::{bad, check_end};
 use super::{ServiceError, is_temporary_name};
 use crate::clock::UnixMs;
+use crate::store::attestations::{Attestation, Attestations};
 use crate::store::nodes::{Holder, Resume, Standing};
 use crate::store::tokens::{TokenKind, TokenRow};
 use crate::token_fault::TokenFault;
@@ -31,6 +34,8 @@ pub(super) enum Right {
     Secret,
     /// An operator registers the node.
     Operator,
+    /// A verified pass.
+    Pass,
 }
 
 impl Right {
@@ -38,7 +43,7 @@ impl Right {
     pub(super) fn token(self) -> Option<TokenId> {
         match self {
             Self::Token(id) | Self::Approved(id) => Some(id),
-            Self::Open | Self::Key | Self::Secret | Self::Operator => None,
+            Self::Open | Self::Key | Self::Secret | Self::Operator | Self::Pass => None,
         }
     }
 }
@@ -58,15 +63,27 @@ pub(super) struct AdmissionState {
     gone: BTreeSet<NodeId>,
     renamed: BTreeSet<NodeId>,
     uses: BTreeMap<TokenId, i64>,
+    access: AccessRows,
+}
+
+/// The registry's rows about the owners and passes of joining nodes.
+#[derive(Debug, Default)]
+pub(super) struct AccessRows {
+    /// Of the nodes, and of the join tokens that they show.
+    pub(super) attestations: Attestations,
+    pub(super) locked_out: Vec<String>,
+    /// The names of the cluster's issuers, if a node shows a pass.
+    pub(super) issuers: Vec<String>,
 }
 
 /// What is stored of an admitted node besides its request.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Admitted {
     /// The last join token that was valid for the node.
     pub(super) token: Option<TokenId>,
     /// The name that the operator has given the node.
     pub(super) given_name: Option<NodeName>,
+    pub(super) attestation: Attestation,
 }
 
 /// The writes for a group: first the removed nodes, then the joins in their order, and the tokens' uses.
@@ -83,7 +100,7 @@ pub(super) struct Changes {
 }
 
 impl AdmissionState {
-    pub(super) fn new(standing: Standing, holders: Vec<Holder>, tokens: Vec<TokenRow>) -> Self {
+    pub(super) fn new(standing: Standing, holders: Vec<Holder>, tokens: Vec<TokenRow>, access: AccessRows) -> Self {
         Self {
             nodes: standing.nodes,
             max_nodes: standing.max_nodes,
@@ -95,6 +112,7 @@ impl AdmissionState {
             gone: BTreeSet::new(),
             renamed: BTreeSet::new(),
             uses: BTreeMap::new(),
+            access,
         }
     }
 
@@ -106,23 +124,25 @@ impl AdmissionState {
     /// Admits or refuses a node. A use of a token is counted for each new node only.
     ///
     /// A right is needed only for the first join: a registered node comes back by its key, until the operator removes it or ends
-    /// its session. Returns the name that the operator has given the node, which counts instead of the one that it asks for.
+    /// its session. A name that the operator has given the node counts instead of the one that it asks for.
     /// A resumed connection is only checked, and causes no write.
     pub(super) fn judge(
         &mut self,
         number: usize,
         request: &AdmitRequest,
         right: Right,
+        pass: Option<&Attestation>,
         resume: Resume,
         now: UnixMs,
-    ) -> Result<Option<NodeName>, ServiceError> {
+    ) -> Result<Admitted, ServiceError> {
         if self.revoked.contains(&request.node) {
             return Err(ServiceError::Removed);
         }
         let own = self.holders.get(&request.node);
+        let attestation = self.attest(request, right, pass, now)?;
         if request.is_resumed {
             let is_unchanged = own.is_some_and(|own| own.name == request.name && own.resume.is_some());
-            return if is_unchanged { Ok(None) } else { Err(ServiceError::TokenRequired) };
+            return if is_unchanged { Ok(Admitted { attestation, ..Admitted::default() }) } else { Err(ServiceError::TokenRequired) };
         }
         let is_new = own.is_none();
         if is_new && self.nodes >= self.max_nodes {
@@ -135,6 +155,7 @@ impl AdmissionState {
             Right::Key if !own.is_some_and(|own| own.is_back_as(name)) => {
                 return Err(ServiceError::TokenRequired);
             }
+            Right::Pass => None,
             Right::Open | Right::Key | Right::Secret | Right::Operator => own.and_then(|own| own.token),
         };
         let displaced = self.check_name(request, name)?;
@@ -145,8 +166,31 @@ impl AdmissionState {
         if let Some(id) = right.token().filter(|_| is_new) {
             self.count_use(id);
         }
-        self.join(number, request, resume, Admitted { token, given_name: given_name.clone() });
-        Ok(given_name)
+        let admitted = Admitted { token, given_name, attestation };
+        self.join(number, request, resume, admitted.clone());
+        Ok(admitted)
+    }
+
+    /// The attestation that a node joins with: that of its pass, else its registered one, else that of its join token.
+    fn attest(&self, request: &AdmitRequest, right: Right, pass: Option<&Attestation>, now: UnixMs) -> Result<Attestation, ServiceError> {
+        let AccessRows { attestations, locked_out, issuers } = &self.access;
+        let attestation = match (pass, self.holders.get(&request.node), right.token()) {
+            (Some(_), Some(own), _) if !own.ephemeral => {
+                return Err(bad("the node's key is registered without a pass; use another key"));
+            }
+            (Some(pass), ..) => check_issuer(pass, issuers).map(|()| pass.clone())?,
+            (None, Some(own), _) => attestations.of(own.id.as_bytes())?,
+            (None, None, Some(token)) => attestations.of(token.as_bytes())?,
+            (None, None, None) => Attestation::default(),
+        };
+        if attestation.attributes.owner.as_ref().is_some_and(|owner| locked_out.contains(owner)) {
+            return Err(ServiceError::LockedOut);
+        }
+        if attestation.pass.is_some() && pass.is_none() && !request.is_resumed {
+            return Err(bad("none was shown, but a key that has joined by a pass needs one for each join"));
+        }
+        check_end(now, attestation.until_unix_s())?;
+        Ok(attestation)
     }
 
     /// The machine's own token with which a node asks for a name that it does not have yet. `None` also if [`Self::judge`] has a graver refusal.
@@ -244,6 +288,7 @@ impl AdmissionState {
             resume: Some(resume),
             token: admitted.token,
         };
+        self.access.attestations.insert(holder.id.as_bytes(), admitted.attestation.clone());
         self.joined.insert(number, (holder.id, admitted));
         let key = holder.key();
         match self.holders.insert(holder.id, holder) {

@@ -8,11 +8,12 @@ use meetpoint_proto::join::Domain;
 use meetpoint_proto::{ClusterName, EffectiveNetwork, NodeId, NodeName, PresenceId};
 use sha2::{Digest, Sha256};
 
-use super::admission_state::Right;
+use super::admission_state::{Admitted, Right};
 use super::joins::{Applicant, Outcome};
 use super::{Service, ServiceError};
 use crate::clock::UnixMs;
 use crate::store::StoreError;
+use crate::store::attestations::Attestation;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::Resume;
 use crate::store::{cluster_secrets, nodes};
@@ -33,49 +34,74 @@ pub(crate) struct Admission {
     pub(crate) credential: Option<StunCredential>,
     /// The node's new resume token. `None`: the one that it came with stays valid.
     pub(crate) session_token: Option<ResumeToken>,
-    /// The name that the operator has given the node, if a join finds one.
+    /// The name that the operator or a pass has given the node.
     pub(crate) given_name: Option<NodeName>,
+    pub(crate) attestation: Attestation,
 }
 
 impl Service {
     /// Checks the node's right to join and stores the join in one transaction.
     ///
-    /// A registered node comes back by its key, which it has proven. Others need a cluster secret or a join token; a use of the
+    /// A registered node comes back by its key, which it has proven. Others need a pass, a cluster secret or a join token; a use of the
     /// join token is counted for each new node only.
-    pub(crate) async fn admit(&self, now: UnixMs, request: AdmitRequest) -> Result<Admission, ServiceError> {
+    pub(crate) async fn admit(&self, now: UnixMs, mut request: AdmitRequest) -> Result<Admission, ServiceError> {
         if let Some(until_unix_s) = request.visitor_until_unix_s {
             return self.admit_visitor(now, &request, until_unix_s).await;
         }
         self.check_leaderless(&request).await?;
         let cluster = self.cluster(request.cluster.as_str())?;
-        let (id, is_open) = (cluster.id, cluster.open_join);
-        let not_after_unix_s = now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S;
-        let credential = self.credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
-        self.finish_forgetting(id, request.node).await?;
+        self.finish_forgetting(cluster.id, request.node).await?;
+        if let Some(pass) = request.pass.take() {
+            return self.admit_by_pass(now, cluster.id, request, &pass).await;
+        }
         let request = Arc::new(request);
+        let (admitted, session_token) = self.store_member(cluster.id, cluster.open_join, now, &request).await?;
+        let admission = self.admission(now, &request.cluster, &request.presence, admitted.attestation).await?;
+        Ok(Admission { session_token, given_name: admitted.given_name, ..admission })
+    }
+
+    /// The terms of a certificate and a STUN credential from now on. Both end with the node's pass.
+    pub(super) async fn admission(
+        &self,
+        now: UnixMs,
+        cluster: &ClusterName,
+        presence: &PresenceId,
+        attestation: Attestation,
+    ) -> Result<Admission, ServiceError> {
+        let not_after_unix_s = attestation.until_unix_s().min(now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S);
+        let credential = self.credential(now, cluster, presence, not_after_unix_s).await?;
+        Ok(Admission { not_after_unix_s, credential, session_token: None, given_name: None, attestation })
+    }
+
+    /// Stores the join of a node that shows no pass. Also returns its new resume token, if it gets one.
+    async fn store_member(
+        &self,
+        id: ClusterId,
+        is_open: bool,
+        now: UnixMs,
+        request: &Arc<AdmitRequest>,
+    ) -> Result<(Admitted, Option<ResumeToken>), ServiceError> {
         if request.is_resumed {
             // The check goes through the write queue, so that it sees every removal that was already
             // acknowledged.
-            self.store_join(id, now, &request, Right::Key, [0; 32]).await?;
-            if request.ephemeral {
+            let admitted = self.store_join(id, now, request, Right::Key, [0; 32]).await?;
+            if request.ephemeral || admitted.attestation.pass.is_some() {
                 self.note_resumed(now, &request.cluster, request.node);
             }
-            return Ok(Admission { not_after_unix_s, credential, session_token: None, given_name: None });
+            return Ok((admitted, None));
         }
         // A node that comes straight back by its session needs no other right.
         if let Some(token) = request.admission.as_ref().and_then(|claims| claims.resume) {
-            match self.store_join(id, now, &request, Right::Key, resume_hash(&token)).await {
-                Ok(given_name) => {
-                    return Ok(Admission { not_after_unix_s, credential, session_token: None, given_name });
-                }
+            match self.store_join(id, now, request, Right::Key, resume_hash(&token)).await {
+                Ok(admitted) => return Ok((admitted, None)),
                 // Another right that the node has shown may still admit it.
                 Err(ServiceError::TokenRequired) => {}
                 Err(error) => return Err(error),
             }
         }
         let token = ResumeToken::from_bytes(random::bytes()?);
-        let given_name = self.store_by_right(id, is_open, now, &request, resume_hash(&token)).await?;
-        Ok(Admission { not_after_unix_s, credential, session_token: Some(token), given_name })
+        let admitted = self.store_by_right(id, is_open, now, request, resume_hash(&token)).await?;
+        Ok((admitted, Some(token)))
     }
 
     /// Stores the join with the right that the node has proven. Without one, a registered node's key suffices.
@@ -126,7 +152,7 @@ impl Service {
     ) -> Result<Admission, ServiceError> {
         let not_after_unix_s = until_unix_s.min(now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S);
         let credential = self.credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
-        Ok(Admission { not_after_unix_s: until_unix_s, credential, session_token: None, given_name: None })
+        Ok(Admission { not_after_unix_s: until_unix_s, credential, session_token: None, given_name: None, attestation: Attestation::default() })
     }
 
     /// Renews the membership certificate and the resume token of a member that is present.
@@ -138,14 +164,14 @@ impl Service {
         presence: PresenceId,
     ) -> Result<Admission, ServiceError> {
         let id = self.cluster(cluster.as_str())?.id;
-        let not_after_unix_s = now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S;
-        let credential = self.credential(now, cluster, &presence, not_after_unix_s).await?;
+        let attestation = self.attestation_in_force(now, id, &node).await?;
+        let admission = self.admission(now, cluster, &presence, attestation).await?;
         let expires_ms = now.0.saturating_add(RESUME_LIFETIME_MS);
         let work = self
             .store
             .write(move |tx| Box::pin(async move { nodes::renew(tx, id, &node, expires_ms).await }));
         if work.await? {
-            Ok(Admission { not_after_unix_s, credential, session_token: None, given_name: None })
+            Ok(admission)
         } else {
             Err(ServiceError::Removed)
         }
@@ -215,7 +241,7 @@ impl Service {
         resume_hash: [u8; 32],
     ) -> Outcome {
         let resume = Resume { hash: resume_hash, expires_ms: now.0.saturating_add(RESUME_LIFETIME_MS) };
-        let applicant = Applicant { request: Arc::clone(request), right, resume, now };
+        let applicant = Applicant { request: Arc::clone(request), right, pass: None, resume, now };
         self.join_or_wait(cluster, applicant).await
     }
 }

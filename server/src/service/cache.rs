@@ -13,6 +13,7 @@ use meetpoint_turn::{Secret, Secrets, Users};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 
+use super::access_cache::AccessCache;
 use super::registration::Watchers;
 use super::relay_keys;
 use super::{Cluster, Clusters, DEFAULT_CLUSTER, Foreign, ForeignClusters, ServiceError};
@@ -36,6 +37,7 @@ pub(crate) struct Cache {
     /// Notified when a node was removed or renamed, or its session was ended, for its public addresses.
     pub(crate) node_changed: Notify,
     pub(super) watchers: Watchers,
+    pub(super) access: AccessCache,
     stun: RwLock<Vec<StunServer>>,
 }
 
@@ -69,6 +71,7 @@ impl Cache {
             node_removed: Notify::new(),
             node_changed: Notify::new(),
             watchers: Watchers::default(),
+            access: AccessCache::default(),
             stun: RwLock::new(stun),
         })
     }

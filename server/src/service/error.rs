@@ -127,6 +127,28 @@ pub(crate) enum ServiceError {
     UnknownPublication,
     #[error("the machine that has this address is online")]
     PublicationInUse,
+    #[error("the pass is refused: {0}")]
+    BadPass(String),
+    #[error("the pass has ended {ago_s} s ago; if it is new, compare the clocks of backend and server")]
+    PassExpired { ago_s: u64 },
+    #[error("the keys of the pass's issuer can't be fetched now; `meetpoint issuers list` says why")]
+    KeysUnavailable,
+    #[error("the operator has locked this user out")]
+    LockedOut,
+    #[error("this user is not locked out")]
+    UnknownLockout,
+    #[error("no issuer of that name in the cluster")]
+    UnknownIssuer,
+    #[error("another issuer at this server has the same `issuer` and `audience`")]
+    KnownIssuer,
+    #[error("the cluster has no access rules")]
+    NoRules,
+    #[error("the node's owner and tags come from its pass; have the backend change them")]
+    AttributesOfPass,
+    #[error("the cluster's limit of {0} is reached")]
+    TooMany(&'static str),
+    #[error("a server of an earlier release would not enforce this")]
+    OlderServers,
     #[error("no static user of that name")]
     UnknownRelayUser,
     #[error("no credential secret with that id")]
@@ -173,6 +195,7 @@ impl ServiceError {
     }
 
     /// The REST code of each error, and its wire code if it has one.
+    #[allow(clippy::too_many_lines, reason = "a table with one row for each error")]
     fn codes(&self) -> (ProblemCode, Option<Code>) {
         use ProblemCode as P;
         match self {
@@ -222,6 +245,17 @@ impl ServiceError {
             Self::TooManyPublishers => (P::ClusterFull, None),
             Self::UnknownPublication => (P::UnknownPublication, None),
             Self::PublicationInUse => (P::PublicationInUse, None),
+            Self::BadPass(_) => (P::BadPass, Some(Code::BadPass)),
+            Self::PassExpired { .. } => (P::BadPass, Some(Code::PassExpired)),
+            Self::KeysUnavailable => (P::Overloaded, Some(Code::ServerFull)),
+            Self::LockedOut => (P::LockedOut, Some(Code::LockedOut)),
+            Self::UnknownLockout => (P::UnknownLockout, None),
+            Self::UnknownIssuer => (P::UnknownIssuer, None),
+            Self::KnownIssuer => (P::KnownIssuer, None),
+            Self::NoRules => (P::NoRules, None),
+            Self::AttributesOfPass => (P::Invalid, None),
+            Self::TooMany(_) => (P::ClusterFull, None),
+            Self::OlderServers => (P::OlderServers, None),
             Self::UnknownRelayUser => (P::UnknownRelayUser, None),
             Self::UnknownRelaySecret => (P::UnknownRelaySecret, None),
             Self::CurrentRelaySecret => (P::CurrentRelaySecret, None),

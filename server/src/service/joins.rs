@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use meetpoint_broker::AdmitRequest;
-use meetpoint_proto::NodeName;
 use meetpoint_proto::id::TokenId;
 use parking_lot::Mutex;
 use sqlx::SqliteConnection;
@@ -18,12 +17,13 @@ use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 use tokio_util::task::TaskTracker;
 
-use super::admission_state::{AdmissionState, Changes, Right};
+use super::admission_state::{AccessRows, AdmissionState, Admitted, Changes, Right};
 use super::{ServiceError, machines};
 use crate::clock::UnixMs;
+use crate::store::attestations::{self, Attestation};
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, Holders, Join, Resume};
-use crate::store::{Change, Job, Store, StoreError, Tx, tokens};
+use crate::store::{Change, Job, Store, StoreError, Tx, issuers, lockouts, tokens};
 
 /// Joins of one cluster that wait for the writer: some seconds' worth. Further ones are refused, and their nodes try again.
 const MAX_WAITING: usize = 4096;
@@ -38,12 +38,14 @@ const REPLICATED_GROUP_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct Applicant {
     pub(super) request: Arc<AdmitRequest>,
     pub(super) right: Right,
+    /// Set with [`Right::Pass`].
+    pub(super) pass: Option<Attestation>,
     pub(super) resume: Resume,
     pub(super) now: UnixMs,
 }
 
-/// The outcome of a join; if the node is admitted, the name that the operator has given it.
-pub(super) type Outcome = Result<Option<NodeName>, ServiceError>;
+/// The outcome of a join.
+pub(super) type Outcome = Result<Admitted, ServiceError>;
 
 struct Waiting {
     applicant: Applicant,
@@ -171,13 +173,13 @@ pub(super) async fn admit(
 ) -> Result<Outcomes, StoreError> {
     let (mut registered, damaged) = look_up(tx, cluster, applicants).await?;
     let mut outcomes = Vec::with_capacity(applicants.len());
-    for (number, Applicant { request, right, resume, now }) in applicants.iter().enumerate() {
+    for (number, Applicant { request, right, pass, resume, now }) in applicants.iter().enumerate() {
         // A damaged row fails the joins that need it, and not the group.
         let checked = match damaged.get(&number) {
             Some(error) => Err(error.clone().into()),
             None => check_own_name(tx, cluster, &registered, request, *right).await,
         };
-        outcomes.push(checked.and_then(|()| registered.judge(number, request, *right, *resume, *now)));
+        outcomes.push(checked.and_then(|()| registered.judge(number, request, *right, pass.as_ref(), *resume, *now)));
     }
     write(tx, cluster, applicants, registered.changes()).await?;
     Ok(outcomes)
@@ -218,7 +220,24 @@ async fn look_up(
             Err(error) => return Err(error),
         }
     }
-    Ok((AdmissionState::new(standing, sound, known), damaged))
+    let access = look_up_access(tx, cluster, applicants, &known).await?;
+    Ok((AdmissionState::new(standing, sound, known, access), damaged))
+}
+
+async fn look_up_access(
+    tx: &mut SqliteConnection,
+    cluster: ClusterId,
+    applicants: &[&Applicant],
+    shown: &[tokens::TokenRow],
+) -> Result<AccessRows, StoreError> {
+    let mut ids: Vec<&[u8]> = applicants.iter().map(|join| join.request.node.as_bytes().as_slice()).collect();
+    ids.extend(shown.iter().map(|token| token.id.as_bytes().as_slice()));
+    let attestations = attestations::find_all(&mut *tx, cluster, &ids).await?;
+    let passes: Vec<&Attestation> = applicants.iter().filter_map(|join| join.pass.as_ref()).collect();
+    let issuers = if passes.is_empty() { Vec::new() } else { issuers::names(tx, cluster).await? };
+    let owners: Vec<String> = attestations.values().chain(passes).filter_map(|known| known.attributes.owner.clone()).collect();
+    let locked_out = lockouts::among(tx, cluster, &owners).await?;
+    Ok(AccessRows { attestations, locked_out, issuers })
 }
 
 async fn write(
@@ -243,6 +262,12 @@ async fn write(
     let joins = joins.collect::<Result<Vec<_>, _>>()?;
     if !joins.is_empty() {
         nodes::join(tx, cluster, &joins).await?;
+    }
+    let mut attested: Vec<_> =
+        changes.joined.iter().map(|(number, admitted)| (applicants[*number].request.node, &admitted.attestation)).collect();
+    attested.retain(|(_, attestation)| !attestation.is_empty());
+    if !attested.is_empty() {
+        attestations::put_nodes(tx, cluster, &attested).await?;
     }
     Ok(())
 }
@@ -286,7 +311,7 @@ mod tests {
                 ..request(key, name, token)
             };
             let resume = Resume { hash: [key; 32], expires_ms: NOW.0 + 1 };
-            Applicant { request: Arc::new(request), right, resume, now: UnixMs(NOW.0 + at) }
+            Applicant { request: Arc::new(request), right, pass: None, resume, now: UnixMs(NOW.0 + at) }
         };
         (0..12).map(applicant).collect()
     }
@@ -335,7 +360,7 @@ mod tests {
                     "seed {seed}, groups of {size}"
                 );
             }
-            let fine = one_by_one.0.iter().filter(|outcome| *outcome == "Ok(None)").count();
+            let fine = one_by_one.0.iter().filter(|outcome| outcome.starts_with("Ok")).count();
             (joined, refused) = (joined + fine, refused + 12 - fine);
         }
         assert!(joined > 500 && refused > 500, "{joined} {refused}");
@@ -357,7 +382,7 @@ mod tests {
                 answers.push(answer);
             }
             let group = if has_run {
-                let outcome = Some(Ok(list.iter().map(|_| Ok(None)).collect()));
+                let outcome = Some(Ok(list.iter().map(|_| Ok(Admitted::default())).collect()));
                 Group { joins, cluster, taken: list, outcome }
             } else {
                 joins.lists.lock().by_cluster.insert(cluster, list);

@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use meetpoint_proto::access::Attributes;
 use meetpoint_proto::id::{Fingerprint, TokenId};
 use meetpoint_proto::login::LoginRequest;
 use meetpoint_proto::{JoinToken, NodeId};
@@ -44,12 +45,14 @@ impl Service {
         actor: &Actor,
         cluster: &str,
         lifetime: Duration,
+        attributes: Attributes,
         fingerprint: Fingerprint,
     ) -> Result<(Invitation, JoinToken), ServiceError> {
         let new = NewToken {
             kind: TokenKind::Invitation,
             expires_ms: Some(now.plus(lifetime).0),
             max_uses: Some(1),
+            attributes,
             ..NewToken::unlimited("invitation")
         };
         let (token, secret) = self.create_token(now, actor, cluster, new, fingerprint).await?;
@@ -115,6 +118,6 @@ async fn exchange(
     pending::delete(tx, cluster.id, &id).await?;
     tokens::count_uses(tx, cluster.id, &shown.id, 1).await?;
     let own = NewToken { came_by: Some(shown.id), ..NewToken::unlimited(request.machine.as_str()) };
-    super::tokens::add(tx, now, &actor, cluster, &own.row(now, request.own_token, request.own_key)).await?;
+    super::tokens::add(tx, now, &actor, cluster, &own.row(now, request.own_token, request.own_key), Attributes::default()).await?;
     Ok(true)
 }

@@ -7,6 +7,8 @@
 //! Deliberately absent: HTTP, and presence, which only the broker knows.
 
 mod absent;
+mod access;
+mod access_cache;
 mod admission_state;
 mod admit;
 mod approval;
@@ -18,11 +20,14 @@ mod cluster_secrets;
 mod clusters;
 mod error;
 mod foreign;
+mod issuers;
 mod joins;
 mod leases;
+mod lockouts;
 mod logins;
 pub(crate) mod machines;
 mod node_acts;
+pub(crate) mod passes;
 mod publisher;
 pub(crate) mod register;
 mod registration;
@@ -47,6 +52,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tokio_util::task::TaskTracker;
 
+pub(crate) use access_cache::Issuer;
 pub(crate) use admit::{Admission, CERTIFICATE_LIFETIME_S};
 pub(crate) use audit::{Action, Actor, note};
 pub use audit::{AuditError, verify_audit};
@@ -167,6 +173,8 @@ impl Service {
                     Change::RelaySecrets,
                     Change::Revocations(now.0 / 1000),
                     Change::Leases,
+                    Change::Rules(None),
+                    Change::Issuers,
                 ];
                 kinds.into_iter().for_each(|change| tx.mark_changed(change));
                 Ok(())

@@ -88,6 +88,19 @@ impl Publisher {
             }
             Rows::Node(cluster, node, change) => self.node(cluster, node, change).await,
             Rows::Registration(node) => self.cache.watchers.wake(node),
+            Rows::Rules(rows) => {
+                for (id, document) in rows {
+                    self.cache.access.set_rules(id, document.as_deref());
+                    let rules = self.cache.access.rules(id);
+                    self.access_changed(id, |cluster| Input::Rules { cluster, rules }).await;
+                }
+            }
+            Rows::Issuers(rows) => self.cache.access.set_issuers(rows),
+            Rows::Attributes(id, node, attributes) => {
+                self.access_changed(id, |cluster| Input::Attributes { cluster, node, attributes }).await;
+            }
+            Rows::LockOut(id, owner) => self.access_changed(id, |cluster| Input::LockOut { cluster, owner }).await,
+            Rows::PassEnd(id, node) => self.access_changed(id, |cluster| Input::EndPass { cluster, node }).await,
             Rows::Leases(rows) => {
                 let holder = |(cluster, name, holder)| {
                     Some(Input::Lease { cluster: self.cluster(cluster)?, name, holder })
@@ -95,6 +108,22 @@ impl Publisher {
                 self.tell_broker(rows.into_iter().filter_map(holder).collect()).await;
             }
         }
+    }
+
+    /// Publishes a change of who may do what. It does not concern a foreign cluster that has taken the name.
+    async fn access_changed(&self, cluster: ClusterId, input: impl FnOnce(ClusterName) -> Input) {
+        let cluster = self.cluster(cluster).filter(|name| !self.cache.foreign().contains_key(name));
+        let inputs = cluster.map(input).into_iter().collect();
+        self.tell_broker(inputs).await;
+        self.cache.access.changed.send_replace(());
+        self.cache.node_changed.notify_one();
+    }
+
+    /// The rules of an own cluster that the broker does not serve yet.
+    fn initial_rules(&self, config: &ClusterConfig) -> Option<Input> {
+        let is_new = config.home.is_none() && !self.served.contains_key(&config.name);
+        let id = self.cache.clusters().get(&config.name).filter(|_| is_new)?.id;
+        Some(Input::Rules { cluster: config.name.clone(), rules: Some(self.cache.access.rules(id)?) })
     }
 
     /// Sends inputs to the broker. A failure is ignored, because the server ends if the broker is gone.
@@ -204,7 +233,7 @@ impl Publisher {
         };
         let changed = now.values().filter(is_new).cloned().map(Input::Cluster);
         let gone = gone.into_iter().map(|cluster| Input::ClusterGone { cluster });
-        let inputs = gone.chain(changed).collect();
+        let inputs = gone.chain(changed).chain(now.values().filter_map(|config| self.initial_rules(config))).collect();
         self.served = now;
         self.tell_broker(inputs).await;
     }

@@ -50,7 +50,7 @@ impl Service {
         };
         let hash = resume_hash(&ResumeToken::from_bytes(random::bytes()?));
         let resume = Resume { hash, expires_ms: now.0.saturating_add(RESUME_LIFETIME_MS) };
-        let applicant = Applicant { request: Arc::new(request), right, resume, now };
+        let applicant = Applicant { request: Arc::new(request), right, pass: None, resume, now };
         match by {
             Registrant::Node(_) => self.join_or_wait(cluster.id, applicant).await.map(drop),
             Registrant::Operator(actor) => self.register_by(actor, applicant).await,

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{Service, ServiceError};
+use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, Machine};
 
@@ -46,15 +47,26 @@ impl Watchers {
 }
 
 impl Service {
-    /// A node that is registered, and whose session the operator has not ended.
+    /// A node that is registered, whose session and pass have not ended, and whose owner is not locked out.
     pub(crate) async fn machine(
         &self,
         cluster: ClusterId,
         id: NodeId,
     ) -> Result<Option<Machine>, ServiceError> {
+        Ok(self.machine_until(cluster, id).await?.map(|(machine, _)| machine))
+    }
+
+    /// Like [`Self::machine`], with the time that is left of the node's pass.
+    async fn machine_until(&self, cluster: ClusterId, id: NodeId) -> Result<Option<(Machine, Duration)>, ServiceError> {
+        let now = UnixMs::now();
+        let left = match self.attestation_in_force(now, cluster, &id).await {
+            Ok(attestation) => Duration::from_secs(attestation.until_unix_s().saturating_sub(now.unsigned() / 1000)),
+            Err(ServiceError::LockedOut | ServiceError::PassExpired { .. }) => return Ok(None),
+            Err(error) => return Err(error),
+        };
         let row = self.store.timed(nodes::find(self.store.reads(), cluster, &id)).await?;
         let row = row.filter(|row| row.session_expires_ms.is_some());
-        Ok(row.map(|row| Machine { cluster, id, name: row.name, token: row.token }))
+        Ok(row.map(|row| (Machine { cluster, id, name: row.name, token: row.token }, left)))
     }
 
     /// A node that may open connections by its key.
@@ -62,14 +74,14 @@ impl Service {
         self.machine(self.cluster(cluster)?.id, id).await?.ok_or(ServiceError::UnknownNode)
     }
 
-    /// Resolves when the node is removed, forgotten or renamed, or the operator ends its session.
+    /// Resolves when the node is removed, forgotten, renamed or locked out, or its session or pass ends.
     pub(crate) async fn registration_ended(&self, node: &Machine) {
         let changes = self.cache.watchers.of(node.id);
         loop {
             // Created before the registry is read, so that no change is missed.
             let changed = changes.notified();
-            match self.machine(node.cluster, node.id).await {
-                Ok(Some(now)) if now.name == node.name => changed.await,
+            match self.machine_until(node.cluster, node.id).await {
+                Ok(Some((now, left))) if now.name == node.name => tokio::time::timeout(left, changed).await.unwrap_or_default(),
                 Ok(_) => return,
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }

@@ -1,6 +1,7 @@
 //! Helpers for the tests of the use cases, with a real registry and a fixed time.
 
 mod approval;
+mod passes;
 mod registered;
 mod relay_secrets;
 mod rename;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use meetpoint_broker::{AdmissionProof, AdmitRequest, ConnId, SecretProof, TokenProof};
+use meetpoint_proto::access::Attributes;
 use meetpoint_proto::id::{Fingerprint, Nonce, ResumeToken};
 use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::wire::{Challenge, FrameDigest, Hello, PROTOCOL_VERSION, Profile, REVISION};
@@ -29,7 +31,7 @@ use crate::data_dir::files;
 use crate::seed_facts::Judged;
 use crate::store::test_replicas::CheckedReplicas;
 use crate::store::tokens::TokenKind;
-use crate::store::{StoreError, nodes};
+use crate::store::{StoreError, newest_schema, nodes, older_schema};
 
 const NEW_TOKEN: NewToken = NewToken {
     label: String::new(),
@@ -39,6 +41,7 @@ const NEW_TOKEN: NewToken = NewToken {
     expires_ms: None,
     max_uses: None,
     came_by: None,
+    attributes: Attributes { owner: None, tags: Vec::new() },
 };
 pub(crate) const CLUSTER: &str = DEFAULT_CLUSTER;
 pub(crate) const NOW: UnixMs = UnixMs(1_800_000_000_000);
@@ -71,6 +74,7 @@ pub(crate) async fn start(
     let (store, _) = Store::open(&file, &TaskTracker::new(), Some(replicas)).await.unwrap();
     let name = CLUSTER.parse().unwrap();
     let established = establish_cluster(&store, NOW, name, kind, [1; 32], given).await.unwrap();
+    older_schema::set_common_schema(&store, newest_schema()).await.unwrap();
     // Each start gets its own data directory, because the previous one may still be locked.
     let data = tempfile::tempdir_in(dir.path()).unwrap().keep();
     (open(store, Arc::new(DataDir::open(&data).unwrap()), None).await, established.returned)
@@ -116,6 +120,7 @@ pub(super) fn request(key: u8, name: &str, token: &JoinToken) -> AdmitRequest {
         revision: REVISION,
         instance: None,
         renamable: false,
+        pass: None,
         digest: FrameDigest::default(),
     };
     let challenge = Challenge::new(Nonce::from_bytes([5; 32]), PublicKey::from_bytes([6; 32]), None);
@@ -142,6 +147,7 @@ pub(super) fn request(key: u8, name: &str, token: &JoinToken) -> AdmitRequest {
         }),
         visitor_until_unix_s: None,
         name_holder: None,
+        pass: None,
         is_resumed: false,
     }
 }

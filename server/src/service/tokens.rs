@@ -3,6 +3,7 @@
 //! A join token is the seed of an Ed25519 key, and only its public half is stored. So a copy of the registry lets nobody join. With an
 //! HMAC the server would have to store the key that admits.
 
+use meetpoint_proto::access::Attributes;
 use meetpoint_proto::id::{Fingerprint, TokenId};
 use meetpoint_proto::{JoinToken, NamePattern, PublicKey, TokenScope};
 use serde_json::{Value, json};
@@ -11,7 +12,7 @@ use sqlx::SqliteConnection;
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::store::nodes;
+use crate::store::{attestations, nodes};
 use crate::store::tokens::{self, TokenKind, TokenRow};
 use crate::util::page::Page;
 use crate::util::random;
@@ -41,6 +42,8 @@ pub(crate) struct NewToken {
     pub(crate) max_uses: Option<i64>,
     /// See [`TokenRow::came_by`].
     pub(crate) came_by: Option<TokenId>,
+    /// The owner and tags of new nodes. If empty, a machine's own token has those of `came_by`.
+    pub(crate) attributes: Attributes,
 }
 
 impl NewToken {
@@ -55,11 +58,12 @@ impl NewToken {
             expires_ms: None,
             max_uses: None,
             came_by: None,
+            attributes: Attributes::default(),
         }
     }
 
     pub(super) fn row(self, now: UnixMs, id: TokenId, public_key: PublicKey) -> TokenRow {
-        let Self { label, scope, kind, names, expires_ms, max_uses, came_by } = self;
+        let Self { label, scope, kind, names, expires_ms, max_uses, came_by, .. } = self;
         let (created_ms, uses, revoked_ms) = (now.0, 0, None);
         TokenRow {
             id,
@@ -103,13 +107,17 @@ impl Service {
         token: &JoinToken,
     ) -> Result<TokenRow, ServiceError> {
         let (actor, cluster) = (*actor, self.cluster(cluster)?);
+        let attributes = new.attributes.clone();
+        if !attributes.is_empty() {
+            self.require_upgraded_servers().await?;
+        }
         let row = new.row(now, token.id(), token.public_key());
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 if let Some(known) = tokens::find(&mut **tx, cluster.id, &row.id).await? {
                     return Ok(known);
                 }
-                add(tx, now, &actor, &cluster, &row).await?;
+                add(tx, now, &actor, &cluster, &row, attributes).await?;
                 Ok(row)
             })
         });
@@ -197,7 +205,11 @@ pub(super) async fn add(
     actor: &Actor,
     cluster: &Cluster,
     row: &TokenRow,
+    mut attributes: Attributes,
 ) -> Result<(), ServiceError> {
+    if let Some(came_by) = row.came_by.filter(|_| attributes.is_empty()) {
+        attributes = attestations::find(&mut *tx, cluster.id, came_by.as_bytes()).await?.attributes;
+    }
     if tokens::count(tx, cluster.id).await? >= MAX_TOKENS
         && tokens::forget_ended(tx, cluster.id, now.0, TOKEN_OF_START, TOKENS_PER_FORGET).await? == 0
     {
@@ -216,6 +228,11 @@ pub(super) async fn add(
     }
     if let Some(came_by) = row.came_by {
         detail["came_by"] = came_by.to_string().into();
+    }
+    if !attributes.is_empty() {
+        detail["owner"] = json!(attributes.owner);
+        detail["tags"] = json!(attributes.tags);
+        attestations::put_token(tx, cluster.id, &row.id, attributes).await?;
     }
     record(tx, now, actor, Action::TokenCreate, &format!("{}/{}", cluster.name, row.id), detail).await
 }

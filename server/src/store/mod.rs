@@ -4,6 +4,7 @@
 //! sees every write that was answered before. `synchronous=FULL`: an acknowledged write survives a power cut. With several
 //! servers their log sees to that ([`replica::SYNC`]).
 
+pub(crate) mod attestations;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod changeset;
@@ -13,13 +14,16 @@ pub(crate) mod clusters;
 mod damage;
 pub(crate) mod decisions;
 pub(crate) mod foreign;
+pub(crate) mod issuers;
 pub(crate) mod leases;
+pub(crate) mod lockouts;
 pub(crate) mod nodes;
 pub(crate) mod older_schema;
 pub(crate) mod pending;
 pub(crate) mod relay;
 pub(crate) mod replica;
 pub(crate) mod revocations;
+pub(crate) mod rules;
 pub(crate) mod seeds;
 mod space;
 #[cfg(test)]

@@ -96,7 +96,7 @@ impl TryFrom<Raw> for NodeRow {
     }
 }
 
-fn json<T: serde::de::DeserializeOwned>(column: &'static str, text: &str) -> Result<T, Unparsed> {
+pub(super) fn json<T: serde::de::DeserializeOwned>(column: &'static str, text: &str) -> Result<T, Unparsed> {
     serde_json::from_str(text).map_err(|_| Unparsed(column))
 }
 
@@ -457,7 +457,8 @@ pub(crate) async fn join(
     Ok(())
 }
 
-fn text_of<T: Serialize>(value: &T) -> Result<String, StoreError> {
+/// A value as JSON.
+pub(crate) fn text_of<T: Serialize>(value: &T) -> Result<String, StoreError> {
     Ok(serde_json::to_string(value).map_err(|error| sqlx::Error::Encode(error.into()))?)
 }
 

@@ -9,14 +9,16 @@ use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 
 use meetpoint_broker::LeaseHolder;
+use meetpoint_proto::access::Attributes;
 use meetpoint_proto::{LeaseName, NodeId, NodeName};
 use sqlx::SqliteConnection;
 
 use super::clusters::{ClusterId, ClusterRow};
 use super::foreign::ForeignRow;
+use super::issuers::{self, IssuerRow};
 use super::relay::{SecretRow, UserRow};
 use super::seeds::SeedRow;
-use super::{StoreError, clusters, foreign, leases, relay, revocations, seeds};
+use super::{StoreError, attestations, clusters, foreign, leases, relay, revocations, rules, seeds};
 
 /// The maximum number of revocations that are read at once: as many as the broker keeps.
 const MAX_REVOCATIONS: u32 = 10_000;
@@ -54,6 +56,16 @@ pub(crate) enum Change {
     Leases,
     /// The holder of one lease.
     Lease(ClusterId, LeaseName),
+    /// The access rules of one cluster, or of all.
+    Rules(Option<ClusterId>),
+    /// The issuers of passes.
+    Issuers,
+    /// The operator has set a node's owner and tags.
+    Attributes(ClusterId, NodeId),
+    /// An owner is locked out.
+    LockOut(ClusterId, String),
+    /// The issuer of a node's pass is removed.
+    PassEnd(ClusterId, NodeId),
 }
 
 /// A change that concerns one node, with all that is published of it.
@@ -87,6 +99,16 @@ pub(crate) enum Rows {
     Registration(Option<NodeId>),
     /// The holders of these leases; `None` for a free lease.
     Leases(Vec<(ClusterId, LeaseName, Option<LeaseHolder>)>),
+    /// The access rules of these clusters, as JSON.
+    Rules(Vec<(ClusterId, Option<String>)>),
+    /// All issuers of passes.
+    Issuers(Vec<IssuerRow>),
+    /// A node's owner and tags.
+    Attributes(ClusterId, NodeId, Attributes),
+    /// See [`Change::LockOut`].
+    LockOut(ClusterId, String),
+    /// See [`Change::PassEnd`].
+    PassEnd(ClusterId, NodeId),
 }
 
 impl Tx {
@@ -161,6 +183,13 @@ async fn read(conn: &mut SqliteConnection, change: Change) -> Result<Rows, Store
         Change::SessionEnd(cluster, node) => Rows::SessionEnd(cluster, node),
         Change::Node(cluster, node, change) => Rows::Node(cluster, node, change),
         Change::Registration(node) => Rows::Registration(node),
+        Change::Rules(cluster) => Rows::Rules(rules::read(conn, cluster).await?),
+        Change::Issuers => Rows::Issuers(issuers::all(conn).await?),
+        Change::Attributes(cluster, node) => {
+            Rows::Attributes(cluster, node, attestations::find(conn, cluster, node.as_bytes()).await?.attributes)
+        }
+        Change::LockOut(cluster, owner) => Rows::LockOut(cluster, owner),
+        Change::PassEnd(cluster, node) => Rows::PassEnd(cluster, node),
         Change::Leases => {
             let held = leases::held(conn).await?;
             Rows::Leases(held.into_iter().map(|row| (row.cluster, row.name, row.holder)).collect())

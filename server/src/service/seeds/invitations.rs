@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use meetpoint_proto::access::Attributes;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::seed::Host;
@@ -76,7 +77,7 @@ impl Service {
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 withdraw(tx, cluster.id, &act.seed, now).await?;
-                add(tx, now, &act.actor, &cluster, &row).await?;
+                add(tx, now, &act.actor, &cluster, &row, Attributes::default()).await?;
                 if let Some(addr) = addr {
                     let edit = |seeds: &mut Seeds| list(cluster.kind, seeds, addr, &ips, now);
                     let detail = act.detail(&apply(tx, cluster.id, cluster.kind, now, edit).await?);

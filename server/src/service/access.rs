@@ -1,0 +1,121 @@
+//! Use cases for access rules, and for the owners and tags of nodes.
+
+use std::sync::Arc;
+
+use meetpoint_proto::NodeId;
+use meetpoint_proto::access::{Attributes, Rules, Subject};
+use serde_json::json;
+use tokio::sync::watch;
+
+use super::audit::{Action, Actor, record};
+use super::lockouts::check_owner;
+use super::{Service, ServiceError, machines};
+use crate::clock::UnixMs;
+use crate::store::attestations::{self, Attestation, Attestations};
+use crate::store::{Change, nodes, older_schema, rules};
+
+/// The first data format whose servers enforce rules, passes, scopes and the relay's limits.
+const ENFORCING_SCHEMA: i64 = 19;
+
+impl Service {
+    /// A cluster's access rules, from memory.
+    pub(crate) fn rules(&self, cluster: &str) -> Option<Arc<Rules>> {
+        self.cache.access.rules(self.cluster(cluster).ok()?.id)
+    }
+
+    /// A receiver that is notified when rules or attributes have changed, or an owner was locked out.
+    pub(crate) fn access_changes(&self) -> watch::Receiver<()> {
+        self.cache.access.changed.subscribe()
+    }
+
+    /// A registered node as the rules see it. Fails if its owner is locked out, or its pass has ended.
+    pub(crate) async fn subject(&self, cluster: &str, node: &NodeId) -> Result<Subject, ServiceError> {
+        let attestation = self.attestation_in_force(UnixMs::now(), self.cluster(cluster)?.id, node).await?;
+        Ok(Subject::new(self.node(cluster, node).await?.name.as_str(), attestation.attributes))
+    }
+
+    /// Whether a node is registered by a pass.
+    pub(crate) async fn came_by_pass(&self, cluster: &str, node: &NodeId) -> Result<bool, ServiceError> {
+        Ok(self.attestation(cluster, node.as_bytes()).await?.pass.is_some())
+    }
+
+    /// The attestation of the node or join token with this id.
+    pub(crate) async fn attestation(&self, cluster: &str, id: &[u8]) -> Result<Attestation, ServiceError> {
+        Ok(self.attestations(cluster, &[id]).await?.of(id)?)
+    }
+
+    /// The attestations of the nodes or join tokens with these ids.
+    pub(crate) async fn attestations(&self, cluster: &str, ids: &[&[u8]]) -> Result<Attestations, ServiceError> {
+        let cluster = self.cluster(cluster)?.id;
+        Ok(self.store.timed(attestations::find_all(self.store.reads(), cluster, ids)).await?)
+    }
+
+    /// Refuses a restriction while a server that would ignore it may become the leader.
+    pub(crate) async fn require_upgraded_servers(&self) -> Result<(), ServiceError> {
+        if self.store.is_replicated() && older_schema::common_schema(&self.store).await? < ENFORCING_SCHEMA {
+            return Err(ServiceError::OlderServers);
+        }
+        Ok(())
+    }
+
+    /// Replaces a cluster's rules.
+    pub(crate) async fn put_rules(&self, now: UnixMs, actor: Actor, cluster: &str, new: Rules) -> Result<(), ServiceError> {
+        let cluster = self.cluster(cluster)?;
+        self.require_upgraded_servers().await?;
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                let document = new.document();
+                if !rules::put(tx, cluster.id, document).await? {
+                    return Ok(());
+                }
+                let detail = json!({ "rules": document.rules.len(), "tests": document.tests.len() });
+                record(tx, now, &actor, Action::RulesPut, cluster.name.as_str(), detail).await
+            })
+        });
+        work.await
+    }
+
+    /// Removes a cluster's rules, which allows everything.
+    pub(crate) async fn remove_rules(&self, now: UnixMs, actor: Actor, cluster: &str) -> Result<(), ServiceError> {
+        let cluster = self.cluster(cluster)?;
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                if !rules::delete(tx, cluster.id).await? {
+                    return Err(ServiceError::NoRules);
+                }
+                record(tx, now, &actor, Action::RulesRemove, cluster.name.as_str(), json!({})).await
+            })
+        });
+        work.await
+    }
+
+    /// Sets a node's owner and tags. A machine's own join token gets them too, because its commands join with new keys.
+    pub(crate) async fn set_attributes(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        id: NodeId,
+        attributes: Attributes,
+    ) -> Result<(), ServiceError> {
+        let cluster = self.cluster(cluster)?;
+        self.require_upgraded_servers().await?;
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                let node = nodes::find(&mut **tx, cluster.id, &id).await?.ok_or(ServiceError::UnknownNode)?;
+                if attestations::find(&mut **tx, cluster.id, id.as_bytes()).await?.pass.is_some() {
+                    return Err(ServiceError::AttributesOfPass);
+                }
+                check_owner(&mut **tx, cluster.id, &attributes).await?;
+                if let Some(token) = machines::own_token(tx, cluster.id, &id).await? {
+                    attestations::put_token(tx, cluster.id, &token, attributes.clone()).await?;
+                }
+                let detail = json!({ "name": node.name.as_str(), "owner": attributes.owner, "tags": attributes.tags });
+                attestations::put_nodes(tx, cluster.id, &[(id, &Attestation { attributes, pass: None })]).await?;
+                tx.mark_changed(Change::Attributes(cluster.id, id));
+                record(tx, now, &actor, Action::NodeSetAttributes, &format!("{}/{id}", cluster.name), detail).await
+            })
+        });
+        work.await
+    }
+}

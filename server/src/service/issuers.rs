@@ -1,0 +1,70 @@
+//! Use cases for the issuers of passes.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use super::audit::{Action, Actor, record};
+use super::{Cluster, Issuer, Service, ServiceError};
+use crate::clock::UnixMs;
+use crate::store::attestations;
+use crate::store::issuers::{self, IssuerRow};
+use crate::warning::Warning;
+
+/// The most issuers of a cluster.
+const MAX_ISSUERS: usize = 16;
+
+impl Service {
+    /// The issuers of all clusters, ordered by name.
+    pub(crate) fn issuers(&self) -> Arc<Vec<Issuer>> {
+        self.cache.access.issuers()
+    }
+
+    /// A warning for each cluster that has an issuer and no rules.
+    pub(crate) fn issuer_warnings(&self) -> Vec<Warning> {
+        let issuers = self.issuers();
+        let is_open = |cluster: &&Arc<Cluster>| {
+            self.cache.access.rules(cluster.id).is_none() && issuers.iter().any(|issuer| issuer.row.cluster == cluster.id)
+        };
+        self.cache.clusters().values().filter(is_open).map(|cluster| Warning::IssuerWithoutRules(cluster.name.clone())).collect()
+    }
+
+    /// Adds or replaces an issuer. Its nodes stay until their passes end.
+    pub(crate) async fn put_issuer(&self, now: UnixMs, actor: Actor, cluster: &Cluster, row: IssuerRow) -> Result<(), ServiceError> {
+        self.require_upgraded_servers().await?;
+        let target = format!("{}/{}", cluster.name, row.name);
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                let mut others = issuers::all(tx).await?;
+                others.retain(|other| other.cluster != row.cluster || other.name != row.name);
+                // Otherwise a pass for one cluster would admit to another (RFC 8725, section 3.9).
+                if others.iter().any(|other| other.issuer == row.issuer && other.audience == row.audience) {
+                    return Err(ServiceError::KnownIssuer);
+                }
+                if others.iter().filter(|other| other.cluster == row.cluster).count() >= MAX_ISSUERS {
+                    return Err(ServiceError::TooMany("issuers"));
+                }
+                issuers::put(tx, &row).await?;
+                let detail = json!({ "issuer": row.issuer, "audience": row.audience, "jwks_url": row.jwks_url, "keys": row.keys.len() });
+                record(tx, now, &actor, Action::IssuerPut, &target, detail).await
+            })
+        });
+        work.await
+    }
+
+    /// Removes an issuer, and the nodes that have joined by its passes.
+    pub(crate) async fn remove_issuer(&self, now: UnixMs, actor: Actor, cluster: &str, name: String) -> Result<(), ServiceError> {
+        let cluster = self.cluster(cluster)?;
+        let work = self.store.write(move |tx| {
+            Box::pin(async move {
+                if !issuers::delete(tx, cluster.id, &name).await? {
+                    return Err(ServiceError::UnknownIssuer);
+                }
+                let nodes = attestations::end_passes(tx, cluster.id, &name).await?;
+                let target = format!("{}/{name}", cluster.name);
+                record(tx, now, &actor, Action::IssuerRemove, &target, json!({ "nodes": nodes })).await
+            })
+        });
+        work.await
+    }
+}
