@@ -1,6 +1,8 @@
 //! The credentials that the STUN and TURN server accepts.
 
-use meetpoint_turn::{Secrets, Users};
+use std::sync::Arc;
+
+use meetpoint_turn::{Restrictions, Secrets, Users};
 
 /// The keys with which the server checks credentials.
 #[derive(Debug, Clone)]
@@ -9,4 +11,6 @@ pub struct RelayKeys {
     pub secrets: Secrets,
     /// The users with static credentials.
     pub users: Users,
+    /// Revoked credentials and exhausted quotas.
+    pub restrictions: Arc<Restrictions>,
 }

@@ -69,6 +69,14 @@ impl StunRequest {
     pub const fn removed(presence: PresenceId) -> Self {
         Self::Introduced { a: presence, b: presence, lifetime: Duration::ZERO }
     }
+
+    /// The notice that two different nodes may no longer exchange packets. The kernel follows at its next allowance.
+    ///
+    /// An introduction replaces the last one, so servers and seeds of earlier releases obey this too.
+    #[must_use]
+    pub const fn unpaired([a, b]: [PresenceId; 2]) -> Self {
+        Self::Introduced { a, b, lifetime: Duration::ZERO }
+    }
 }
 
 /// The broker's ends of the channels to and from the STUN server.

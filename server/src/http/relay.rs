@@ -1,6 +1,10 @@
-//! REST: the relay's credentials and allocations.
+//! REST: the relay's allocations.
 
+pub(super) mod credentials;
+mod ice;
+pub(super) mod limits;
 pub(super) mod secrets;
+pub(super) mod usage;
 pub(super) mod users;
 
 use std::sync::Arc;
@@ -10,42 +14,17 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use meetpoint_relay::{AllocationSnapshot, RelayHandle};
 use meetpoint_turn::{Traffic, Transport};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
 
 use super::App;
-use super::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
+use super::extract::{Admin, PageQuery, Path, Query, Reader};
 
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
-use crate::service::{Action, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
+use crate::service::Action;
 use crate::util::page::Page;
-
-/// A request for credentials.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct NewCredentials {
-    /// The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`.
-    #[schema(min_length = 1, max_length = 128, pattern = "^(?!node:)[!-~]+$", example = "alice")]
-    user: String,
-    /// The credentials' lifetime in seconds; half a day if absent.
-    #[serde(default, deserialize_with = "whole")]
-    #[schema(minimum = 1, maximum = 604_800, example = 43_200)]
-    lifetime_s: Option<u64>,
-}
-
-/// Credentials for STUN and TURN.
-#[derive(Serialize, ToSchema)]
-pub(super) struct Credentials {
-    /// Expiry and user, for the TURN client.
-    #[schema(example = "1800000000:alice")]
-    username: String,
-    /// The password. It is shown only here, and is not stored.
-    password: String,
-    /// When the credentials expire.
-    expires_unix_ms: i64,
-}
 
 /// The relayed traffic in one direction.
 #[derive(Serialize, ToSchema)]
@@ -111,43 +90,6 @@ impl From<AllocationSnapshot> for SessionView {
             to_client: allocation.to_client.into(),
         }
     }
-}
-
-/// Makes time-limited credentials for STUN and TURN.
-///
-/// They can't be revoked one by one, only by dropping the secret that they were made with.
-#[utoipa::path(
-    post, path = "/v1/relay/credentials", tag = "relay", operation_id = "create_relay_credentials", security(("admin" = [])),
-    request_body = NewCredentials,
-    responses(
-        (status = OK, body = Credentials, description = "The credentials")
-    )
-)]
-pub(super) async fn create_credentials(
-    Admin(actor): Admin,
-    State(app): State<App>,
-    Body(body): Body<NewCredentials>,
-) -> Result<Json<Credentials>, Problem> {
-    relay(&app)?;
-    let is_visible = body.user.bytes().all(|b| b.is_ascii_graphic());
-    if !(1..=MAX_MINTED_USER_LEN).contains(&body.user.len()) || !is_visible {
-        return Err(Problem::new(ProblemCode::Invalid, "user: 1 to 128 visible ASCII characters"));
-    }
-    if meetpoint_turn::is_node_user(&body.user) {
-        return Err(Problem::new(
-            ProblemCode::Invalid,
-            "user: names that begin with `node:` are the nodes' own",
-        ));
-    }
-    let lifetime_s = body.lifetime_s.unwrap_or(DEFAULT_LIFETIME_S);
-    if !(1..=MAX_LIFETIME_S).contains(&lifetime_s) {
-        return Err(Problem::new(ProblemCode::Invalid, "lifetime_s: from 1 to 604800 (a week)"));
-    }
-    let now = UnixMs::now();
-    let expires_unix_s = now.unsigned() / 1000 + lifetime_s;
-    let (username, password) = app.service.mint_for_operator(now, actor, &body.user, expires_unix_s).await?;
-    let expires_unix_ms = i64::try_from(expires_unix_s * 1000).unwrap_or(i64::MAX);
-    Ok(Json(Credentials { username, password, expires_unix_ms }))
 }
 
 /// Lists the allocations.

@@ -29,7 +29,7 @@ use crate::util::random;
 
 /// The default lifetime of time-limited credentials: long enough for a meeting, and short enough to limit the harm of a leak.
 pub(crate) const DEFAULT_LIFETIME_S: u64 = 12 * 60 * 60;
-/// The longest lifetime of time-limited credentials, which can't be revoked individually.
+/// The longest lifetime of time-limited credentials, and so of a revocation.
 pub(crate) const MAX_LIFETIME_S: u64 = 7 * 24 * 60 * 60;
 /// The longest user of a time-limited username: leaves room for its expiry (RFC 8489, section 14.3).
 pub(crate) const MAX_MINTED_USER_LEN: usize = 128;
@@ -98,7 +98,13 @@ impl Service {
         user: &str,
         expires_unix_s: u64,
     ) -> Result<(String, String), ServiceError> {
-        Ok(self.secrets_until(now, expires_unix_s).await?.mint(user, expires_unix_s))
+        let secrets = self.secrets_until(now, expires_unix_s).await?;
+        let revoked = self.cache.relay_keys().borrow().restrictions.revoked_unix_ms.get(user).copied();
+        Ok(match revoked {
+            // The revocation's own time is before the next one's, whatever the clocks of the servers say.
+            Some(revoked) => secrets.mint_issued(user, expires_unix_s, revoked),
+            None => secrets.mint(user, expires_unix_s),
+        })
     }
 
     /// Returns the secrets, after ensuring that the current one is kept as long as a credential with this expiry needs it.
@@ -147,6 +153,23 @@ impl Service {
         let detail = json!({ "expires_unix_s": expires_unix_s });
         self.note(now, actor, Action::CredentialsCreate, user.to_owned(), detail).await?;
         Ok(credentials)
+    }
+
+    /// Mints credentials for the owner of a pass, and returns them with their expiry, which is not after the pass's. The audit log gets
+    /// no entry, because any user could fill it.
+    pub(crate) async fn mint_for_pass(
+        &self,
+        now: UnixMs,
+        pass: &str,
+        expires_unix_s: u64,
+    ) -> Result<((String, String), u64), ServiceError> {
+        let verified = self.verify_relay_pass(now, pass).await?;
+        let expires_unix_s = expires_unix_s.min(verified.until_unix_s);
+        let user = format!("{}/{}", verified.cluster, verified.owner);
+        let credentials = self.mint(now, &user, expires_unix_s).await?;
+        // A lock-out since the first check has revoked only earlier credentials.
+        self.verify_relay_pass(now, pass).await?;
+        Ok((credentials, expires_unix_s))
     }
 
     /// Mints the STUN credential for a node's presence.

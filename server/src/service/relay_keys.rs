@@ -1,5 +1,7 @@
 //! Loads the relay's keys (secrets and static users) from the registry.
 
+use std::sync::Arc;
+
 use meetpoint_proto::stun::REALM;
 use meetpoint_relay::RelayKeys;
 use meetpoint_turn::{Secret, Secrets, User, Users};
@@ -8,6 +10,7 @@ use tracing::error;
 
 use super::ServiceError;
 use crate::store::relay::{self, SecretRow, UserRow};
+use crate::store::relay_limits;
 use crate::util::random;
 
 /// Keys that accept no credentials, for the time before the registry is read. `announces_hashes` lets clients send a hash instead of a
@@ -15,7 +18,7 @@ use crate::util::random;
 pub(crate) fn closed(announces_hashes: bool) -> Result<RelayKeys, ServiceError> {
     let secrets = Secrets::new(vec![Secret::new(random::text()?.as_bytes())?])?;
     let users = if announces_hashes { Users::default().announcing_hashes() } else { Users::default() };
-    Ok(RelayKeys { secrets, users })
+    Ok(RelayKeys { secrets, users, restrictions: Arc::default() })
 }
 
 /// These keys with the secrets and users of a registry. A new registry has none yet.
@@ -27,9 +30,14 @@ pub(crate) async fn read(
     if secrets.is_empty() {
         return Ok(keys.clone());
     }
+    let restrictions = if relay_limits::exist(registry).await? {
+        Arc::new(relay_limits::restrictions(registry).await?)
+    } else {
+        Arc::default()
+    };
     let users = relay::users(registry).await?;
     let users = keys.users.with(users.iter().filter_map(user).collect())?;
-    Ok(RelayKeys { secrets: Secrets::new(secrets)?, users })
+    Ok(RelayKeys { secrets: Secrets::new(secrets)?, users, restrictions })
 }
 
 /// The valid secrets among the rows. Damaged ones are logged and skipped.

@@ -18,6 +18,7 @@ use meetpoint_stun::{IntegrityKey, IntegrityKind, Writer};
 
 use crate::attr;
 use crate::credentials::{PasswordAlgorithm, SecretId, Secrets, TimeLimited, key_for};
+use crate::holder::is_node_user;
 use crate::message::Message;
 use crate::nonce::{Features, NonceKey, Origin};
 use crate::users::{LongTermKeys, User, Users};
@@ -149,6 +150,16 @@ impl Credential {
             Some(_) => TimeLimited::parse(&self.username)?.user,
             None => Some(&self.username),
         }
+    }
+
+    /// The user whose bytes are counted, and to whom restrictions apply. A node has none.
+    pub(crate) fn account(&self) -> Option<&str> {
+        self.named_user().filter(|user| !is_node_user(user))
+    }
+
+    /// True for a time-limited credential with an earlier issue time, or with none.
+    pub(crate) fn is_issued_before(&self, unix_ms: u64) -> bool {
+        self.secret.is_some() && TimeLimited::parse(&self.username).is_some_and(|name| name.issued_unix_ms < unix_ms)
     }
 
     /// The secret of a time-limited credential; `None` for a static user.

@@ -3,6 +3,8 @@
 //! only a timestamp names nobody, and what it allocates is counted by address alone. As with coturn, the user can also come
 //! first, if it is not only digits: `<user>:<unix seconds of expiry>`.
 //!
+//! That form does not say when a credential was made. So after a revocation a user needs `<expiry>.<unix milliseconds of issue>:<user>`.
+//!
 //! Any holder of a secret can mint and check such credentials, so the server stores nothing about these users; the users that it
 //! does store are in [`crate::users`]. Secrets are replaced with an overlap: new credentials are minted with the first of
 //! [`Secrets`], and credentials of the others are accepted until their secret is dropped from the list.
@@ -24,6 +26,8 @@ pub const MIN_SECRET_LEN: usize = 16;
 pub const MAX_SECRETS: usize = 4;
 /// Base64 of the 20 bytes of HMAC-SHA1.
 const PASSWORD_LEN: usize = 28;
+/// The digits of an issue time. The fixed number tells it from a user such as `1.2`.
+const ISSUE_TIME_LEN: usize = 13;
 
 /// Why a secret, or a list of them, is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -120,6 +124,14 @@ impl Secrets {
         mint(self.current(), user, expires_unix_s)
     }
 
+    /// Like [`Self::mint`], with an issue time in the username.
+    #[must_use]
+    pub fn mint_issued(&self, user: &str, expires_unix_s: u64, issued_unix_ms: u64) -> (String, String) {
+        let username = format!("{expires_unix_s}.{issued_unix_ms:0ISSUE_TIME_LEN$}:{user}");
+        let password = self.password(&username);
+        (username, password)
+    }
+
     pub(crate) fn current(&self) -> &Secret {
         &self.0[0]
     }
@@ -157,6 +169,8 @@ pub(crate) fn key_for(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeLimited<'a> {
     expires_unix_s: u64,
+    /// 0 if the username has no issue time.
+    pub(crate) issued_unix_ms: u64,
     /// The user in `expiry:user` or `user:expiry`. Credentials that differ only in the expiry belong to the same user.
     pub(crate) user: Option<&'a str>,
 }
@@ -166,12 +180,16 @@ impl<'a> TimeLimited<'a> {
     pub(crate) fn parse(username: &'a str) -> Option<Self> {
         // `parse` alone would accept a leading plus sign, and so a second notation of the same user.
         let is_number = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
-        let (expiry, user) = match username.split_once(':').unwrap_or((username, "")) {
-            (user, expiry) if !is_number(user) => (expiry, user),
-            expiry_first => expiry_first,
+        let (head, tail) = username.split_once(':').unwrap_or((username, ""));
+        let (expiry, issued_unix_ms, user) = match head.split_once('.') {
+            Some((expiry, issued)) if is_number(expiry) && is_number(issued) && issued.len() == ISSUE_TIME_LEN => {
+                (expiry, issued.parse::<u64>().ok()?, tail)
+            }
+            _ if is_number(head) => (head, 0, tail),
+            _ => (tail, 0, head),
         };
         let expires_unix_s = is_number(expiry).then(|| expiry.parse().ok())??;
-        Some(Self { expires_unix_s, user: Some(user).filter(|user| !user.is_empty()) })
+        Some(Self { expires_unix_s, issued_unix_ms, user: Some(user).filter(|user| !user.is_empty()) })
     }
 
     /// For how long the username has been expired at `unix_s`; `None` if it is valid.
@@ -196,7 +214,7 @@ mod tests {
     #[test]
     fn a_username_has_its_expiry_before_or_after_its_first_colon() {
         let check = |username: &str, expected: Option<(u64, Option<&str>)>| {
-            let expected = expected.map(|(expires_unix_s, user)| TimeLimited { expires_unix_s, user });
+            let expected = expected.map(|(expires_unix_s, user)| TimeLimited { expires_unix_s, issued_unix_ms: 0, user });
             assert_eq!(TimeLimited::parse(username), expected, "{username:?}");
         };
         check("1700000000:alice", Some((1_700_000_000, Some("alice"))));
@@ -214,6 +232,9 @@ mod tests {
         check("alice", None);
         check("alice:1700000000", Some((1_700_000_000, Some("alice"))));
         check("alice:1700000000:x", None);
+        check("1.2:1700000000", Some((1_700_000_000, Some("1.2"))));
+        let issued = TimeLimited { expires_unix_s: 9, issued_unix_ms: 1_700_000_000_123, user: Some("42") };
+        assert_eq!(TimeLimited::parse("9.1700000000123:42"), Some(issued));
     }
 
     #[test]

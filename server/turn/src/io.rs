@@ -1,6 +1,7 @@
 //! The inputs and outputs of the server.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Instant;
 
 use meetpoint_proto::PresenceId;
@@ -11,6 +12,7 @@ use crate::credentials::Secrets;
 use crate::relay::{
     Addresses, AllocationId, Offload, OffloadId, OffloadTraffic, RelayId, RelayPolicy, ShardMessage,
 };
+use crate::restrictions::Restrictions;
 use crate::shared::ShardId;
 use crate::users::Users;
 
@@ -50,6 +52,8 @@ pub enum Input<'a> {
     Secrets(Secrets),
     /// These are the static users from now on. The allocations of a removed user are not refreshed any more.
     Users(Users),
+    /// These restrictions apply from now on. The allocations that they forbid end.
+    Restrictions(Arc<Restrictions>),
     /// A datagram arrived at a relay socket. [`StunServer::relayed`] takes the same without copying.
     Relayed {
         /// The relay socket.

@@ -79,6 +79,7 @@ mod listeners;
 mod nonce;
 mod relay;
 mod response;
+mod restrictions;
 mod server;
 mod shared;
 mod stream_nonce;
@@ -103,9 +104,10 @@ pub use meetpoint_stun::{
 pub use relay::{
     Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair,
     MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota, QuotaRefusal,
-    RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage,
+    RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage, Usage,
 };
 pub use response::FailedLogin;
+pub use restrictions::Restrictions;
 pub use server::{MAX_OUTPUTS, StunServer};
 pub use shared::{MAX_SHARDS, ShardId, Shared};
 pub use users::{LongTermKeys, User, UserError, Users};

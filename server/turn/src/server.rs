@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Instant;
 
 use meetpoint_stun::{Payload, Writer, is_channel_data};
@@ -25,6 +26,7 @@ use crate::relay::{
     RelayId, ShardMessage, is_turn_request,
 };
 use crate::response::{FailedLogin, Request, TurnError};
+use crate::restrictions::Restrictions;
 use crate::shared::{ShardId, Shared};
 
 /// Outputs that wait for the shell. A batch of 512 datagrams fits, each with a response and an observation. A shell that
@@ -46,6 +48,7 @@ struct WallClock {
 pub struct StunServer {
     pub(crate) listeners: Listeners,
     pub(crate) auth: Authenticator,
+    pub(crate) restrictions: Arc<Restrictions>,
     pub(crate) budgets: Budgets,
     pub(crate) counters: Counters,
     pub(crate) last_refusal: Option<QuotaRefusal>,
@@ -81,6 +84,7 @@ impl StunServer {
             relay: relay.map(|(config, relay)| AllocationTable::new(config, shared, relay, id)),
             listeners: Listeners::new(&config.listeners, &config.streams)?,
             auth: Authenticator::new(config.realm, config.secrets, shared.nonce_key()),
+            restrictions: Arc::default(),
             budgets: Budgets::new(shared.clone()),
             counters: Counters::default(),
             last_refusal: None,
@@ -150,6 +154,10 @@ impl StunServer {
             Input::DialBack { to, nonce } => self.dial_back(now, to, nonce),
             Input::Secrets(secrets) => self.set_secrets(secrets),
             Input::Users(users) => self.set_users(&users),
+            Input::Restrictions(restrictions) => {
+                self.restrictions = restrictions;
+                self.enforce_restrictions(now);
+            }
             Input::Removed { node } => self.remove_node(node),
         }
     }

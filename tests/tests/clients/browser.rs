@@ -105,12 +105,14 @@ fn check(name: &str, path: RelayPath) {
     let Some(mut rig) = Rig::start(name, path, &[], &[]) else { return };
     let (host, _) = rig.public_host();
     let addr = SERVER_ADDRS[0].to_string();
+    let (_, minted) = rig.server.operate(rig.lab.server(), "POST", "/v1/relay/credentials", r#"{"user":"page"}"#);
     let servers: Value = TRANSPORTS
         .iter()
         .map(|(url, protocol)| {
             let credential = rig.credential(protocol);
             json!({ "urls": url.replace("ADDR", &addr), "username": credential.username, "credential": credential.password })
         })
+        .chain([json!({ "iceServers": minted["iceServers"] })])
         .collect();
     let listener =
         host.run_in(|| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).expect("the host").expect("a port");
@@ -123,6 +125,9 @@ fn check(name: &str, path: RelayPath) {
         outcomes.recv_timeout(BROWSER_TIMEOUT).unwrap_or_else(|_| panic!("no outcome\n{}", browser.output()));
     // The browser writes to its profile until it exits.
     let _ = browser.terminate();
+    let unchanged = &outcomes[TRANSPORTS.len()];
+    let is_relayed = (0..2_usize).all(|side| unchanged["selected"][side]["local"] == "relay");
+    assert!(is_relayed, "with `iceServers` as they come: {unchanged}");
     let mut table = Table::new("Chromium", &["connection to the relay", "shows"]);
     let shows = "data channel messages both ways between two relayed candidates";
     for ((url, protocol), at) in TRANSPORTS.iter().zip(0..) {

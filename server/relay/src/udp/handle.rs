@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use meetpoint_turn::{AllocationId, RelayPolicy};
+use meetpoint_turn::{AllocationId, RelayPolicy, Usage};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
 
@@ -54,6 +54,20 @@ impl RelayHandle {
             all.push(ask(inbox, |reply| Query::State { reply }).await?);
         }
         Some(all)
+    }
+
+    /// The bytes that were relayed for each user since the last call.
+    pub async fn take_usage(&self) -> Usage {
+        let mut all = Usage::new();
+        for inbox in self.inboxes.iter() {
+            let usage = ask(inbox, |reply| Query::Usage { reply }).await;
+            for (user, [to_peer, to_client]) in usage.unwrap_or_default() {
+                let sums = all.entry(user).or_default();
+                sums[0] += to_peer;
+                sums[1] += to_client;
+            }
+        }
+        all
     }
 
     /// Replaces the quotas and peer rules of all shards.

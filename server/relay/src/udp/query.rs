@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_turn::{
-    AllocationId, AllocationInfo, Counters, FailedLogin, Input, QuotaRefusal, StunServer, Traffic, Transport,
+    AllocationId, AllocationInfo, Counters, FailedLogin, Input, QuotaRefusal, StunServer, Traffic, Transport, Usage,
 };
 use tokio::sync::oneshot;
 
@@ -64,6 +64,8 @@ pub(crate) enum Query {
     Allocations { after: Option<u64>, limit: usize, reply: oneshot::Sender<Vec<AllocationSnapshot>> },
     /// End an allocation. The answer says whether it existed.
     End { id: u64, reply: oneshot::Sender<bool> },
+    /// Take the bytes that were relayed since the last such query.
+    Usage { reply: oneshot::Sender<Usage> },
     /// Read the counters.
     State { reply: oneshot::Sender<ShardState> },
 }
@@ -93,6 +95,9 @@ impl Query {
                 let before = machine.counters().relay.ended;
                 machine.handle(now, Input::EndAllocation(AllocationId::from_number(id)));
                 let _ = reply.send(machine.counters().relay.ended > before);
+            }
+            Self::Usage { reply } => {
+                let _ = reply.send(machine.take_usage(now));
             }
             Self::State { reply } => {
                 let [allocations, ..] = machine.relay_sizes();

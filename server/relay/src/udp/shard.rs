@@ -457,9 +457,10 @@ fn relay_token(id: RelayId) -> u64 {
 
 /// Gives the machine the current keys for credentials.
 fn apply_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunServer, now: Instant) {
-    let RelayKeys { secrets, users } = keys.borrow_and_update().clone();
+    let RelayKeys { secrets, users, restrictions } = keys.borrow_and_update().clone();
     machine.handle(now, Input::Secrets(secrets));
     machine.handle(now, Input::Users(users));
+    machine.handle(now, Input::Restrictions(restrictions));
 }
 
 /// Gives the machine the current keys if they have changed.

@@ -59,6 +59,8 @@ pub(crate) struct Allocation {
     pub(crate) due: Instant,
     pub(crate) to_peer: Traffic,
     pub(crate) to_client: Traffic,
+    /// The bytes of both directions that are in a [`crate::Usage`] already.
+    pub(crate) reported_bytes: [u64; 2],
     /// A sample before this time shows that the allocation is busy ([`crate::relay::offload`]).
     pub(crate) busy_until_ns: u64,
     /// Sorted by peer.
@@ -106,6 +108,7 @@ impl Allocation {
             due: expires,
             to_peer: Traffic::default(),
             to_client: Traffic::default(),
+            reported_bytes: [0; 2],
             busy_until_ns: 0,
             permissions: Vec::new(),
             channels: Vec::new(),

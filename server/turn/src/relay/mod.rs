@@ -9,6 +9,7 @@
 //! * `introductions` knows which nodes may exchange packets between their relayed addresses;
 //! * `data` relays packets. It looks up one hash table and two short lists, takes no lock and allocates nothing;
 //! * `offload` lets the shell relay busy channels by itself;
+//! * `usage` sums relayed bytes by user;
 //! * `icmp` passes ICMP messages on;
 //! * `shard_messages` has the messages between shards, for example to hand over a reserved port;
 //! * `mobility` lets an allocation follow its client to another address (RFC 8016).
@@ -47,6 +48,7 @@ mod revocation;
 mod shard_messages;
 mod slab;
 mod table;
+mod usage;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -66,6 +68,7 @@ pub(crate) use rate::ExceededRate;
 pub(crate) use request::is_turn_request;
 pub use shard_messages::ShardMessage;
 pub(crate) use table::{AllocationTable, Due};
+pub use usage::Usage;
 
 use crate::config::{ListenerId, Transport};
 use crate::counters::Traffic;

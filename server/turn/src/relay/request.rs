@@ -57,9 +57,13 @@ impl StunServer {
     /// Handles a TURN request.
     pub(crate) fn turn(&mut self, request: &Request<'_>) {
         let Some(login) = self.authenticated(request) else { return };
+        let credential = login.credential();
+        let unix_s = self.unix_s(request.now).unwrap_or_default();
+        if let Some(error) = self.restrictions.refusal(&credential, unix_s) {
+            return self.fail(request, Some(&login), Failure::Turn(error));
+        }
         let Some(relay) = &mut self.relay else { return };
         let message = &request.message;
-        let credential = login.credential();
         if login.has_stream_nonce && message.method() == ALLOCATE && relay.has_allocation(credential.user()) {
             // This may be a replay by an attacker who has read the user's first request in transit.
             return self.fail(request, None, Failure::Refused(Refusal::StaleNonce));

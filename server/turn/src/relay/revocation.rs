@@ -1,5 +1,8 @@
 //! Ends allocations, and the streams that carry them, when the right that made them is revoked.
 
+use std::sync::Arc;
+use std::time::Instant;
+
 use meetpoint_proto::PresenceId;
 
 use crate::credentials::Secrets;
@@ -26,6 +29,13 @@ impl StunServer {
             let key = |users: &Users| users.by_name(credential.user()).map(|user| user.keys().sha256);
             credential.secret().is_none() && key(users) != key(&former)
         });
+    }
+
+    /// Ends the allocations whose credentials are revoked, or whose users have used up their quota.
+    pub(crate) fn enforce_restrictions(&mut self, now: Instant) {
+        let Some(unix_s) = self.unix_s(now) else { return };
+        let restrictions = Arc::clone(&self.restrictions);
+        self.revoke(|allocation| restrictions.refusal(&allocation.credential, unix_s).is_some());
     }
 
     /// Relays nothing for this presence from now on.

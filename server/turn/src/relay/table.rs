@@ -24,7 +24,7 @@ use crate::relay::rate::{Meters, Prepaid};
 use crate::relay::shard_messages::ShardMessage;
 use crate::relay::slab::{Key, Slab};
 use crate::relay::{
-    Addresses, AllocationId, AllocationInfo, RelayConfig, RelayId, RelayLimits, RelayPolicy, SharedRelay,
+    Addresses, AllocationId, AllocationInfo, RelayConfig, RelayId, RelayLimits, RelayPolicy, SharedRelay, Usage,
 };
 use crate::shared::{ShardId, Shared};
 
@@ -79,6 +79,8 @@ pub(crate) struct AllocationTable {
     pub(super) introductions: Introductions,
     /// The presences of removed nodes, the oldest first.
     pub(super) removed: VecDeque<PresenceId>,
+    /// The last bytes of the allocations that have ended.
+    pub(super) usage_of_ended: Usage,
     pub(super) offloads: Offloads,
     /// Number of the last indication, from which its transaction id is made. Indications get no response, so their ids only
     /// have to differ.
@@ -109,6 +111,7 @@ impl AllocationTable {
             can_refuse_fragments: config.dont_fragment,
             introductions: Introductions::default(),
             removed: VecDeque::new(),
+            usage_of_ended: Usage::new(),
             offloads: Offloads::new(config.max_offloads),
             indications: 0,
             by_client: HashTable::new(),
@@ -225,7 +228,8 @@ impl AllocationTable {
 
     /// Removes an allocation, but none of its ports.
     fn take(&mut self, key: Key) -> Option<Allocation> {
-        let allocation = self.slab.remove(key)?;
+        let mut allocation = self.slab.remove(key)?;
+        allocation.report_last(&mut self.usage_of_ended);
         self.stop_offloads(key);
         let hash = self.hasher.hash(&allocation.tuple);
         let rehash = rehash(&self.slab, self.hasher);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use meetpoint_proto::PresenceId;
 use meetpoint_turn::message::{ALLOCATE, BINDING};
-use meetpoint_turn::{Input, Output, node_presence, node_user};
+use meetpoint_turn::{Input, Output, Restrictions, Usage, node_presence, node_user};
 
 use crate::common::{CLIENT, PRIMARY_MAIN, Rig, lone};
 use crate::turn::{CHANNEL, Client, TRANSPORT, TurnRig, data_indication, turn};
@@ -93,6 +93,33 @@ fn nodes_reach_only_introduced_nodes() {
     check([&user(1), &user(1)], Some((1, 1)), false);
     // An operator's user may have any name; only the prefix marks a node.
     check([&node(1).to_string(), &node(2).to_string()], None, true);
+}
+
+#[test]
+fn an_introduction_without_a_lifetime_ends_only_its_pair() {
+    let mut two = ClientPair::new([&user(1), &user(2)]);
+    introduce(&mut two.turn, 1, 2, HOUR);
+    introduce(&mut two.turn, 1, 3, Duration::ZERO);
+    assert!(two.meet());
+    introduce(&mut two.turn, 2, 1, Duration::ZERO);
+    assert!(!two.meet());
+    assert_eq!(two.turn.rig.server.take_usage(two.turn.rig.now), Usage::new(), "nodes are not counted");
+}
+
+#[test]
+fn bytes_are_reported_once_and_an_exhausted_quota_ends_the_traffic() {
+    let mut two = ClientPair::new(["alice", "bob"]);
+    let now = two.turn.rig.now;
+    let expected = Usage::from(["alice", "bob"].map(|user| (user.to_owned(), [2, 2])));
+    // The first restriction has ended already.
+    for until in [1, u64::MAX] {
+        assert!(two.meet());
+        let exhausted_until_unix_s = [("alice".to_owned(), until)].into();
+        let restrictions = Restrictions { exhausted_until_unix_s, ..Restrictions::default() };
+        two.turn.rig.server.handle(now, Input::Restrictions(restrictions.into()));
+        assert_eq!(two.turn.rig.server.take_usage(now), expected);
+    }
+    assert!(two.turn.rig.server.allocations(now).map(|allocation| allocation.user).eq(["bob"]));
 }
 
 /// An introduction does not replace permissions.

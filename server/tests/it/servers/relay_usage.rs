@@ -1,0 +1,45 @@
+//! A follower's relay reports its bytes, and obeys quotas and revocations.
+
+use hyper::Method;
+use serde_json::json;
+
+use super::*;
+use crate::client::call;
+use crate::relay::usage::{refused, say_hello};
+use crate::relay::{CREDENTIALS, Client, FLAGS};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quotas_and_revocations_hold_at_a_follower() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = Member::new(dir.path(), "127.0.0.1");
+    let second = Member::new(dir.path(), "127.0.0.2");
+    let seeds = format!("a@{},b@{}", first.http, second.http);
+    let running = [first.start_with(&seeds, &[], &FLAGS), second.start_with(&seeds, &[&first], &FLAGS)];
+    until(second.http, "/readyz", "", |reply| reply.status == 200 && checks(reply) == ["stun", "disk"]).await;
+    let token = std::fs::read_to_string(first.data.join("admin-token")).unwrap();
+    let admin = |method, path: &str| call(method, path).bearer(token.trim());
+    let client = async |user: &str| {
+        let made = admin(Method::POST, CREDENTIALS).json(&json!({ "user": user })).send(second.http).await.json();
+        let stun = made["iceServers"][0]["urls"][0].as_str().unwrap().strip_prefix("stun:").unwrap();
+        let [username, password] = ["username", "password"].map(|field| made[field].as_str().unwrap());
+        Client::with(stun.parse().unwrap(), username, password).await
+    };
+    let mut alice = client("alice").await;
+    let mut bob = client("bob").await;
+    // The follower has the secret once it misses only the allocation.
+    refused(&mut alice, 437).await;
+    say_hello(&mut alice, &mut bob).await;
+    assert_eq!(admin(Method::GET, "/v1/relay/sessions").send(first.http).await.json()["items"], json!([]));
+    until(first.http, "/v1/relay/usage", token.trim(), |reply| reply.json()["items"][0]["bytes_to_peer"] == 5).await;
+
+    let quota = admin(Method::PUT, "/v1/relay/quotas/alice").json(&json!({ "bytes_per_day": 5 }));
+    assert_eq!(quota.send(first.http).await.status, 204);
+    refused(&mut alice, 486).await;
+    assert_eq!(admin(Method::PUT, "/v1/relay/revocations/bob").send(first.http).await.status, 204);
+    refused(&mut bob, 403).await;
+    first.stop.cancel();
+    second.stop.cancel();
+    for server in running {
+        server.join().unwrap();
+    }
+}
