@@ -15,7 +15,8 @@ use tokio_util::io::SyncIoBridge;
 use super::files::TransferMode;
 use super::in_order::InOrder;
 use super::internet::exit;
-use super::offer_table::{OfferTable, OfferUser, UseGuard};
+use super::offer_table::{OfferTable, UseGuard};
+use super::offer_user::{InboxReader, OfferUser};
 use super::splice::{Side, splice};
 use super::stream::{Framing, Stream};
 use super::wire::{self, Answer, Ask, EXIT_PREFIX};
@@ -50,14 +51,17 @@ async fn answer(
     mut stream: Stream,
 ) -> io::Result<()> {
     match timeout(ANSWER_TIMEOUT, wire::read(&mut stream.recv)).await?? {
-        Ask::List => wire::write(&mut stream.send, &Answer::Offers(table.offers_for(user))).await?,
+        Ask::List => {
+            wire::write(&mut stream.send, &Answer::Offers(table.offers_for(user, node.is_restricted())))
+                .await?
+        }
         Ask::Open(asked) if asked.starts_with(EXIT_PREFIX) => {
             return exit::serve(table, node, user, &asked[EXIT_PREFIX.len()..], stream).await;
         }
         Ask::Open(offer) => match open(table, user, &offer).await {
-            Ok((_in_use, local)) => {
+            Ok((in_use, local)) => {
                 wire::write(&mut stream.send, &Answer::Opened).await?;
-                return splice_local(local, stream).await;
+                return splice_local(local, stream, user.denied(&in_use.offers)).await;
             }
             Err(reason) => refuse(&mut stream.send, reason).await?,
         },
@@ -80,7 +84,8 @@ async fn take_files(
         Err(reason) => return refuse(&mut stream.send, reason).await,
     };
     wire::write(&mut stream.send, &Answer::Opened).await?;
-    let (from, to) = (SyncIoBridge::new(stream.recv), SyncIoBridge::new(stream.send));
+    let from = InboxReader { user: user.clone(), files: SyncIoBridge::new(stream.recv) };
+    let to = SyncIoBridge::new(stream.send);
     let receiving = tokio::task::spawn_blocking(move || {
         let mut to = to;
         let received = inbox.receive(&sender, transfer_mode, from, &mut to);
@@ -138,20 +143,39 @@ pub(super) fn split_address(address: &str) -> Option<(&str, u16)> {
     Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
-async fn splice_local(local: Local, stream: Stream) -> io::Result<()> {
+/// Copies in both directions, and breaks off when `denied` resolves.
+pub(super) async fn splice_local(
+    local: Local,
+    stream: Stream,
+    denied: impl Future<Output = io::Error>,
+) -> io::Result<()> {
     match local {
-        Local::Left(tcp) => splice_tcp(tcp, stream).await,
+        Local::Left(tcp) => splice_tcp_until(tcp, stream, denied).await,
         Local::Right(mut unix) => {
             let (read, write) = unix.split();
-            splice(read, write, stream, Side::Socket).await.map(drop)
+            tokio::select! {
+                ended = splice(read, write, stream, Side::Socket) => ended.map(drop),
+                error = denied => Err(error),
+            }
         }
     }
 }
 
 /// [`splice`] for a TCP connection, which is reset if the other side breaks off.
-pub(super) async fn splice_tcp(mut tcp: TcpStream, stream: Stream) -> io::Result<()> {
+pub(super) async fn splice_tcp(tcp: TcpStream, stream: Stream) -> io::Result<()> {
+    splice_tcp_until(tcp, stream, std::future::pending()).await
+}
+
+async fn splice_tcp_until(
+    mut tcp: TcpStream,
+    stream: Stream,
+    denied: impl Future<Output = io::Error>,
+) -> io::Result<()> {
     let (read, write) = tcp.split();
-    let ended = splice(read, write, stream, Side::Socket).await;
+    let ended = tokio::select! {
+        ended = splice(read, write, stream, Side::Socket) => ended,
+        error = denied => Err(error),
+    };
     if ended.is_err() {
         // An error means that the connection is closed already.
         let _ = tcp.set_zero_linger();

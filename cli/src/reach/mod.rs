@@ -23,6 +23,7 @@ mod listen;
 mod local;
 mod manage;
 mod offer_table;
+mod offer_user;
 mod own;
 mod pipe;
 mod proxy;

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use meetpoint::{Connection, Offer};
-use meetpoint_proto::name::{is_same_name, means_node};
+use meetpoint::Offer;
+use meetpoint_proto::name::is_same_name;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::files::{Inbox, Sender};
+use super::offer_user::{INBOX, OfferUser};
 use super::wire::{Cause, ExitError};
-use crate::args::{self, Address, Allowed, Network, TAG, UpArgs};
+use crate::args::{self, Address, Allowed, Network, UpArgs};
 use crate::exit::Failure;
 use crate::terminal;
 
@@ -30,9 +31,9 @@ struct Offered {
 type Offers = BTreeMap<String, Offered>;
 
 impl Offered {
-    /// Whether a node may use this offer.
-    fn is_for(&self, user: &OfferUser) -> bool {
-        self.allowed.is_empty() || user.is_in(&self.allowed)
+    /// Whether a node may use this offer, which has this name. Both the cluster's rules and `--allow` have to agree.
+    fn is_for(&self, name: &str, user: &OfferUser) -> bool {
+        user.may_use(name) && (self.allowed.is_empty() || user.is_in(&self.allowed))
     }
 
     /// Whether this offer is at this port.
@@ -85,39 +86,12 @@ fn network(offers: &Offers, network: Network) -> Option<&Offered> {
     offers.get(network.name()).filter(|offered| offered.address == Address::Network(network))
 }
 
-/// The node that uses an offer.
-pub(super) struct OfferUser {
-    pub(super) name: String,
-    pub(super) id: String,
-    pub(super) tags: Vec<String>,
-}
-
-impl From<&Connection> for OfferUser {
-    fn from(connection: &Connection) -> Self {
-        let (name, id) = (connection.peer_name().to_owned(), connection.peer().to_string());
-        Self { name, id, tags: connection.peer_capabilities().to_vec() }
-    }
-}
-
-impl OfferUser {
-    /// Whether the word is the node's name or its id.
-    pub(super) fn is_called(&self, word: &str) -> bool {
-        self.id.parse().is_ok_and(|id| means_node(word, &id, &self.name))
-    }
-
-    /// Whether the list has the node's name, its id, or one of its tags.
-    fn is_in(&self, list: &BTreeSet<String>) -> bool {
-        let is_tag = |word: &str| {
-            word.strip_prefix(TAG).is_some_and(|tag| self.tags.iter().any(|own| is_same_name(own, tag)))
-        };
-        list.iter().any(|word| self.is_called(word) || is_tag(word))
-    }
-}
-
 /// The record of one stream from a node to an offer. Dropping this removes it.
 pub(super) struct UseGuard {
     table: Arc<OfferTable>,
     of: (String, String),
+    /// The offers that the rules have to allow as long as the stream lasts.
+    pub(super) offers: Vec<String>,
 }
 
 impl Drop for UseGuard {
@@ -218,21 +192,25 @@ impl OfferTable {
 
     /// All offers, with their current users.
     pub(super) fn offers(&self) -> Vec<Offer> {
-        self.view(|_| true)
+        self.view(|_, _| true)
     }
 
-    /// The offers that a node may use.
-    pub(super) fn offers_for(&self, user: &OfferUser) -> Vec<Offer> {
-        self.view(|offered| offered.is_for(user))
+    /// The offers that a node may use. Under access rules they name no other users, who may be strangers to it.
+    pub(super) fn offers_for(&self, user: &OfferUser, is_restricted: bool) -> Vec<Offer> {
+        let mut offers = self.view(|name, offered| offered.is_for(name, user));
+        for offer in &mut offers {
+            offer.used_by.retain(|name| !is_restricted || *name == user.name);
+        }
+        offers
     }
 
-    fn view(&self, is_shown: impl Fn(&Offered) -> bool) -> Vec<Offer> {
+    fn view(&self, is_shown: impl Fn(&str, &Offered) -> bool) -> Vec<Offer> {
         let uses: BTreeSet<(String, String)> = self.uses.lock().iter().cloned().collect();
         let users = |name: &String| {
             uses.iter().filter(|(used, _)| used == name).map(|(_, user)| user.clone()).collect()
         };
         let offers = self.offers.lock();
-        let shown = offers.iter().filter(|(_, offered)| is_shown(offered));
+        let shown = offers.iter().filter(|(name, offered)| is_shown(name, offered));
         shown.map(|(name, _)| Offer { name: name.clone(), used_by: users(name) }).collect()
     }
 
@@ -240,6 +218,11 @@ impl OfferTable {
     pub(super) fn inbox_for(&self, user: &OfferUser) -> Result<(Inbox, Sender), String> {
         let name = self.name();
         let sender = &user.name;
+        if !user.may_use(INBOX) {
+            return Err(format!(
+                "no access rule allows {sender} offer:{INBOX} at {name}: ask the operator for one"
+            ));
+        }
         let is_accepted = user.is_in(&self.accepted);
         let inbox = self.inbox.clone().filter(|_| is_accepted || terminal::can_ask());
         let inbox = inbox.ok_or_else(|| {
@@ -257,7 +240,7 @@ impl OfferTable {
         let name = self.name();
         let user_name = &user.name;
         let offers = self.offers.lock();
-        let allowed = || offers.iter().filter(|(_, offered)| offered.is_for(user));
+        let allowed = || offers.iter().filter(|(known, offered)| offered.is_for(known, user));
         let named = allowed().find(|(known, _)| is_same_name(known, offer));
         let found = named.or_else(|| allowed().find(|(_, offered)| offered.is_at(offer)));
         let Some((offer, offered)) = found else {
@@ -273,7 +256,7 @@ impl OfferTable {
             }
             uses.push(of.clone());
             self.changed.notify_one();
-            UseGuard { table: self.clone(), of }
+            UseGuard { table: self.clone(), of, offers: vec![offer.clone()] }
         };
         tracing::info!(node = user_name, offer, "in use");
         Ok((in_use, offered.address.clone()))
@@ -282,7 +265,8 @@ impl OfferTable {
     /// The widest network that a node may reach through this machine.
     pub(super) fn may_exit(&self, user: &OfferUser) -> Result<Network, ExitError> {
         let offers = self.offers.lock();
-        let has = |kind| network(&offers, kind).is_some_and(|offered| offered.is_for(user));
+        let has =
+            |kind: Network| network(&offers, kind).is_some_and(|offered| offered.is_for(kind.name(), user));
         if !has(Network::Internet) {
             let name = self.name();
             let user_name = &user.name;
@@ -312,6 +296,7 @@ impl OfferTable {
             self.changed.notify_one();
         }
         uses.push(of.clone());
-        Ok((UseGuard { table: self.clone(), of }, widest))
+        let offers = vec![of.0.clone(), widest.name().to_owned()];
+        Ok((UseGuard { table: self.clone(), of, offers }, widest))
     }
 }

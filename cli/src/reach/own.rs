@@ -10,7 +10,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, split};
 
 use super::answer::{Local, open};
 use super::internet::exit;
-use super::offer_table::{OfferTable, OfferUser, UseGuard};
+use super::offer_table::{OfferTable, UseGuard};
+use super::offer_user::OfferUser;
 use super::stream::Stream;
 
 /// The machine, as a user of its own offers.
@@ -26,7 +27,7 @@ impl OwnOffers {
     }
 
     fn user(&self) -> OfferUser {
-        OfferUser { name: self.table.name(), id: self.id.clone(), tags: self.tags.clone() }
+        OfferUser { name: self.table.name(), id: self.id.clone(), tags: self.tags.clone(), connection: None }
     }
 
     /// Whether this is the machine's name or its id.

@@ -36,6 +36,7 @@
 //! * `report`: reports to the server, for its dashboard.
 //! * `http`: routes for load balancers, Prometheus, operators and scripts.
 
+mod access;
 mod builder;
 mod clock;
 mod cluster;

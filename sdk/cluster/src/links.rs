@@ -10,6 +10,8 @@ use meetpoint::{ConnectError, Connection, HandshakeError, NodeId, PathInfo, Prot
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
+use crate::access::shares_membership;
+
 /// The paths to members with whom there is a connection.
 pub(crate) type Paths = Arc<Mutex<HashMap<NodeId, watch::Receiver<PathInfo>>>>;
 
@@ -93,8 +95,7 @@ impl Links {
         match self.links.get_mut(&to) {
             Some(Link::Open { connection, used, .. }) => {
                 *used = now;
-                // A datagram may get lost; the machine repeats what matters.
-                let _ = connection.send_datagram(frame);
+                send_frame(connection, frame);
             }
             Some(Link::Opening(waiting)) if waiting.len() < MAX_WAITING => waiting.push(frame),
             Some(Link::Opening(_)) => {}
@@ -142,7 +143,7 @@ impl Links {
             }
             Some(Link::Opening(waiting)) => {
                 for frame in waiting {
-                    let _ = connection.send_datagram(frame);
+                    send_frame(&connection, frame);
                 }
             }
             _ => {}
@@ -166,7 +167,9 @@ impl Links {
         let arrived = self.arrived.clone();
         self.tasks.spawn("link reader", async move {
             while let Ok(frame) = connection.read_datagram().await {
-                if arrived.send(LinkEvent::Frame(connection.clone(), number, frame)).await.is_err() {
+                if shares_membership(&connection)
+                    && arrived.send(LinkEvent::Frame(connection.clone(), number, frame)).await.is_err()
+                {
                     return;
                 }
             }
@@ -196,5 +199,12 @@ impl Links {
             Link::Resting(until) => now < *until,
             Link::Open { .. } | Link::Opening(_) => true,
         });
+    }
+}
+
+fn send_frame(connection: &Connection, frame: Bytes) {
+    if shares_membership(connection) {
+        // A datagram may get lost; the machine repeats what matters.
+        let _ = connection.send_datagram(frame);
     }
 }

@@ -16,7 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-use crate::batch::{Action, Command, Ticket};
+use crate::batch::{Action, ClusterKey, Command, Ticket};
 use crate::logs::{Caller, Logs, Role};
 use crate::reader::{Join, Reader};
 use crate::term::{Answer, Lane};
@@ -31,6 +31,9 @@ const MAX_OPEN_ANSWERS: usize = 8 * MAX_OPEN_CHANGES;
 /// The limits on unsent pages and on open requests for jobs. Each may take a megabyte or more.
 const MAX_UNSENT_PAGES: usize = 8;
 const MAX_TAKES: usize = 256;
+
+/// Decides by its name whether a log is in a caller's lists.
+type ListFilter = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
 /// Why a connection has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,10 +55,22 @@ impl Logs {
         requests: impl Stream<Item = Vec<Request>>,
         responses: mpsc::Sender<Vec<Response>>,
     ) -> End {
+        self.serve_listing(caller, Arc::new(|_: &str| true), requests, responses).await
+    }
+
+    /// As [`serve`](Self::serve), but lists have only the logs whose names `is_listed` accepts.
+    pub async fn serve_listing(
+        &self,
+        caller: Caller,
+        is_listed: ListFilter,
+        requests: impl Stream<Item = Vec<Request>>,
+        responses: mpsc::Sender<Vec<Response>>,
+    ) -> End {
         let (role, mut role_changes) = self.role().await;
         let mut connection = LogConnection {
             logs: self.clone(),
             caller,
+            is_listed,
             role,
             responses,
             lane: self.new_lane(),
@@ -92,6 +107,7 @@ struct Open {
 struct LogConnection {
     logs: Logs,
     caller: Caller,
+    is_listed: ListFilter,
     role: Role,
     responses: mpsc::Sender<Vec<Response>>,
     lane: Lane,
@@ -225,9 +241,8 @@ impl LogConnection {
                 })?;
             }
             Operation::List { after } => {
-                self.query(id, move |logs, _| async move {
-                    logs.list(cluster, &after.unwrap_or_default(), usize::MAX).await.map(Reply::Logs)
-                })?;
+                let is_listed = self.is_listed.clone();
+                self.query(id, move |logs, _| list(logs, cluster, after.unwrap_or_default(), is_listed))?;
             }
             Operation::Aside { log, group, after } => {
                 self.query(id, move |logs, _| async move {
@@ -286,6 +301,24 @@ impl LogConnection {
         });
         self.waiting.insert(id, task).inspect(AbortHandle::abort);
         Ok(())
+    }
+}
+
+/// The next page that has a listed log. An empty page would end the client's list.
+async fn list(
+    logs: Logs,
+    cluster: ClusterKey,
+    mut after: String,
+    is_listed: ListFilter,
+) -> Result<Reply, Refusal> {
+    loop {
+        let mut page = logs.list(cluster, &after, usize::MAX).await?;
+        let last = page.last().map(|log| log.name.clone());
+        page.retain(|log| is_listed(&log.name));
+        match last {
+            Some(last) if page.is_empty() => after = last,
+            _ => return Ok(Reply::Logs(page)),
+        }
     }
 }
 

@@ -8,6 +8,7 @@
 )]
 
 pub(crate) mod absent;
+mod access;
 #[cfg(feature = "blocks")]
 pub(crate) mod blocks;
 #[cfg(feature = "logs")]

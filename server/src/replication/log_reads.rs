@@ -80,7 +80,7 @@ async fn read_head(mut stream: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// The cluster whose logs the node may read. `None` if the leader has refused the session, or is of an earlier release.
+/// The cluster whose logs the node may read. `None` if the leader has refused the session, applies access rules to it, or is of an earlier release.
 fn cluster_key(head: &[u8]) -> Option<ClusterKey> {
     let lines = str::from_utf8(head).ok()?.strip_prefix("HTTP/1.1 101 ")?.lines();
     let mut headers = lines.filter_map(|line| line.split_once(": "));

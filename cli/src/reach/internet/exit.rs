@@ -20,8 +20,9 @@ use tokio::time::timeout;
 use super::host_port::HostPort;
 use super::zone::{Prefix, Zone, zone};
 use crate::args::Network;
-use crate::reach::answer::splice_tcp;
-use crate::reach::offer_table::{OfferTable, OfferUser, UseGuard};
+use crate::reach::answer::{Local, splice_local};
+use crate::reach::offer_table::{OfferTable, UseGuard};
+use crate::reach::offer_user::OfferUser;
 use crate::reach::stream::Stream;
 use crate::reach::wire::{self, Answer, Cause, ExitError};
 
@@ -50,8 +51,8 @@ pub(in crate::reach) async fn serve(
     };
     let answer = opened.as_ref().map_or_else(|error| Answer::Failed(error.clone()), |_| Answer::Opened);
     wire::write(&mut stream.send, &answer).await?;
-    if let Ok(Some((_in_use, tcp))) = opened {
-        return splice_tcp(tcp, stream).await;
+    if let Ok(Some((in_use, tcp))) = opened {
+        return splice_local(Local::Left(tcp), stream, user.denied(&in_use.offers)).await;
     }
     wire::finish(&mut stream.send).await;
     Ok(())

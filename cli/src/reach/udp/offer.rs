@@ -16,6 +16,7 @@ use super::{FlowSender, IDLE_CHECK_INTERVAL, MAX_LEN};
 use crate::args::Address;
 use crate::reach::answer::{ANSWER_TIMEOUT, refuse};
 use crate::reach::offer_table::OfferTable;
+use crate::reach::offer_user::OfferUser;
 use crate::reach::wire::{self, Answer, Ask};
 
 /// Serves a connection, which uses one offer.
@@ -30,7 +31,8 @@ async fn serve(table: &Arc<OfferTable>, connection: &Connection) -> io::Result<(
     let Ask::Open(offer) = timeout(ANSWER_TIMEOUT, wire::read(&mut recv)).await?? else {
         return refuse(&mut send, "only an offer can be asked for here".to_owned()).await;
     };
-    let opened = match table.take(&connection.into(), &offer) {
+    let user = OfferUser::from(connection);
+    let opened = match table.take(&user, &offer) {
         Ok((in_use, Address::Udp(address))) => match Addresses::resolve(&address).await {
             Some(found) => Ok((in_use, found)),
             None => Err(format!("{offer} can't be reached: no address is known of {address}")),
@@ -39,9 +41,12 @@ async fn serve(table: &Arc<OfferTable>, connection: &Connection) -> io::Result<(
         Err(reason) => Err(reason),
     };
     match opened {
-        Ok((_in_use, address)) => {
+        Ok((in_use, address)) => {
             wire::write(&mut send, &Answer::Opened).await?;
-            carry(connection, address).await
+            tokio::select! {
+                ended = carry(connection, address) => ended,
+                error = user.denied(&in_use.offers) => Err(error),
+            }
         }
         Err(reason) => refuse(&mut send, reason).await,
     }

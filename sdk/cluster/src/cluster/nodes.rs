@@ -8,7 +8,8 @@ use thiserror::Error;
 use tokio::time::{sleep, timeout};
 
 use super::Cluster;
-use super::restart::{ENDING, Ending};
+use super::restart::Ending;
+use crate::access::ENDING;
 use crate::member::{Member, State};
 use crate::messages::{Message, NotSent, REQUEST_TIMEOUT, RequestError, SendError};
 use crate::seeds;

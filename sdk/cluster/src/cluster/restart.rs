@@ -13,12 +13,11 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::sleep;
 
 use super::Cluster;
+use crate::access::ENDING;
 use crate::health::Problem;
 use crate::member::{Member, State};
 use crate::messages::{Message, NameInUse, REQUEST_TIMEOUT, RequestError};
 
-/// The name of the request that asks a member to end.
-pub(crate) const ENDING: &str = "cluster:end";
 /// Timeout for a member to end and be back, unless the program sets another one.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval between two checks whether a member is back.

@@ -247,7 +247,7 @@ pub enum Refusal {
     NoReceiver,
     /// The receiver's software is older and does not know this kind of message.
     Unsupported,
-    /// The receiver's program does not allow this member to send messages of this name.
+    /// The receiver's program or the cluster's access rules do not allow this member to send messages of this name.
     NotAllowed,
     /// The member is about to leave the cluster.
     Leaving,
@@ -258,7 +258,9 @@ impl fmt::Display for Refusal {
         f.write_str(match self {
             Self::NoReceiver => "its program does not receive messages of this name",
             Self::Unsupported => "its software is older and does not know this kind of message",
-            Self::NotAllowed => "its program does not allow this member to send messages of this name",
+            Self::NotAllowed => {
+                "its program or the access rules do not allow this member to send messages of this name"
+            }
             Self::Leaving => "it is leaving the cluster",
         })
     }

@@ -20,6 +20,7 @@ use super::mailbox::{Delivery, Outcomes, Receipt};
 use super::message::{Lane, Priority, Received, Refusal, RequestError};
 use super::trace::Trace;
 use super::{Messenger, transfer};
+use crate::access::{MESSAGES, operation};
 use crate::member::Member;
 
 /// The maximum number of outcomes in one notice.
@@ -122,7 +123,9 @@ impl IncomingLane<'_> {
                 receipt.taken();
             }
             Some(Head::Gossip) => {
-                self.messenger.topics().heard(self.messenger, peer, &payload);
+                if self.connection.peer_may(MESSAGES) {
+                    self.messenger.topics().heard(self.messenger, peer, &payload);
+                }
                 receipt.taken();
             }
             None => receipt.refuse(Refusal::Unsupported),
@@ -142,7 +145,7 @@ impl IncomingLane<'_> {
         }
         let sender =
             || self.messenger.members().lock().member(&from).map(|known| Member::new(Instant::now(), known));
-        if !self.messenger.rules().allow(&name, sender) {
+        if !self.connection.peer_may(operation(&name)) || !self.messenger.rules().allow(&name, sender) {
             return receipt.refuse(Refusal::NotAllowed);
         }
         self.messenger.counters().received(self.priority, payload.len());

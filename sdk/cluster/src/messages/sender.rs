@@ -5,16 +5,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use meetpoint::{Code, ConnectError, NodeId, SendStream};
+use meetpoint::{Code, ConnectError, Connection, NodeId, SendStream};
 use meetpoint_cluster_machine::{AckRanges, DeliveryOutcome, Outbox};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::connections::Shared;
-use super::frame::{FrameError, Hello, Notice, REVISION, Reader, Welcome, put_message, write};
+use super::frame::{self, FrameError, Head, Hello, Notice, REVISION, Reader, Welcome, put_message, write};
 use super::message::{Lane, NotSent, SendError};
 use super::{DrainGuard, Messenger};
+use crate::access::MESSAGES;
 
 /// Bytes of messages to one member, of one priority, that it has not taken yet. A program that sends more waits.
 const MAX_WAITING_LEN: usize = 4 << 20;
@@ -204,7 +205,7 @@ async fn converse(sender: &Sender, messenger: &Messenger) -> Result<(), Lost> {
         sender.state.lock().outbox.connected(welcome.process, &AckRanges::from_ranges(welcome.taken));
     settle(settled);
     tokio::select! {
-        ended = write_messages(sender, &mut send) => ended?,
+        ended = write_messages(sender, &shared.connection, &mut send) => ended?,
         ended = read_notices(sender, &mut reader) => ended?,
     }
     // Fails only on a stream that has ended.
@@ -213,7 +214,13 @@ async fn converse(sender: &Sender, messenger: &Messenger) -> Result<(), Lost> {
 }
 
 /// Ends when nothing was sent for a while and all of it was taken.
-async fn write_messages(sender: &Sender, stream: &mut SendStream) -> Result<(), FrameError> {
+async fn write_messages(
+    sender: &Sender,
+    connection: &Connection,
+    stream: &mut SendStream,
+) -> Result<(), FrameError> {
+    let gossip = frame::head(&Head::Gossip, &[]);
+    let empty = Bytes::new();
     let mut batch = BytesMut::with_capacity(BATCH_LEN);
     loop {
         let mut long = None;
@@ -223,6 +230,8 @@ async fn write_messages(sender: &Sender, stream: &mut SendStream) -> Result<(), 
                 let Some((number, Outgoing { head, payload, .. })) = state.outbox.next_message() else {
                     break;
                 };
+                // Gossip goes to every neighbour. One to which the rules allow no messages gets only its number.
+                let payload = if *head == gossip && !connection.may(MESSAGES) { &empty } else { payload };
                 put_message(&mut batch, number, head, payload);
                 if payload.len() < BATCH_LEN {
                     batch.extend_from_slice(payload);

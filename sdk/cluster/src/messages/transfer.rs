@@ -17,6 +17,7 @@ use super::frame::{FrameError, Hello, Notice, REVISION, Reader, TRANSFER, write}
 use super::message::{NotSent, Priority, Refusal, SendError};
 use super::names::{NameInUse, Names, Queue};
 use super::{Messenger, check};
+use crate::access::MESSAGES;
 
 /// Streams of one name that wait for the program.
 pub(super) const MAX_WAITING: usize = 16;
@@ -49,7 +50,7 @@ pub struct IncomingStream {
     send: SendStream,
     recv: RecvStream,
     /// The connection stays as long as this.
-    _shared: Arc<Shared>,
+    shared: Arc<Shared>,
 }
 
 impl IncomingStream {
@@ -68,6 +69,10 @@ impl AsyncRead for IncomingStream {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<std::io::Result<()>> {
+        if !self.shared.connection.peer_may(MESSAGES) {
+            let reason = "the access rules no longer allow the sender cluster:messages";
+            return Poll::Ready(Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, reason)));
+        }
         AsyncRead::poll_read(Pin::new(&mut self.recv), cx, buffer)
     }
 }
@@ -99,6 +104,9 @@ pub(super) async fn receive(
     (mut send, mut reader): (SendStream, Reader),
 ) -> Result<(), FrameError> {
     let name: String = reader.next_as().await?;
+    if !shared.connection.peer_may(MESSAGES) {
+        return write(&mut send, &Notice::Refused { number: 0, refusal: Refusal::NotAllowed }).await;
+    }
     if !streams.is_taken(&name).await {
         return write(&mut send, &Notice::Refused { number: 0, refusal: Refusal::NoReceiver }).await;
     }
@@ -107,7 +115,7 @@ pub(super) async fn receive(
     let connection = &shared.connection;
     let (from, from_name) = (connection.peer(), connection.peer_name().to_owned());
     let recv = reader.into_stream();
-    let stream = IncomingStream { from, from_name, name: name.clone(), send, recv, _shared: shared };
+    let stream = IncomingStream { from, from_name, name: name.clone(), send, recv, shared };
     streams.put(&name, stream).await;
     Ok(())
 }

@@ -21,6 +21,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{broadcast, watch};
 use tokio::time::{sleep, timeout};
 
+use crate::access::SERVICE_PREFIX;
 use crate::core::Core;
 use crate::event::Event;
 use crate::member::{Member, State};
@@ -47,7 +48,7 @@ const SETTLE_DELAY: Duration = Duration::from_millis(20);
 
 /// The message by which a service is called.
 fn message_name(service: &str) -> String {
-    format!("service:{service}")
+    format!("{SERVICE_PREFIX}{service}")
 }
 
 /// Counts of this member's calls since it was started.

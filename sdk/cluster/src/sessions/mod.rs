@@ -22,7 +22,7 @@ pub(crate) use keeper::Keeper;
 use keeper::KeeperMessage;
 
 /// The message by which members talk about sessions.
-const NAME: &str = "cluster:sessions";
+const NAME: &str = crate::access::SESSIONS;
 /// The longest key, in bytes.
 const MAX_KEY_LEN: usize = 255;
 /// The longest state, in bytes.

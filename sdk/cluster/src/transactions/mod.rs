@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::access::TRANSACTION_PREFIX;
 pub(crate) use coordinator::Part;
 pub use coordinator::TransactionError;
 pub use participant::{Participant, ParticipantError};
@@ -88,7 +89,7 @@ enum CoordinatorRequest {
 
 /// The message by which a participant is told.
 fn message_name(participant: &str) -> String {
-    format!("transaction:{participant}")
+    format!("{TRANSACTION_PREFIX}{participant}")
 }
 
 /// A member's state for transactions, its own and those of others.

@@ -298,6 +298,7 @@ impl From<BlocksError> for Problem {
         match error {
             BlocksError::Service(error) => error.into(),
             BlocksError::Gone => Gone.into(),
+            BlocksError::Denied => Self::new(ProblemCode::AccessDenied, error.to_string()),
             BlocksError::Busy => Self::new(ProblemCode::Overloaded, error.to_string()),
             BlocksError::Unregistered => Self::new(ProblemCode::UnknownNode, error.to_string()),
             BlocksError::NotAnnounced(NotAnnounced::Full | NotAnnounced::Refused(Code::SourceFull)) => {

@@ -3,6 +3,7 @@
 //! `meetpoint-directory` stores the data, beside the registry. Nodes report it again if it is lost, so it is not part of a backup. The
 //! store is opened with the first report.
 
+mod access;
 mod changes;
 mod copies;
 mod health;
@@ -21,8 +22,9 @@ use meetpoint_proto::directory::{Accepted, AnnouncementError, BlockId};
 use meetpoint_proto::name::NameError;
 use meetpoint_proto::{ClusterName, NodeId};
 use thiserror::Error;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 
+use crate::addons::access::Access;
 use crate::broker_channel::{BrokerHandle, Gone};
 use crate::clock::UnixMs;
 use crate::data_dir::files::BLOCKS_FOLDER;
@@ -58,6 +60,8 @@ pub(crate) enum BlocksError {
     NotAnnounced(NotAnnounced),
     #[error("the node is not registered: let it join, by `join` in its announcement")]
     Unregistered,
+    #[error("no access rule allows this node `blocks`")]
+    Denied,
     #[error("the server stops")]
     Gone,
 }
@@ -89,6 +93,8 @@ pub(crate) struct Blocks {
     broker: BrokerHandle,
     results: health::ResultCache,
     comparisons: Semaphore,
+    /// Held by the one request that may read all registered nodes.
+    node_scan: Mutex<()>,
     changes: changes::ChangeFeed,
 }
 
@@ -96,7 +102,7 @@ impl Blocks {
     pub(crate) fn new(directory: Directory, service: Arc<Service>, broker: BrokerHandle) -> Self {
         let (results, comparisons) = (health::ResultCache::default(), Semaphore::new(MAX_COMPARISONS));
         let changes = changes::ChangeFeed::default();
-        Self { directory, service, broker, results, comparisons, changes }
+        Self { directory, service, broker, results, comparisons, node_scan: Mutex::default(), changes }
     }
 
     /// Applies a node's batch of updates.
@@ -124,7 +130,8 @@ impl Blocks {
         question: Question,
     ) -> Result<Answer, BlocksError> {
         let name = self.service.cluster(cluster)?.name.clone();
-        self.service.node(cluster, &node).await?;
+        self.service.subject(cluster, &node).await?;
+        self.access(cluster, Some(node)).await?;
         let _permit = self.comparisons.try_acquire().map_err(|_| BlocksError::Busy)?;
         Ok(self.directory.catch_up().await?.compare(&name, node, question).await?)
     }
@@ -138,6 +145,7 @@ impl Blocks {
         now: UnixMs,
     ) -> Result<Option<Found>, BlocksError> {
         let name = self.service.cluster(cluster)?.name.clone();
+        let access = self.access(cluster, asker).await?;
         let block = self.directory.catch_up().await?.block(&name, id, now.unsigned()).await?;
         let nodes: Vec<NodeId> =
             block.iter().flat_map(|block| &block.holders).map(|holder| holder.node).collect();
@@ -147,8 +155,10 @@ impl Blocks {
         };
         let (is_present, holders) = self.broker.query(asked).await?;
         if let Some(asker) = asker.filter(|_| !is_present) {
-            self.service.node(cluster, &asker).await?;
+            self.service.subject(cluster, &asker).await?;
         }
+        let holders =
+            self.reachable(access.as_ref(), holders, |holder| (holder.node, holder.name.clone())).await?;
         Ok(block.map(|block| Found { block, holders }))
     }
 
@@ -163,15 +173,19 @@ impl Blocks {
         Ok(name)
     }
 
-    /// Checks that `asker` is a node of the cluster. `None` stands for a caller with an API token, who always passes.
-    pub(crate) async fn check_asker(&self, cluster: &str, asker: Option<NodeId>) -> Result<(), BlocksError> {
-        let Some(asker) = asker else { return Ok(()) };
+    /// Checks that `asker` is a node of the cluster, and returns its [`Self::access`]. `None` stands for a caller with an API token, who always passes.
+    pub(crate) async fn check_asker(
+        &self,
+        cluster: &str,
+        asker: Option<NodeId>,
+    ) -> Result<Option<Access>, BlocksError> {
+        let Some(asker) = asker else { return Ok(None) };
         // Most callers are present, which saves reading the registry.
         let name = self.service.cluster(cluster)?.name.clone();
         if !self.broker.query(move |broker| broker.peer(&name, &asker).is_some()).await? {
-            self.service.node(cluster, &asker).await?;
+            self.service.subject(cluster, &asker).await?;
         }
-        Ok(())
+        self.access(cluster, Some(asker)).await
     }
 }
 

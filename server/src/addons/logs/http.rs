@@ -1,8 +1,9 @@
 //! REST: a cluster's logs. Their state needs the viewer token; their entries are the users' data, and need the admin token.
 //!
 //! * `entries`, `groups`, `mailboxes`: further routes. `query`, `views`: the parameters and the JSON of all of them.
-//! * `session`: the connection of the SDK. `socket`: the WebSocket of other programs.
+//! * `session`: the connection of the SDK. `access`: the access rules for it. `socket`: the WebSocket of other programs.
 
+mod access;
 mod audit;
 mod entries;
 mod groups;

@@ -18,6 +18,7 @@ use axum::extract::{ConnectInfo, FromRequestParts, State};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
+use meetpoint_proto::access::Action;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::{ClusterName, NodeId};
 use serde::Serialize;
@@ -26,6 +27,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use self::query::SubscriptionQuery;
 use self::subscription::Subscription;
 use super::path_alias::ClusterPath;
+use crate::addons::access::Access;
 use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 use crate::http::App;
@@ -107,6 +109,12 @@ pub(super) async fn open(
         WebSocketCaller::Node(node) => Right::Node(app.service.registered(cluster.as_str(), node).await?),
         WebSocketCaller::Token(token) => Right::Token(token),
     };
+    let node = if let Right::Node(node) = &right { Some(node.id) } else { None };
+    let watches_nodes = [NODE_ANNOUNCE, NODE_LEAVE, NODE_STATUS].iter().any(|word| types.contains(word));
+    if app.blocks().access(cluster.as_str(), node).await?.is_some() && watches_nodes {
+        let detail = "under access rules a node can't subscribe to all nodes: list its peers instead";
+        return Err(Problem::new(ProblemCode::AccessDenied, detail));
+    }
     if app.raft_group.leaderless_since.is_some() {
         return Err(Problem::new(ProblemCode::NotLeading, "no server leads now"));
     }
@@ -122,7 +130,16 @@ pub(super) async fn open(
     };
     let subscription = subscription::subscribe(&app, &cluster, &types);
     let (source, bucket) = (source.ip(), TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL));
-    let connection = Connection { app: app.clone(), cluster, source, subscription, bucket, _permit: permit };
+    let connection = Connection {
+        app: app.clone(),
+        cluster,
+        node,
+        watches_nodes,
+        source,
+        subscription,
+        bucket,
+        _permit: permit,
+    };
     Ok(frames::upgrade(upgrade, &app, MAX_MESSAGE_BYTES, |socket| connection.serve(right, socket)))
 }
 
@@ -130,6 +147,9 @@ pub(super) async fn open(
 struct Connection {
     app: App,
     cluster: ClusterName,
+    /// `None` for a caller with a token.
+    node: Option<NodeId>,
+    watches_nodes: bool,
     source: IpAddr,
     subscription: Subscription,
     bucket: TokenBucket,
@@ -139,6 +159,17 @@ struct Connection {
 impl Connection {
     async fn serve(mut self, right: Right, mut socket: WebSocket) {
         let app = self.app.clone();
+        let cluster = self.cluster.clone();
+        let Self { node, watches_nodes, .. } = self;
+        let denied = async {
+            let holds = |access: Option<Access>| {
+                access.is_none_or(|access| !watches_nodes && access.allows(Action::Blocks))
+            };
+            match node {
+                Some(node) => app.service.addon_access_ended(cluster.as_str(), node, holds).await,
+                None => std::future::pending().await,
+            }
+        };
         let steps = async {
             loop {
                 if let Err(end) = self.step(&mut socket).await {
@@ -146,7 +177,11 @@ impl Connection {
                 }
             }
         };
-        let end = right.limit(app, steps).await.unwrap_or(frames::REVOKED);
+        let end = tokio::select! {
+            biased;
+            () = denied => frames::REVOKED,
+            end = right.limit(app.clone(), steps) => end.unwrap_or(frames::REVOKED),
+        };
         frames::close(socket, end).await;
     }
 

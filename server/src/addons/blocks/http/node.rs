@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
+use meetpoint_proto::{NodeId, NodeName};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -62,8 +63,14 @@ pub(super) struct NodeStatus {
     active_nodes: usize,
 }
 
-fn id(app: &App) -> String {
-    app.member.get().map_or_else(|| app.keys.seed_identity.public_key().to_string(), |(id, _)| id.to_string())
+/// Checks the caller, and returns the id and name of the member in which the server runs, if the caller may reach it. Else the server's id.
+async fn identity(app: &App, caller: Option<NodeId>) -> Result<(String, Option<String>), Problem> {
+    let access = app.blocks().check_asker(DEFAULT_CLUSTER, caller).await?;
+    let member: Vec<(NodeId, NodeName)> = app.member.get().into_iter().cloned().collect();
+    Ok(match app.blocks().reachable(access.as_ref(), member, Clone::clone).await?.pop() {
+        Some((id, name)) => (id.to_string(), Some(name.to_string())),
+        None => (app.keys.seed_identity.public_key().to_string(), None),
+    })
 }
 
 fn uptime_ms(app: &App) -> u64 {
@@ -78,13 +85,13 @@ fn uptime_ms(app: &App) -> u64 {
     responses((status = OK, body = NodeInfo, description = "The description"))
 )]
 pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Result<Json<NodeInfo>, Problem> {
-    app.blocks().check_asker(DEFAULT_CLUSTER, caller).await?;
+    let (node_id, name) = identity(&app, caller).await?;
     let relay = app.stun.is_relaying.then_some("relay");
     let mut capabilities: Vec<_> = CAPABILITIES.into_iter().chain(relay).collect();
     capabilities.sort_unstable();
     Ok(Json(NodeInfo {
-        node_id: id(&app),
-        name: app.member.get().map(|(_, name)| name.to_string()),
+        node_id,
+        name,
         version: env!("CARGO_PKG_VERSION"),
         capabilities,
         uptime_ms: uptime_ms(&app),
@@ -103,9 +110,9 @@ pub(super) async fn status(
     Caller(caller): Caller,
     State(app): State<App>,
 ) -> Result<Json<NodeStatus>, Problem> {
-    app.blocks().check_asker(DEFAULT_CLUSTER, caller).await?;
+    let (node_id, _) = identity(&app, caller).await?;
     Ok(Json(NodeStatus {
-        node_id: id(&app),
+        node_id,
         status: if app.lifecycle.drain.is_on() { "draining" } else { "running" },
         uptime_ms: uptime_ms(&app),
         now: UnixMs::now().0,

@@ -78,6 +78,9 @@ impl Blocks {
             (Err(ServiceError::UnknownNode), None) => return Err(BlocksError::Unregistered),
             (known, _) => known?.name,
         };
+        // This refuses a locked-out owner and an ended pass, also without rules.
+        self.service.subject(cluster, &node).await?;
+        self.access(cluster, Some(node)).await?;
         let told = AnnouncedNode { cluster: name, node, name: known, presence, source, stamp, said };
         self.broker.tell(vec![Input::Announced(Box::new(told))]).await?;
         Ok(now.plus(ANNOUNCED_FOR))
@@ -104,17 +107,19 @@ impl Blocks {
         after: Option<NodeId>,
         limit: u32,
     ) -> Result<Page<Peer>, BlocksError> {
-        self.check_asker(cluster, asker).await?;
+        let access = self.check_asker(cluster, asker).await?;
         let name = self.service.cluster_name(cluster)?;
-        let Page { items: rows, next } = match self.service.nodes(cluster, after, limit).await {
-            Err(ServiceError::ForeignCluster) => {
-                let members = move |broker: &Broker| broker.members_after(&name, after, limit as usize + 1);
-                let members = self.broker.query(members).await?;
-                let members = members.into_iter().map(|view| Peer::present(view, now)).collect();
-                return Ok(Page::of(members, limit, |peer: &Peer| peer.node.to_string()));
-            }
-            rows => rows?,
-        };
+        let Page { items: rows, next } =
+            match self.reachable_page(cluster, access.as_ref(), after, limit).await {
+                Err(BlocksError::Service(ServiceError::ForeignCluster)) => {
+                    let members =
+                        move |broker: &Broker| broker.members_after(&name, after, limit as usize + 1);
+                    let members = self.broker.query(members).await?;
+                    let members = members.into_iter().map(|view| Peer::present(view, now)).collect();
+                    return Ok(Page::of(members, limit, |peer: &Peer| peer.node.to_string()));
+                }
+                rows => rows?,
+            };
         let held = self.directory.catch_up().await?.totals(&name).await?.nodes;
         let ids: Vec<NodeId> = rows.iter().map(|row| row.id).collect();
         let look_up = move |broker: &Broker| -> Vec<Option<PeerView>> {

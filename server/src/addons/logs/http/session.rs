@@ -1,10 +1,13 @@
 //! Sessions, through which the SDK uses logs and kept messages. A node signs the request that opens one, usually as a WebSocket.
+//!
+//! A session ends when the rules or its node's attributes change. The node repeats its open requests in the next one, which checks them again.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 
 use axum::Extension;
 use axum::body::Bytes;
@@ -25,7 +28,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::CLUSTER_KEY_HEADER;
+use super::access::{is_listed, refuse_denied};
 use super::audit::Audited;
+use crate::addons::access::Access;
 use crate::http::control::NoUpgrade;
 use crate::http::extract::Path;
 use crate::http::polling_sessions::PollingSessions;
@@ -44,7 +49,9 @@ pub(super) async fn upgrade(
     log_socket: LogSocket,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
-    let headers = [(CLUSTER_KEY_HEADER, log_socket.caller.cluster.0.to_string())];
+    // The header lets a follower serve every log from its own copy. Under rules it has to pass all requests on.
+    let headers =
+        log_socket.access.is_none().then(|| [(CLUSTER_KEY_HEADER, log_socket.caller.cluster.0.to_string())]);
     let serve = |socket: WebSocket| {
         let (sink, stream) = socket.split();
         let messages = stream.scan((), |(), message| {
@@ -94,6 +101,7 @@ pub(super) struct LogSocket {
     node: Machine,
     author: Author,
     caller: Caller,
+    access: Option<Access>,
     decoder: Decoder,
 }
 
@@ -108,6 +116,7 @@ impl FromRequestParts<App> for LogSocket {
         let signature = signed::signature(&parts.headers).ok_or_else(unsigned)?;
         let node = signed::signer(signature, &format!("{} {}", parts.method, parts.uri.path()))?;
         let node = app.service.registered(&cluster, node).await?;
+        let access = app.service.addon_access(&cluster, node.id).await?;
         let source = parts.extensions.get::<ConnectInfo<SocketAddr>>();
         let source =
             source.ok_or_else(|| Problem::new(ProblemCode::Internal, "the request has no source"))?;
@@ -117,6 +126,7 @@ impl FromRequestParts<App> for LogSocket {
             cluster: app.service.cluster(&cluster)?.name.to_string(),
             author: Author { node: node.id, name: node.name.clone(), source: source.ip().to_canonical() },
             node,
+            access,
             decoder: Decoder::default(),
         })
     }
@@ -144,10 +154,16 @@ impl LogSocket {
         let app = self.app.clone();
         let caller = self.caller.clone();
         let node = self.node.id;
+        let cluster = self.cluster.clone();
+        let access = self.access.clone();
+        let listing = self.access.clone();
+        let listed = Arc::new(move |log: &str| listing.as_ref().is_none_or(|access| is_listed(access, log)));
         let pong = &Notify::new();
         let (responses, unsent) = mpsc::channel(UNSENT_ANSWERS);
+        let refusals = &responses.clone();
         let requests = stream::unfold((self, messages), |(mut socket, mut messages)| async move {
-            let requests = socket.requests(&messages.next().await?)?;
+            let message = messages.next().await?;
+            let requests = socket.requests(&message, refusals).await?;
             if requests.is_empty() {
                 pong.notify_one();
             }
@@ -161,14 +177,25 @@ impl LogSocket {
         tokio::select! {
             biased;
             () = app.lifecycle.shutdown.cancelled() => {}
-            end = app.logs().serve(caller, requests, responses) => debug!(%node, ?end, "a session for logs has ended"),
+            () = app.service.addon_access_ended(&cluster, node, move |now| now == access) => {}
+            end = app.logs().serve_listing(caller, listed, requests, responses) => debug!(%node, ?end, "a session for logs has ended"),
             () = sent => {}
         }
     }
 
-    /// The requests that a message completes. `None` if the session has to end.
-    fn requests(&mut self, message: &[u8]) -> Option<Vec<Request>> {
-        let requests: Vec<Request> = self.decoder.push(message).ok()?;
+    /// The allowed requests that a message completes. The others are refused. `None` if the session has to end.
+    async fn requests(
+        &mut self,
+        message: &[u8],
+        refusals: &mpsc::Sender<Vec<wire::Response>>,
+    ) -> Option<Vec<Request>> {
+        let mut requests: Vec<Request> = self.decoder.push(message).ok()?;
+        if let Some(access) = &self.access {
+            let refused = refuse_denied(&self.app, access, &mut requests).await.ok()?;
+            if !refused.is_empty() {
+                refusals.send(refused).await.ok()?;
+            }
+        }
         for request in &requests {
             // The request is audited and not its answer, for which a node need not wait.
             if let Operation::Change { change, .. } = &request.ask

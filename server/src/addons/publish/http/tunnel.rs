@@ -22,6 +22,10 @@ pub(super) async fn upgrade(
         || Problem::new(ProblemCode::Unauthorized, "only a node can ask for a tunnel, with its signature");
     let signature = signed::signature(request.headers()).ok_or_else(unsigned)?;
     let node = signed::signer(signature, &format!("GET {}", request.uri().path()))?;
+    if app.service.came_by_pass(&cluster, &node).await? {
+        let detail = "a node that has joined by a pass can't publish: join by a token";
+        return Err(Problem::new(ProblemCode::MayNotPublish, detail));
+    }
     let cluster = app.service.cluster(&cluster)?.id;
     let off = || Problem::new(ProblemCode::PublishingOff, "the server gives no public addresses");
     let publishing = app.publishing().ok_or_else(off)?;
