@@ -1,6 +1,6 @@
-//! The tokens of the REST interface: the admin token and the viewer token.
+//! The tokens of the REST interface: the admin token, the viewer token, and the scoped tokens of the registry.
 //!
-//! Each token is in a file: one that the server created in the data directory, or one that a flag names. A token can be replaced while
+//! The first two are in a file: one that the server created in the data directory, or one that a flag names. A token can be replaced while
 //! the server runs. Over REST, the server creates a new one, and the previous one stays valid for a while, so that other programs can
 //! be given the new one. If the operator writes the file and reloads, only the file's token is valid. Connections end with the
 //! token that opened them.
@@ -19,12 +19,15 @@ use subtle::ConstantTimeEq;
 use thiserror::Error;
 use tracing::{info, warn};
 
+use crate::api_scope::{ApiScope, Scopes, TokenName};
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, GivenToken, MIN_ADMIN_TOKEN_LEN, Secret, ServeConfig, read_api_token};
 use crate::data_dir::{DataDir, DataError, files};
 use crate::secrets::SecretsError;
+use crate::service::scoped_tokens::ScopedTokens;
 use crate::service::{Action, Actor, Service, ServiceError};
 use crate::store::StoreError;
+use crate::store::clusters::ClusterId;
 use crate::util::random;
 
 /// Random bytes of a token: 160 bits, in as few characters as a person can copy.
@@ -86,10 +89,23 @@ impl Role {
         }
     }
 
-    fn mint(self) -> Result<String, getrandom::Error> {
-        let id = Fingerprint::from_bytes(random::bytes()?).to_string();
-        Ok(format!("{}{}", self.prefix(), &id[..RANDOM_LEN * 8 / 5]))
+    const fn scope(self) -> ApiScope {
+        match self {
+            Self::Admin => ApiScope::Admin,
+            Self::Viewer => ApiScope::Read,
+        }
     }
+}
+
+fn mint(prefix: &str) -> Result<String, getrandom::Error> {
+    Ok(format!("{prefix}{}", &random::text()?[..RANDOM_LEN * 8 / 5]))
+}
+
+/// The value of a new scoped token, and its digest.
+pub(crate) fn mint_scoped() -> Result<(String, [u8; 32]), getrandom::Error> {
+    let value = mint("mpk1")?;
+    let digest = TokenDigest::of(&value);
+    Ok((value, digest.0))
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -109,8 +125,24 @@ impl TokenDigest {
 /// A token that was valid when it was presented, without its value.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct VerifiedToken {
-    role: Role,
+    pub(crate) holder: Holder,
+    pub(crate) scopes: Scopes,
+    /// The cluster to which the token is bound.
+    pub(crate) cluster: Option<ClusterId>,
     digest: TokenDigest,
+}
+
+impl VerifiedToken {
+    pub(crate) const fn digest(self) -> [u8; 32] {
+        self.digest.0
+    }
+}
+
+/// Identifies a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Holder {
+    Role(Role),
+    Scoped(TokenName),
 }
 
 /// A replaced token that stays valid until `until_ms`.
@@ -201,6 +233,7 @@ pub(crate) struct ApiTokens {
     data: Arc<DataDir>,
     admin: RwLock<TokenState>,
     viewer: RwLock<TokenState>,
+    scoped: Arc<ScopedTokens>,
     /// Held during each change, so that files and memory stay consistent.
     changing: tokio::sync::Mutex<()>,
 }
@@ -210,6 +243,7 @@ impl ApiTokens {
     pub(crate) fn establish(
         config: &ServeConfig,
         data: &Arc<DataDir>,
+        service: &Service,
     ) -> Result<(Self, Option<Secret>), SecretsError> {
         let (admin, made) = establish(Role::Admin, config.admin_token.as_ref(), data)?;
         let (viewer, _) = establish(Role::Viewer, config.viewer_token.as_ref(), data)?;
@@ -217,23 +251,27 @@ impl ApiTokens {
             return Err(SecretsError::SameToken);
         }
         let (data, admin, viewer) = (Arc::clone(data), RwLock::new(admin), RwLock::new(viewer));
-        Ok((Self { data, admin, viewer, changing: tokio::sync::Mutex::default() }, made))
-    }
-
-    /// The role of the presented token; `None` if it is not valid.
-    pub(crate) fn role_of(&self, now: UnixMs, presented: &str) -> Option<Role> {
-        self.verify(now, presented).map(|token| token.role)
+        let scoped = Arc::clone(&service.cache().scoped_tokens);
+        Ok((Self { data, admin, viewer, scoped, changing: tokio::sync::Mutex::default() }, made))
     }
 
     /// The presented token, for later checks; `None` if it is not valid.
     pub(crate) fn verify(&self, now: UnixMs, presented: &str) -> Option<VerifiedToken> {
-        let digest = TokenDigest::of(presented);
-        Role::ALL.into_iter().map(|role| VerifiedToken { role, digest }).find(|token| self.holds(now, *token))
+        self.find(now, TokenDigest::of(presented))
     }
 
-    /// Whether a token is still valid, with the same role.
+    /// Whether a token is still valid, with the same rights.
     pub(crate) fn holds(&self, now: UnixMs, token: VerifiedToken) -> bool {
-        self.slot(token.role).read().is(now, token.digest)
+        self.find(now, token.digest).is_some_and(|found| found.holder == token.holder)
+    }
+
+    fn find(&self, now: UnixMs, digest: TokenDigest) -> Option<VerifiedToken> {
+        if let Some(role) = Role::ALL.into_iter().find(|role| self.slot(*role).read().is(now, digest)) {
+            let scopes = Scopes::of([role.scope()]);
+            return Some(VerifiedToken { holder: Holder::Role(role), scopes, cluster: None, digest });
+        }
+        let row = self.scoped.valid(now, &digest.0)?;
+        Some(VerifiedToken { holder: Holder::Scoped(row.name), scopes: row.scopes, cluster: row.cluster, digest })
     }
 
     /// The state of both tokens, without their values.
@@ -259,7 +297,7 @@ impl ApiTokens {
         if !matches!(held.source, Source::Data) {
             return Err(ServiceError::GivenToken(role.flag()));
         }
-        let value = role.mint()?;
+        let value = mint(role.prefix())?;
         let until_ms = now.0.saturating_add(overlap_ms);
         let before = (overlap_ms > 0).then_some(PreviousToken { digest: held.digest, until_ms });
         let before_until_ms = before.map(|before| before.until_ms);
@@ -415,7 +453,7 @@ fn establish(
     if let Some(stored) = data.read(role.file())? {
         return Ok((held(&checked(role, stored)?), None));
     }
-    let text = role.mint()?;
+    let text = mint(role.prefix())?;
     data.write_secret(role.file(), &format!("{text}\n"))?;
     let made = text.parse().unwrap_or_else(|never: std::convert::Infallible| match never {});
     Ok((held(&text), Some(made)))

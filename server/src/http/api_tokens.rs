@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 use super::App;
 use super::extract::{Admin, Body, Caller, Path, whole};
 use super::problem::{Problem, ProblemCode};
+use crate::api_scope::ApiScope;
 use crate::api_tokens::{Role, Source};
 use crate::clock::UnixMs;
 
@@ -47,7 +48,7 @@ pub(super) struct ApiTokenView {
 pub(super) struct ApiTokenList {
     /// The admin token and the viewer token.
     items: Vec<ApiTokenView>,
-    /// The role of the token that this request has: `admin` or `viewer`.
+    /// The role of the token that this request has: `admin` if it allows everything, else `viewer`.
     #[schema(example = "admin")]
     caller: &'static str,
 }
@@ -64,14 +65,15 @@ pub(super) struct CreatedApiToken {
     before_until_unix_ms: Option<i64>,
 }
 
-/// Lists the API tokens, without their values.
+/// Lists the admin token and the viewer token, without their values.
 #[utoipa::path(
     get, path = "/v1/api-tokens", tag = "api-tokens", operation_id = "list_api_tokens", security(("viewer" = []), ("admin" = [])),
     responses(
         (status = OK, body = ApiTokenList, description = "The tokens")
     )
 )]
-pub(super) async fn list(Caller(caller): Caller, State(app): State<App>) -> Json<ApiTokenList> {
+pub(super) async fn list(Caller(token): Caller, State(app): State<App>) -> Json<ApiTokenList> {
+    let caller = if token.scopes.allow(ApiScope::Admin) { Role::Admin } else { Role::Viewer };
     let views = app.keys.api_tokens.views(UnixMs::now()).into_iter().map(|view| ApiTokenView {
         role: view.role.as_str(),
         source: match view.source {

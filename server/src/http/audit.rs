@@ -24,7 +24,7 @@ pub(super) struct AuditView {
     seq: u64,
     /// The time of the action.
     at_unix_ms: i64,
-    /// The initiator: `admin`, `server`, `node:` with the node's id, or `seed:` with the seed's key.
+    /// The initiator: `admin`, `server`, `token:` with a scoped token's name, `node:` with the node's id, or `seed:` with the seed's key.
     #[schema(example = "admin")]
     actor: String,
     /// The address that the request came from. Null if the server did it by itself.

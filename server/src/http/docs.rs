@@ -17,10 +17,10 @@ use utoipa::OpenApi;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa_swagger_ui::{Config, SwaggerUi};
 
-use super::App;
 use super::gzip::decompress_unless_accepted;
 use super::path_item::operations;
 use super::problem::Problem;
+use super::{App, scopes};
 
 const CONTRACT_PATH: &str = "/openapi.yaml";
 /// [`CONTRACT_PATH`] as seen from `/docs/`.
@@ -75,6 +75,10 @@ pub(super) fn contract_head() -> utoipa::openapi::OpenApi {
     let schemes = [
         ("admin", "The admin token, which allows everything: `admin-token` in the server's data directory."),
         ("viewer", "The viewer token, which allows reading: `viewer-token` in the server's data directory."),
+        (
+            scopes::SCHEME,
+            "A token from `POST /v1/scoped-tokens`. It needs one of the scopes that an operation names, or `admin`.",
+        ),
     ];
     for (name, description) in schemes {
         let bearer = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).description(Some(description)).build();
@@ -83,8 +87,9 @@ pub(super) fn contract_head() -> utoipa::openapi::OpenApi {
     contract
 }
 
-/// Adds examples and possible problems to each operation.
+/// Adds scopes, examples and possible problems to each operation.
 pub(super) fn complete(contract: &mut utoipa::openapi::OpenApi) {
+    scopes::describe(contract);
     complete::complete(contract);
     share::share(contract);
     drop_unused_tags(contract);

@@ -28,11 +28,11 @@ use utoipa::ToSchema;
 
 use self::query::{WatchQuery, accepts_event_stream, wants_socket};
 use self::tickets::Tickets;
-use super::App;
 use super::control::NoUpgrade;
 use super::extract::{Denied, Query};
 use super::problem::{Problem, ProblemCode};
 use super::right::Right;
+use super::{App, scopes};
 use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 use crate::events::{Event, Frame, Subscription};
@@ -92,7 +92,10 @@ impl FromRequestParts<App> for Watcher {
         let ticket = query.ok().and_then(|query| query.0.ticket);
         let Some(ticket) = ticket.filter(|_| wants_socket(&parts.headers)) else { return Err(denied) };
         match app.access.streams.tickets.redeem(Instant::now(), &ticket) {
-            Some(token) if app.keys.api_tokens.holds(UnixMs::now(), token) => Ok(Self(token)),
+            Some(token) if app.keys.api_tokens.holds(UnixMs::now(), token) => {
+                scopes::authorize(app, parts, token).await.map_err(Denied::into_response)?;
+                Ok(Self(token))
+            }
             _ => {
                 Err(Denied::Unauthorized("the ticket was used, has ended, or was never given")
                     .into_response())
@@ -140,7 +143,9 @@ pub(super) async fn watch(
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
-    let filter = query.filter(&app.service)?;
+    let own = scopes::confine(&app, token, query.cluster.as_deref())?;
+    let mut filter = query.filter(&app.service)?;
+    filter.cluster = own.or(filter.cluster);
     let after = query.after(&headers)?;
     let is_socket = wants_socket(&headers);
     if !is_socket && !accepts_event_stream(&headers) {

@@ -26,10 +26,9 @@ use utoipa::openapi::Required;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
-use super::App;
 use super::problem::{Problem, ProblemCode};
-use crate::api_tokens::Role;
-use crate::clock::UnixMs;
+use super::{App, scopes};
+use crate::api_tokens::{Holder, VerifiedToken};
 use crate::service::Actor;
 use crate::util::page::MAX_LIMIT;
 
@@ -190,33 +189,32 @@ impl<C> PageQuery<C> {
     }
 }
 
-/// Extractor: the request has the admin token. Holds the actor for the audit log.
+/// Extractor: the request's token may use this route, as [`scopes`] decides. Holds the actor for the audit log.
 pub(crate) struct Admin(pub(crate) Actor);
 
-/// Extractor: the request has the viewer token or the admin token.
+/// Extractor: like [`Admin`], for routes that only read.
 pub(crate) struct Reader;
 
-/// Extractor: like [`Reader`], and holds the token's role.
-pub(super) struct Caller(pub(super) Role);
+/// Extractor: like [`Reader`], and holds the token.
+pub(super) struct Caller(pub(super) VerifiedToken);
 
 /// Why a request is refused.
 pub(crate) enum Denied {
     /// The request has no valid token.
     Unauthorized(&'static str),
     /// The request's token does not allow the operation.
-    Forbidden,
+    Forbidden(String),
 }
 
 impl FromRequestParts<App> for Admin {
     type Rejection = Denied;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
-        let token = bearer(&parts.headers)?;
-        match app.keys.api_tokens.role_of(UnixMs::now(), token) {
-            Some(Role::Admin) => Ok(Self(Actor::admin(source(parts)))),
-            Some(Role::Viewer) => Err(Denied::Forbidden),
-            None => Err(UNKNOWN),
-        }
+        let Caller(token) = Caller::from_request_parts(parts, app).await?;
+        Ok(Self(match token.holder {
+            Holder::Role(_) => Actor::admin(source(parts)),
+            Holder::Scoped(name) => Actor::token(name, source(parts)),
+        }))
     }
 }
 
@@ -232,14 +230,14 @@ impl FromRequestParts<App> for Caller {
     type Rejection = Denied;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
-        let token = bearer(&parts.headers)?;
-        app.keys.api_tokens.role_of(UnixMs::now(), token).map(Self).ok_or(UNKNOWN)
+        let presented = bearer(&parts.headers)?.to_owned();
+        scopes::admit(app, parts, &presented).await.map(Self)
     }
 }
 
 /// The refusal of an unknown token.
 pub(super) const UNKNOWN: Denied =
-    Denied::Unauthorized("the token is neither the admin token nor the viewer token");
+    Denied::Unauthorized("the token is neither the admin token nor the viewer token, nor a valid scoped token");
 
 /// The bearer token of a request.
 pub(super) fn bearer(headers: &HeaderMap) -> Result<&str, Denied> {
@@ -264,10 +262,7 @@ impl IntoResponse for Denied {
     fn into_response(self) -> Response {
         let detail = match self {
             Self::Unauthorized(detail) => detail,
-            Self::Forbidden => {
-                return Problem::new(ProblemCode::Forbidden, "the viewer token does not suffice")
-                    .into_response();
-            }
+            Self::Forbidden(detail) => return Problem::new(ProblemCode::Forbidden, detail).into_response(),
         };
         let mut response = Problem::new(ProblemCode::Unauthorized, detail).into_response();
         debug_assert_eq!(response.status(), StatusCode::UNAUTHORIZED);

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use super::App;
 use super::extract::bearer;
 use super::problem::{Problem, ProblemCode};
-use crate::api_tokens::Role;
+use crate::api_tokens::{Holder, Role};
 use crate::clock::UnixMs;
 use crate::config::AccessLimits;
 use crate::limits::{Block, Key, Limiter, Policy, Quota, Verdict};
@@ -157,10 +157,11 @@ pub(super) async fn rest(
 /// The principal that a request is counted for: by a valid token, else by its source address.
 fn key(app: &App, client: SocketAddr, headers: &HeaderMap) -> Key {
     let Ok(token) = bearer(headers) else { return Key::source(client.ip()) };
-    match app.keys.api_tokens.role_of(UnixMs::now(), token) {
-        Some(Role::Admin) => Key::Admin,
-        Some(Role::Viewer) => Key::Viewer,
-        None => Key::source(client.ip()),
+    let Some(token) = app.keys.api_tokens.verify(UnixMs::now(), token) else { return Key::source(client.ip()) };
+    match token.holder {
+        Holder::Role(Role::Admin) => Key::Admin,
+        Holder::Role(Role::Viewer) => Key::Viewer,
+        Holder::Scoped(_) => Key::Token(token.digest()),
     }
 }
 

@@ -15,7 +15,7 @@ use futures_util::StreamExt as _;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::App;
-use super::extract::{Denied, UNKNOWN, bearer};
+use super::extract::{Caller, Denied};
 use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 use crate::store::nodes::Machine;
@@ -25,7 +25,7 @@ const TOKEN_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The right that has opened a connection.
 pub(crate) enum Right {
-    /// The admin token or the viewer token.
+    /// An API token.
     Token(VerifiedToken),
     /// A node's registration under its name.
     Node(Machine),
@@ -68,13 +68,12 @@ impl Right {
     }
 }
 
-/// Extractor: the request has the viewer token or the admin token.
+/// Extractor: the request's token may use this route.
 impl FromRequestParts<App> for VerifiedToken {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
-        let verified = bearer(&parts.headers)
-            .and_then(|token| app.keys.api_tokens.verify(UnixMs::now(), token).ok_or(UNKNOWN));
-        verified.map_err(Denied::into_response)
+        let caller = Caller::from_request_parts(parts, app).await;
+        caller.map(|Caller(token)| token).map_err(Denied::into_response)
     }
 }

@@ -15,6 +15,7 @@ use sqlx::{Connection, SqliteConnection};
 use thiserror::Error;
 
 use super::{Service, ServiceError};
+use crate::api_scope::TokenName;
 use crate::audit_chain::{
     AuditBroken, AuditChain, AuditEntry, AuditExtent, AuditHead, DROPPED, canonical_json,
 };
@@ -39,6 +40,8 @@ const VERIFY_PAGE_ENTRIES: u32 = 500;
 pub(crate) enum Principal {
     /// The bearer of the admin token.
     Admin,
+    /// The bearer of a scoped token.
+    Token(TokenName),
     /// A node that has proven its key.
     Node(NodeId),
     /// A seed that has proven its key.
@@ -51,6 +54,7 @@ impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Admin => f.write_str("admin"),
+            Self::Token(name) => write!(f, "token:{name}"),
             Self::Node(id) => write!(f, "node:{id}"),
             Self::Seed(key) => write!(f, "seed:{key}"),
             Self::Server => f.write_str("server"),
@@ -73,6 +77,11 @@ impl Actor {
     /// The bearer of the admin token at this address.
     pub(crate) const fn admin(source: IpAddr) -> Self {
         Self { who: Principal::Admin, source: Some(source) }
+    }
+
+    /// The bearer of a scoped token at this address.
+    pub(crate) const fn token(name: TokenName, source: IpAddr) -> Self {
+        Self { who: Principal::Token(name), source: Some(source) }
     }
 
     /// A seed at this address.
@@ -133,6 +142,8 @@ actions! {
     TokenRevoke = "join_token.revoke";
     ClusterSecretAdd = "cluster_secret.add";
     ClusterSecretDrop = "cluster_secret.drop";
+    ApiTokenCreate = "api_token.create";
+    ApiTokenRevoke = "api_token.revoke";
     ApiTokenReplace = "api_token.replace";
     ApiTokenDrop = "api_token.drop";
     CredentialsCreate = "relay_credentials.create";

@@ -106,8 +106,7 @@ fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCo
     };
     let mut codes = vec![P::RateLimited, P::Timeout, P::Overloaded, P::Internal];
     let mut add = |holds: bool, more: &[ProblemCode]| codes.extend(more.iter().filter(|_| holds));
-    add(schemes.contains("admin"), &[P::Unauthorized]);
-    add(schemes.contains("admin") && !schemes.contains("viewer"), &[P::Forbidden]);
+    add(schemes.contains("admin"), &[P::Unauthorized, P::Forbidden]);
     add(operation.request_body.is_some(), &[P::TooLarge, P::Invalid]);
     add(takes_json(operation), &[P::BadJson, P::UnsupportedMediaType]);
     add(has("limit"), &[P::BadQuery, P::BadLimit, P::BadCursor]);
@@ -162,6 +161,8 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
         ],
         "remove_cluster" => &[P::OwnCluster, P::ClusterInUse],
         "change_cluster" => &[P::ForeignCluster],
+        "create_scoped_token" => &[P::KnownScopedToken, P::OlderServers, P::TooManyScopedTokens, P::UnknownCluster, P::ForeignCluster],
+        "revoke_scoped_token" => &[P::UnknownScopedToken],
         "replace_api_token" => &[P::GivenToken],
         "drop_replaced_api_token" => &[P::NoTokenBefore],
         "watch_events" => {

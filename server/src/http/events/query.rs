@@ -27,9 +27,9 @@ pub(in crate::http) struct WatchQuery {
     /// Only events of these types, separated by commas. Events of the stream itself (`system:`) always come.
     #[param(example = "node:announce,node:leave")]
     types: Option<String>,
-    /// Only events of this cluster.
+    /// Only events of this cluster. A token that is bound to a cluster gets no others.
     #[param(example = "default")]
-    cluster: Option<String>,
+    pub(super) cluster: Option<String>,
     /// Resume after this event: its `id` or its `seq`; 0 is before the first one. If absent, the stream begins with new events.
     after: Option<String>,
     /// Begin with the newest stored events, at most this many of those asked for. Ignored if the request says after which event it resumes.

@@ -1,0 +1,98 @@
+//! The scopes and names of API tokens.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The longest name of a token.
+const MAX_NAME_LEN: usize = 32;
+
+/// A group of operations that a token may use. `admin` includes all others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ApiScope {
+    Read,
+    RelayCredentials,
+    Invite,
+    Seeds,
+    Nodes,
+    Logs,
+    Admin,
+}
+
+impl ApiScope {
+    const ALL: [Self; 7] =
+        [Self::Read, Self::RelayCredentials, Self::Invite, Self::Seeds, Self::Nodes, Self::Logs, Self::Admin];
+
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::RelayCredentials => "relay-credentials",
+            Self::Invite => "invite",
+            Self::Seeds => "seeds",
+            Self::Nodes => "nodes",
+            Self::Logs => "logs",
+            Self::Admin => "admin",
+        }
+    }
+
+    const fn bit(self) -> u8 {
+        1 << (self as u8)
+    }
+}
+
+/// A set of scopes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Scopes(u8);
+
+impl Scopes {
+    pub(crate) fn of(scopes: impl IntoIterator<Item = ApiScope>) -> Self {
+        Self(scopes.into_iter().fold(0, |bits, scope| bits | scope.bit()))
+    }
+
+    /// Reads [`Self::words`]. A scope of a later release allows nothing.
+    pub(crate) fn from_words(words: &str) -> Self {
+        Self::of(ApiScope::ALL.into_iter().filter(|scope| words.split(' ').any(|word| word == scope.as_str())))
+    }
+
+    /// The scopes, separated by spaces.
+    pub(crate) fn words(self) -> String {
+        self.iter().map(ApiScope::as_str).collect::<Vec<_>>().join(" ")
+    }
+
+    pub(crate) fn iter(self) -> impl Iterator<Item = ApiScope> {
+        ApiScope::ALL.into_iter().filter(move |scope| self.0 & scope.bit() != 0)
+    }
+
+    pub(crate) const fn allow(self, scope: ApiScope) -> bool {
+        self.0 & (scope.bit() | ApiScope::Admin.bit()) != 0
+    }
+}
+
+/// The name of a scoped token. It is padded with zeros, so that the actors of the audit log are `Copy`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TokenName([u8; MAX_NAME_LEN]);
+
+impl FromStr for TokenName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let fits = |(at, byte): (usize, u8)| {
+            byte.is_ascii_lowercase() || byte.is_ascii_digit() || (at > 0 && b"._-".contains(&byte))
+        };
+        if !(1..=MAX_NAME_LEN).contains(&text.len()) || !text.bytes().enumerate().all(fits) {
+            return Err("1 to 32 lower-case letters and digits, after the first also `.`, `_` and `-`");
+        }
+        let mut bytes = [0; MAX_NAME_LEN];
+        bytes[..text.len()].copy_from_slice(text.as_bytes());
+        Ok(Self(bytes))
+    }
+}
+
+impl fmt::Display for TokenName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(String::from_utf8_lossy(&self.0).trim_end_matches('\0'))
+    }
+}
