@@ -8,8 +8,11 @@ pub(crate) mod context;
 pub(crate) mod event;
 pub(crate) mod lease;
 pub(crate) mod lifetime;
+pub(crate) mod pass;
 pub(crate) mod path_info;
+pub(crate) mod permit;
 pub(crate) mod protocol;
+pub(crate) mod room;
 pub(crate) mod shared;
 pub(crate) mod undelivered;
 #[cfg(feature = "webrtc")]

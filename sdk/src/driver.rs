@@ -9,12 +9,13 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use meetpoint_agent::{Agent, DataLoss, Ended, Input, Socket, Trial};
 use meetpoint_proto::secret::channel::MAX_SEEDS;
-use meetpoint_proto::wire::ServerMessage;
+use meetpoint_proto::wire::{Pass, ServerMessage};
 use meetpoint_proto::{NodeId, SeedAddr, addr};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
+mod access;
 mod connects;
 mod idle;
 mod leases;
@@ -28,6 +29,8 @@ mod usage;
 use crate::api::command::{Command, ConnectReply};
 use crate::api::event::Event;
 use crate::api::lifetime::Connections;
+use crate::api::pass::Backend;
+use crate::api::room::RoomWriter;
 use crate::api::shared::{Shared, Unused};
 use crate::clock::Clocks;
 use crate::network::egress::Egress;
@@ -104,6 +107,8 @@ pub(crate) struct Parts {
     pub(crate) is_relay_only: bool,
     /// Paths may lead through other nodes, once that has been quicker for so long.
     pub(crate) detours: Option<Duration>,
+    /// The application's backend, and its first pass.
+    pub(crate) pass: Option<(Backend, Pass)>,
 }
 
 /// The source address towards the server, and the machine's default router.
@@ -138,6 +143,9 @@ pub(crate) struct Driver {
     connects: Connects,
     idle: IdlePaths,
     leases: Leases,
+    rooms: Vec<RoomWriter>,
+    passes: mpsc::Sender<Option<Pass>>,
+    fetched: mpsc::Receiver<Option<Pass>>,
     /// `None` once the router's mapping is being removed.
     portmap: Option<PortMap>,
     meet: Meet,
@@ -150,6 +158,7 @@ impl Driver {
         let (probe_datagrams, probed) = mpsc::channel(STUN_BATCH);
         let (trials, tried) = mpsc::channel(TRIAL_QUEUE);
         let (stream_events, streamed) = mpsc::channel(STUN_BATCH);
+        let (passes, fetched) = mpsc::channel(1);
         let port = parts.mux.local_addrs().find(SocketAddr::is_ipv4).map_or(0, |addr| addr.port());
         let (portmap, task) = PortMap::new(port, parts.port_lease, Arc::clone(&parts.egress));
         // A node works without a port mapping.
@@ -179,6 +188,9 @@ impl Driver {
             connects: Connects::new(),
             idle: IdlePaths::new(),
             leases: Leases::new(),
+            rooms: Vec::new(),
+            passes,
+            fetched,
             portmap: Some(portmap),
             meet,
             ended: false,
@@ -206,6 +218,9 @@ impl Driver {
         if self.parts.detours.is_some() {
             self.parts.mux.set_forwarding(true);
             self.feed(Input::Detours(self.parts.detours));
+        }
+        if let Some((_, first)) = self.parts.pass.clone() {
+            self.feed(Input::Pass(Some(first)));
         }
         self.feed(Input::ControlPortRelay);
         // The agent opens the control channel as its first act.
@@ -244,6 +259,8 @@ impl Driver {
                 Some(command) = self.parts.commands.recv() => self.command(command),
                 Some(unused) = self.parts.unused.recv() => self.idle.add(Instant::now(), &unused),
                 lease = self.leases.dropped() => self.end_lease(lease),
+                () = self.parts.shared.room_dropped.notified() => self.leave_dropped_rooms(),
+                Some(pass) = self.fetched.recv() => self.feed(Input::Pass(pass)),
                 mapped = mapped(&mut self.portmap) => {
                     self.feed(Input::Mapped { addrs: mapped.into_iter().collect() });
                 }
@@ -307,6 +324,8 @@ impl Driver {
         self.parts.shared.end();
         // Tells the holders of leases that these are lost.
         self.leases = Leases::new();
+        self.rooms.clear();
+        self.fetched.close();
         // Messages that are queued on the control channel are still sent. Whatever arrives is dropped.
         self.control.close();
         self.probed.close();
@@ -421,6 +440,9 @@ impl Driver {
         match message {
             ServerMessage::Welcome(welcome) => self.welcome_seeds.clone_from(&welcome.seeds),
             ServerMessage::Seeds { seeds } if self.parts.agent.is_at_home() => self.replace_servers(seeds),
+            ServerMessage::PassRefused(refusal) => {
+                tracing::warn!(?refusal, "the server has refused the next pass");
+            }
             ServerMessage::Introduction(introduction) => {
                 let peer = introduction.certificate.node_id;
                 if let Some(behavior) = introduction.peer {
@@ -468,6 +490,7 @@ impl Driver {
             Command::Decide { lease, wish, reply } => self.decide(lease, wish, reply),
             Command::WriteLease { lease, state, reply } => self.write_lease(lease, state, reply),
             Command::EndLease { lease } => self.end_lease(lease),
+            Command::EnterRoom { writer, metadata } => self.enter_room(writer, metadata),
             Command::Leave => {
                 self.end_dropped_leases();
                 self.feed(Input::Leave);

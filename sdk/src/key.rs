@@ -1,4 +1,4 @@
-//! A node's identity: one Ed25519 key, from a file or made for this run only.
+//! A node's identity: one Ed25519 key, from a file, from memory, or made for this run only.
 //!
 //! The file is PEM of PKCS#8 version 1 (RFC 5958, RFC 8410), as `openssl genpkey -algorithm ed25519` writes it, so an operator can create,
 //! inspect and store it with the usual tools. A file is created when it is absent, never overwritten, and refused when anyone but its owner
@@ -69,9 +69,14 @@ pub enum KeyError {
         /// The file.
         path: PathBuf,
     },
+    /// The text is not such a key.
+    #[error(
+        "the key is not an Ed25519 private key in PEM (PKCS#8); give the whole text, with its BEGIN and END lines"
+    )]
+    MalformedText,
 }
 
-/// The secret half of a node's identity. The secret can't be printed or serialised.
+/// The secret half of a node's identity. Only [`NodeKey::to_pem`] reveals the secret.
 #[derive(Clone)]
 pub struct NodeKey(SigningKey);
 
@@ -143,17 +148,27 @@ impl NodeKey {
         check_private(path, &file)?;
         let mut pem = Vec::new();
         file.take(MAX_KEY_FILE_LEN).read_to_end(&mut pem).map_err(io)?;
-        Self::from_pem(&pem).ok_or_else(|| KeyError::Malformed { path: path.to_owned() })
+        Self::decode(&pem).ok_or_else(|| KeyError::Malformed { path: path.to_owned() })
     }
 
-    fn from_pem(pem: &[u8]) -> Option<Self> {
+    /// Reads the text of [`NodeKey::to_pem`], or of a key file.
+    ///
+    /// # Errors
+    /// [`KeyError::MalformedText`]
+    pub fn from_pem(pem: &str) -> Result<Self, KeyError> {
+        Self::decode(pem.as_bytes()).ok_or(KeyError::MalformedText)
+    }
+
+    fn decode(pem: &[u8]) -> Option<Self> {
         let pem = text::decode(pem).ok()?;
         let der = PrivatePkcs8KeyDer::from_pem_slice(text::pem(&pem).as_bytes()).ok()?;
         let secret = der.secret_pkcs8_der().strip_prefix(&PKCS8_PREFIX)?;
         Some(Self::from_secret(secret.try_into().ok()?))
     }
 
-    fn to_pem(&self) -> String {
+    /// The secret as text, for a keychain or a database. Whoever has it can act as this node.
+    #[must_use]
+    pub fn to_pem(&self) -> String {
         let body = BASE64.encode(self.pkcs8().secret_pkcs8_der());
         format!("-----BEGIN PRIVATE KEY-----\n{body}\n-----END PRIVATE KEY-----\n")
     }
@@ -281,6 +296,7 @@ mod tests {
                 Ok(key) => {
                     assert_eq!(expect, "", "mode {mode:o}: accepted {content:?}");
                     assert_eq!(key.to_pem(), RFC_8410);
+                    assert_eq!(NodeKey::from_pem(content).unwrap().id(), key.id());
                 }
                 Err(error) => {
                     let text = error.to_string();

@@ -87,12 +87,14 @@ pub use api::event::{Classification, Event, Events, Peer};
 pub use api::lease::{Lease, LeaseError};
 pub use api::path_info::{Detour, PathInfo, PathKind};
 pub use api::protocol::{ConnectError, PeerRef, Protocol};
+pub use api::room::{Room, RoomError, RoomEvent, RoomMember};
 pub use api::undelivered::Undelivered;
 #[cfg(feature = "webrtc")]
 pub use api::webrtc;
 pub use bytes::Bytes;
 pub use directory::Directory;
 pub use key::{KeyError, NodeKey};
+pub use meetpoint_proto::access::Action;
 pub use meetpoint_proto::id::Fingerprint;
 pub use meetpoint_proto::wire::{MemberReport, MemberWork, Offer, Refusal, ServiceWork, StunServer};
 pub use meetpoint_proto::{

@@ -1,5 +1,6 @@
 //! A node: a member of a cluster, as the application sees it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use crate::api::context::NodeContext;
 use crate::api::event::{Classification, Events, Peer};
 use crate::api::lease::{self, Lease, LeaseError};
 use crate::api::protocol::{ConnectError, Dialer, PeerRef, Protocol};
+use crate::api::room::{Room, RoomError};
 use crate::api::shared::Shared;
 use crate::driver::Stage;
 use crate::node::addons::Addons;
@@ -86,7 +88,7 @@ impl Node {
         self.dialer().id
     }
 
-    /// The name with which this node was built.
+    /// The name with which this node was built, or that its first pass gave it.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -138,9 +140,12 @@ impl Node {
     /// The newest membership certificate and the cluster's key, in one line. With it this node can join at a server that is not the
     /// cluster's home ([`Builder::membership`](crate::Builder::membership)). It is no secret, and of use only with this node's key. It is
     /// valid for a day and renewed in time while the node is at the cluster's home server.
+    ///
+    /// `None` with a pass or under access rules, which only the home server knows. Delete a stored one then.
     #[must_use]
     pub fn membership(&self) -> Option<String> {
-        self.shared().membership().map(|membership| membership.to_string())
+        let membership = self.shared().membership().filter(|_| !self.shared().needs_home());
+        membership.map(|membership| membership.to_string())
     }
 
     /// Replaces the cluster secrets with which the node joins, the newest first. The node stays connected. A cancelled call changes nothing.
@@ -286,6 +291,24 @@ impl Node {
     /// The next connection of a peer; `None` once the node has ended. Cancelling loses nothing.
     pub async fn accept(&self) -> Option<Connection> {
         self.protocol.accept().await
+    }
+
+    /// Enters a room, whose members see each other. Its name has the form of a node's, but its case counts. If the node's pass lacks the
+    /// room, one fresh pass is tried. While the node is not at its home server, this waits. Cancelling leaves the room.
+    ///
+    /// # Errors
+    /// [`RoomError`]; nothing is left behind.
+    pub async fn room(&self, name: &str) -> Result<Room, RoomError> {
+        self.room_with(name, BTreeMap::new()).await
+    }
+
+    /// Enters a room like [`Node::room`], with metadata for its members, within the limits of
+    /// [`Builder::metadata`](crate::Builder::metadata). Cancelling leaves the room.
+    ///
+    /// # Errors
+    /// [`RoomError`]; nothing is left behind.
+    pub async fn room_with(&self, name: &str, metadata: BTreeMap<String, String>) -> Result<Room, RoomError> {
+        Room::enter(self.dialer(), name, metadata).await
     }
 
     /// Takes a lease: a name that no other node of the cluster holds at the same time. Waits until it is free; whoever has waited longest

@@ -48,7 +48,7 @@ pub(crate) use acceptor::Acceptor;
 pub(crate) use congestion::close;
 use error::CLOSE_DONE;
 pub use error::ConnectError;
-pub(crate) use error::{CLOSE_LOST, is_turned_away};
+pub(crate) use error::{CLOSE_LOST, DENIED, NOT_PERMITTED, is_turned_away};
 pub use protocols::ProtocolError;
 use protocols::Protocols;
 pub(crate) use protocols::{ACCEPT_QUEUE, Accepted, Accepting};

@@ -10,6 +10,7 @@ use std::time::Duration;
 use meetpoint_proto::{Code, NodeId};
 use tokio::time::timeout;
 
+use crate::api::permit::STREAM_PREFIX;
 use crate::api::protocol::{ConnectError, PeerRef, Protocol};
 use crate::node::Node;
 use crate::quic::{ConnectError as HandshakeError, ProtocolError};
@@ -41,6 +42,10 @@ pub struct PeerIdentity {
     pub name: String,
     /// The capabilities that the node declares.
     pub capabilities: Vec<String>,
+    /// A peer's attested owner.
+    pub owner: Option<String>,
+    /// A peer's attested tags.
+    pub tags: Vec<String>,
 }
 
 /// Accepts the streams to one service, like a `TcpListener`. It keeps its node alive. Dropping it ends the service; accepted streams stay.
@@ -64,6 +69,8 @@ impl Listener {
             id: connection.peer(),
             name: connection.peer_name().to_owned(),
             capabilities: connection.peer_capabilities().to_vec(),
+            owner: connection.peer_owner().map(str::to_owned),
+            tags: connection.peer_tags().to_vec(),
         };
         Ok((Stream::new(self.node.clone(), connection), peer))
     }
@@ -90,7 +97,7 @@ impl Node {
     ///
     /// # Errors
     /// `ConnectionRefused` if the peer is absent or does not [listen](Node::listen), `HostUnreachable` if no path was found, `TimedOut` after
-    /// 30 s, `NotConnected` if this node has ended.
+    /// 30 s, `PermissionDenied` if no rule allows this service, `NotConnected` if this node has ended.
     pub async fn dial(&self, peer: impl Into<PeerRef>, service: &str) -> io::Result<Stream> {
         let protocol = protocol_of(service)?;
         let Ok(connected) = timeout(DIAL_TIMEOUT, self.dialer().connect(&protocol, peer.into(), false)).await
@@ -109,12 +116,15 @@ fn protocol_of(service: &str) -> io::Result<String> {
         let text = format!("a service's name has 1 to {MAX_SERVICE_LEN} bytes");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
     }
-    Ok(format!("meetpoint-stream/1/{service}"))
+    Ok(format!("{STREAM_PREFIX}{service}"))
 }
 
 fn kind_of(error: &ConnectError) -> io::ErrorKind {
     match error {
         ConnectError::Refused(refusal) if refusal.code == Code::NoPath => io::ErrorKind::HostUnreachable,
+        ConnectError::Refused(refusal) if refusal.code == Code::AccessDenied => {
+            io::ErrorKind::PermissionDenied
+        }
         ConnectError::Handshake(HandshakeError::NoPath) => io::ErrorKind::HostUnreachable,
         ConnectError::Handshake(HandshakeError::TimedOut) => io::ErrorKind::TimedOut,
         ConnectError::NodeEnded | ConnectError::Handshake(HandshakeError::Closing) => {

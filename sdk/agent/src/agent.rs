@@ -4,6 +4,7 @@
 //! [`crate::relay`] (allocations), [`crate::leases`] and, one for each peer, [`crate::path`]. None of them knows another.
 //!
 //! * `membership`: the effects of a welcome, and the node's candidates.
+//! * `access`: permits, and their link with passes and rooms.
 //! * `sites`: the order of STUN servers and relays.
 //! * `peers`: introductions, and the outputs of paths.
 //! * `requests`: connect requests, and introductions that the agent itself asks for.
@@ -12,6 +13,7 @@
 //! * `detours`: the choice of carriers.
 //! * `offers`: the node's offers, reported to the server for the operator.
 
+mod access;
 mod detours;
 mod membership;
 mod offers;
@@ -42,6 +44,7 @@ use crate::network::Network;
 use crate::path;
 use crate::relay::Relays;
 use crate::requests::Requests;
+use crate::rooms::Rooms;
 use crate::stun::{Class, Datagram, Method};
 use membership::ToldCandidates;
 use offers::Offers;
@@ -68,6 +71,8 @@ enum Timer {
     Leases,
     Detours,
     Offers,
+    Pass,
+    Rooms,
 }
 
 /// The state machine of one node. The [crate] documentation describes how to drive it.
@@ -90,6 +95,9 @@ pub struct Agent {
     offers: Offers,
     requests: Requests,
     leases: Leases,
+    rooms: Rooms,
+    /// The node has seen rules or a permit. Until then every peer may do everything.
+    uses_permits: bool,
     /// Peers that the server has announced.
     present: BTreeSet<NodeId>,
     /// Peers that this node was introduced to, with their paths.
@@ -148,6 +156,8 @@ impl Agent {
             offers: Offers::default(),
             requests: Requests::default(),
             leases: Leases::default(),
+            rooms: Rooms::default(),
+            uses_permits: false,
             present: BTreeSet::new(),
             peers: BTreeMap::new(),
             tickets: Tickets::default(),
@@ -277,6 +287,9 @@ impl Agent {
             Input::Offers(offers) => self.set_offers(now, offers),
             Input::Lease { lease, wish } => self.leases.wish(&mut self.env, now, lease, wish),
             Input::Detours(after) => self.set_detours(now, after),
+            Input::Pass(pass) => self.control(now, |control, env| control.pass_fetched(env, now, pass)),
+            Input::EnterRoom { room, metadata } => self.rooms.enter(&mut self.env, room, metadata),
+            Input::LeaveRoom(room) => self.rooms.leave(&mut self.env, room),
             Input::Leave => {
                 self.end_relays(now);
                 self.control(now, |control, env| control.leave(env, now));
@@ -300,6 +313,8 @@ impl Agent {
                 Timer::Leases => self.leases.handle_timeout(&mut self.env, now),
                 Timer::Detours => self.look_for_detours(now),
                 Timer::Offers => self.send_offers(now),
+                Timer::Pass => self.control.renew_pass(&mut self.env, now),
+                Timer::Rooms => self.rooms.handle_timeout(&mut self.env, now),
             }
             self.settle(now);
         }
@@ -333,6 +348,8 @@ impl Agent {
         self.timers.set(Timer::Nat, self.nat.poll_timeout());
         self.timers.set(Timer::Relay, self.relays.poll_timeout());
         self.timers.set(Timer::Leases, self.leases.poll_timeout());
+        self.timers.set(Timer::Pass, self.control.pass_due());
+        self.timers.set(Timer::Rooms, self.rooms.poll_timeout());
     }
 
     /// Acts on the outputs of the NAT machine.
@@ -367,6 +384,7 @@ impl Agent {
             Step::Joined(membership) => self.joined(now, *membership),
             Step::Renewed(renewal) => self.renewed(now, *renewal),
             Step::Resumed(resumption) => self.resumed(now, *resumption),
+            Step::NoPass => self.rooms.pass_settled(&mut self.env),
             Step::Lost => self.presence_ended(now),
             Step::Deliver(message) => self.deliver(now, *message),
         }
@@ -411,6 +429,16 @@ impl Agent {
                 self.leases.ended(&mut self.env, now, &name, token);
             }
             ServerMessage::ConnectFailed { request, refusal } => self.connect_failed(now, request, refusal),
+            ServerMessage::Rules { has_rules } if self.is_at_home() => {
+                self.set_has_rules(now, has_rules);
+                self.watch_all_permits();
+            }
+            ServerMessage::Permit { peer, permit } if self.is_at_home() => {
+                self.set_permit(now, peer, *permit)
+            }
+            ServerMessage::Room { room, update } => {
+                self.rooms.update(&mut self.env, now, &room, update, |env| self.control.fetch_pass(env));
+            }
             // The control machine handles all other messages itself.
             _ => self.env.counters.control_refused += 1,
         }

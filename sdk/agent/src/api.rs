@@ -1,20 +1,26 @@
 //! The agent's configuration, inputs, outputs and events.
 
 mod lease;
+mod room;
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
+use meetpoint_proto::access::Permit;
 use meetpoint_proto::meet::{GuestMessage, IntroducerMessage};
 pub use meetpoint_proto::srv::Rank as ServerRank;
-use meetpoint_proto::wire::{ClientMessage, MemberReport, Offer, PeerInfo, Profile, Refusal, ServerMessage};
+use meetpoint_proto::wire::{
+    ClientMessage, MemberReport, Offer, Pass, PeerInfo, Profile, Refusal, ServerMessage,
+};
 use meetpoint_proto::{
     ClusterName, ClusterNetwork, ClusterSecret, EffectiveNetwork, Evidence, JoinToken, MembershipCertificate,
     NatBehavior, NetworkClass, NetworkType, NodeId, NodeName,
 };
 
 pub use lease::{LeaseNews, LeaseWish};
+pub use room::RoomNews;
 
 /// Stands for the address of a server whose name only a proxy can resolve: the dummy address of RFC 7600.
 pub const UNKNOWN_SERVER_IP: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 0, 8));
@@ -345,6 +351,17 @@ pub enum Input<'a> {
     /// Paths may lead through other peers, once such a detour has been quicker for so long; `None`, as at the start: they may
     /// not.
     Detours(Option<Duration>),
+    /// The first pass, before the control connection opens, or the answer to [`Output::FetchPass`]. `None`: the backend has failed.
+    Pass(Option<Pass>),
+    /// Enter a room, now and after each join.
+    EnterRoom {
+        /// A room that the node is not in.
+        room: String,
+        /// The node's description for the other members.
+        metadata: BTreeMap<String, String>,
+    },
+    /// Leave this room.
+    LeaveRoom(String),
     /// Leave the cluster.
     Leave,
 }
@@ -500,6 +517,24 @@ pub enum Output {
         lease: u32,
         /// The change or the result.
         news: LeaseNews,
+    },
+    /// Ask the application's backend for a pass, and answer with [`Input::Pass`] within a limited time.
+    FetchPass,
+    /// Enforce this permit, also on open connections. A new path begins with [`Agent::peer_permit`](crate::Agent::peer_permit).
+    Permit {
+        /// The peer.
+        peer: NodeId,
+        /// The permit.
+        permit: Box<Permit>,
+    },
+    /// The cluster has got access rules, or has none any more. Under rules the node forwards no datagrams for its peers.
+    Rules(bool),
+    /// A change of a room.
+    Room {
+        /// The room.
+        room: String,
+        /// The change.
+        news: RoomNews,
     },
     /// An event for the application.
     Event(Event),

@@ -24,12 +24,14 @@ use crate::backoff::{Backoff, scale};
 use crate::env::{Env, ServerClock};
 
 mod handshake;
+mod passes;
 mod presence;
 mod refusals;
 mod servers;
 mod trials;
 
 use handshake::Handshake;
+use passes::Passes;
 use presence::{PROBE_TIMEOUT, Presence, RenewalPlan, publish_membership};
 use servers::Servers;
 
@@ -90,6 +92,8 @@ pub(crate) struct Welcomed {
     pub(crate) leases: bool,
     /// The server serves alone.
     pub(crate) leaderless: bool,
+    /// The cluster had access rules when the presence began.
+    pub(crate) has_rules: bool,
     /// Not the first welcome.
     pub(crate) again: bool,
 }
@@ -105,6 +109,8 @@ pub(crate) enum Step {
     Renewed(Box<Renewal>),
     /// Another server leads, and a new presence has begun on the same connection.
     Resumed(Box<Resumption>),
+    /// An attempt to replace the pass has failed.
+    NoPass,
     /// The node was a member and lost the connection.
     Lost,
     /// A message for the rest of the agent.
@@ -143,6 +149,7 @@ pub(crate) struct Control {
     /// The server has welcomed this node before.
     was_member: bool,
     servers: Servers,
+    passes: Passes,
     give_up_after: Option<Duration>,
     /// Something else has answered the newest attempt in the server's place.
     is_intercepted: bool,
@@ -166,6 +173,7 @@ impl Control {
             pinned,
             was_member: false,
             servers,
+            passes: Passes::new(env.config.backoff),
             give_up_after,
             is_intercepted: false,
             away_since: None,
@@ -389,6 +397,7 @@ impl Control {
             (State::Handshake { handshake, .. }, ServerMessage::Challenge(challenge)) => {
                 match handshake.challenged(env, now, self.pinned, &challenge) {
                     Ok(()) => Step::Quiet,
+                    Err(refusal) if refusal.code == Code::ProtocolVersion => self.refused(env, now, refusal),
                     Err(refusal) => self.distrust(env, now, refusal),
                 }
             }
@@ -401,6 +410,9 @@ impl Control {
             (State::Member(presence), ServerMessage::Certificate(renewal)) => {
                 presence.heard = now;
                 self.renewed(env, now, *renewal)
+            }
+            (State::Member(_), ServerMessage::PassRefused(refusal)) => {
+                self.passes.refused(env, now, &refusal)
             }
             (State::Member(_), ServerMessage::Draining { in_ms }) => {
                 self.change_server(env, now, Duration::from_millis(in_ms).min(MAX_RETRY_AFTER))

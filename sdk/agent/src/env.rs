@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::ClusterNetwork;
 use meetpoint_proto::id::InstanceId;
 use meetpoint_proto::rules::UNSOLICITED_MS;
-use meetpoint_proto::wire::ClientMessage;
+use meetpoint_proto::wire::{ClientMessage, Pass};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -29,6 +29,10 @@ pub(crate) struct Env {
     pub(crate) double_nat: Option<bool>,
     /// The routers between the node and the internet.
     pub(crate) route: Route,
+    /// The pass for the next hello, if the node joins by passes.
+    pub(crate) pass: Option<Pass>,
+    /// The cluster has access rules, as its home server has last said.
+    pub(crate) has_rules: bool,
     outputs: VecDeque<Output>,
     sent: RecentDestinations,
 }
@@ -75,6 +79,8 @@ impl Env {
             keepalive: Keepalive::default(),
             double_nat: None,
             route: Route::default(),
+            pass: None,
+            has_rules: false,
             outputs: VecDeque::new(),
             sent: RecentDestinations::default(),
         }
@@ -83,6 +89,11 @@ impl Env {
     /// The user insists on a PRIVATE cluster: nothing may leave the private network.
     pub(crate) fn is_private_only(&self) -> bool {
         self.config.expect == Some(ClusterNetwork::Private)
+    }
+
+    /// Only the home server knows rules and passes, so nobody else may admit or introduce this node.
+    pub(crate) fn needs_home(&self) -> bool {
+        self.has_rules || self.pass.is_some()
     }
 
     pub(crate) fn push(&mut self, output: Output) {

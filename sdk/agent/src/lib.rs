@@ -29,6 +29,7 @@
 //! * `relay`: **allocations** on the server's relay, over UDP or a stream. Checks go through them too, so `connect` ends with
 //!   the first path that works, and a path that can be direct becomes so later.
 //! * `leases`: the application's **leases** at the server, and until when each is certain to be held.
+//! * `rooms`: the node's **rooms** and their members, which outlast the loss of the server.
 //! * `agent/rendezvous`: **introductions without the server**. While it is away, peers that can be reached from everywhere
 //!   introduce the nodes that have a path to them. Both ends sign such a ticket, and the introducer is not trusted.
 //!
@@ -59,6 +60,7 @@ mod network;
 mod path;
 mod relay;
 mod requests;
+mod rooms;
 mod route;
 mod small;
 mod stun;
@@ -69,7 +71,7 @@ mod testing;
 pub use agent::{Agent, Serving};
 pub use api::{
     AllocationId, BackoffConfig, Base, CandidatePair, Channel, Config, DataLoss, Ended, Event, Input,
-    Interface, LeaseNews, LeaseWish, Output, Path, PathKind, ServerRank, Socket, StreamId, Trial,
+    Interface, LeaseNews, LeaseWish, Output, Path, PathKind, RoomNews, ServerRank, Socket, StreamId, Trial,
     UNKNOWN_SERVER_IP,
 };
 pub use counters::Counters;

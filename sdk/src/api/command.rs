@@ -1,5 +1,6 @@
 //! Commands of the application to the driver, and the driver's answers.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use meetpoint_proto::{ClusterSecret, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::lease::LeaseError;
+use super::room::RoomWriter;
 use super::shared::PeerUse;
 
 /// A command of the application to the driver.
@@ -38,6 +40,8 @@ pub(crate) enum Command {
     WriteLease { lease: u32, state: Vec<u8>, reply: WriteReply },
     /// The application no longer waits for this lease.
     EndLease { lease: u32 },
+    /// Enter a room, until its reader is dropped.
+    EnterRoom { writer: RoomWriter, metadata: BTreeMap<String, String> },
     /// Leave the cluster.
     Leave,
 }

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meetpoint_proto::NodeId;
+use meetpoint_proto::access::Action;
 use quinn::{ConnectionError, RecvStream, SendDatagramError, SendStream, VarInt};
 use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
 
 use super::lifetime::State;
 use super::path_info::PathInfo;
+use super::permit::denied;
 use crate::quic::datagrams::mark;
 use crate::quic::max_datagram_len;
 use crate::socket::paths::PathTable;
@@ -92,6 +94,35 @@ impl Connection {
     #[must_use]
     pub fn peer_capabilities(&self) -> &[String] {
         &self.state.identity.capabilities
+    }
+
+    /// The user to whom the peer belonged when the connection was opened. The server attests it, so the peer can't choose it.
+    #[must_use]
+    pub fn peer_owner(&self) -> Option<&str> {
+        self.state.attributes.owner.as_deref()
+    }
+
+    /// The peer's tags, attested like [`Connection::peer_owner`].
+    #[must_use]
+    pub fn peer_tags(&self) -> &[String] {
+        &self.state.attributes.tags
+    }
+
+    /// Whether the peer may do this at this node now. Without access rules it may do everything.
+    #[must_use]
+    pub fn peer_may(&self, action: Action<'_>) -> bool {
+        self.state.permit.borrow().inbound.contains(action)
+    }
+
+    /// Whether this node may do this at the peer now.
+    #[must_use]
+    pub fn may(&self, action: Action<'_>) -> bool {
+        self.state.permit.borrow().outbound.contains(action)
+    }
+
+    /// Waits until [`Connection::peer_may`] is false. The end of the connection does not end the wait. Cancelling has no effect.
+    pub async fn peer_denied(&self, action: Action<'_>) {
+        denied(self.state.permit.clone(), move |permit| permit.inbound.contains(action)).await;
     }
 
     /// The connection's path, now and whenever it changes.

@@ -6,11 +6,11 @@
 //! | `Stream`, `Listener`, `Connector` | a `Node`; a `Stream` also its connection | fails with the reason |
 //! | `Protocol` | its name, and the connections that wait for `accept` | `accept` ends, `connect` fails |
 //! | `Connection`, `SendStream`, `RecvStream`, `WebRtcConn` | the connection | fails, after all that was received has been read |
-//! | `Lease`, `Events`, `Directory`, `Logs` | nothing | ends or fails |
+//! | `Lease`, `Room`, `Events`, `Directory`, `Logs` | nothing | ends or fails |
 //!
 //! Each connection has one task from its handshake to its end ([`Supervisor`]), which holds the path to the peer. It closes the connection
 //!
-//! * at once when the peer is lost;
+//! * at once when the peer is lost, or its permit no longer allows the connection;
 //! * after [lingering](crate::quic::linger) when the application has dropped the last handle or closes gracefully, or when the node
 //!   leaves or is dropped.
 //!
@@ -23,18 +23,21 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use meetpoint_proto::NodeId;
+use meetpoint_proto::access::{Attributes, Permit};
 use parking_lot::Mutex;
 use quinn::{ConnectionError, VarInt};
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::permit::{Direction, allows, denied};
 use super::shared::{Identity, PeerUse};
 use super::undelivered::Undelivered;
 use crate::quic::datagrams::Datagrams;
 use crate::quic::datagrams::outgoing::Outgoing;
 use crate::quic::streams::Streams;
-use crate::quic::{self, CLOSE_LOST, is_turned_away, linger};
+use crate::quic::{self, CLOSE_LOST, DENIED, is_turned_away, linger};
 
 /// The reasons with which a node closes its connections after all their data was acknowledged.
 pub(crate) const NODE_LEAVES: &str = "the node leaves the cluster";
@@ -110,6 +113,9 @@ impl Connections {
 pub(crate) struct State {
     pub(crate) peer: NodeId,
     pub(crate) identity: Identity,
+    /// The peer's owner and tags at the handshake.
+    pub(super) attributes: Attributes,
+    pub(super) permit: watch::Receiver<Permit>,
     protocol: String,
     /// Shared and never cloned, because [`Streams`] counts quinn's handles.
     pub(crate) quic: Arc<quinn::Connection>,
@@ -133,13 +139,17 @@ impl State {
         node: Arc<Connections>,
         peer: NodeId,
         identity: Identity,
+        permit: watch::Receiver<Permit>,
         protocol: &str,
         quic: quinn::Connection,
     ) -> Self {
         let quic = Arc::new(quic);
+        let attributes = permit.borrow().peer.clone();
         Self {
             peer,
             identity,
+            attributes,
+            permit,
             protocol: protocol.to_owned(),
             streams: Streams::new(&quic),
             incoming: Datagrams::new(Arc::clone(&quic)),
@@ -182,6 +192,7 @@ impl State {
 pub(super) struct Supervisor {
     pub(super) state: Arc<State>,
     pub(super) path: Arc<PeerUse>,
+    pub(super) direction: Direction,
 }
 
 /// The way in which a connection ends.
@@ -198,9 +209,11 @@ impl Supervisor {
     pub(super) fn run(self, lost: impl Future<Output = &'static str>) -> impl Future<Output = ()> {
         let running = self.state.node.supervisors.token();
         async move {
+            let is_allowed = |permit: &Permit| allows(permit, self.direction, &self.state.protocol);
             let end = tokio::select! {
                 biased;
                 _ = self.state.quic.closed() => End::Closed,
+                () = denied(self.state.permit.clone(), is_allowed) => End::Lost(DENIED),
                 never = self.state.outgoing.run() => match never {},
                 reason = lost => End::Lost(reason),
                 end = self.linger_when_unused() => end,

@@ -17,13 +17,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::Outcome;
 use meetpoint_proto::name::means_node;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
 use thiserror::Error;
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::sleep;
 
 use super::command::Command;
@@ -31,8 +32,12 @@ use super::connection::Connection;
 use super::event::{Event, Events, Peer};
 use super::lifetime::{Connections, State, Supervisor};
 use super::path_info::{PathInfo, PathKind};
+use super::permit::{Direction, allows};
 use super::shared::{PeerUse, Shared};
-use crate::quic::{ACCEPT_QUEUE, Accepting, ConnectError as QuicError, Liveness, ProtocolError, Quic};
+use crate::quic::{
+    ACCEPT_QUEUE, Accepting, CLOSE_LOST, ConnectError as QuicError, DENIED, Liveness, NOT_PERMITTED,
+    ProtocolError, Quic,
+};
 use crate::tasks::{SyncBoxFuture, Tasks};
 use crate::trace::Span;
 
@@ -66,8 +71,9 @@ impl Protocol {
         let owner = dialer.clone();
         let protocol = name.to_owned();
         // A connection holds its path while it waits, and can be accepted after the peer has gone.
-        let adopt =
-            move |(peer, quic)| owner.connection(&protocol, peer, quic, owner.shared.use_peer(peer)).ok();
+        let adopt = move |(peer, quic)| {
+            owner.connection(Direction::Inbound, &protocol, peer, quic, owner.shared.use_peer(peer)).ok()
+        };
         let accepting = Mutex::new(dialer.quic.accept_with(name.as_bytes(), backlog, adopt)?);
         Ok(Self(Arc::new(Inner { name: name.to_owned(), dialer, accepting })))
     }
@@ -107,7 +113,15 @@ impl Protocol {
     /// connection finds no place is told so.
     pub async fn accept(&self) -> Option<Connection> {
         let Inner { name, dialer, accepting } = &*self.0;
-        let next = async { accepting.lock().await.next().await };
+        let next = async {
+            loop {
+                let connection = accepting.lock().await.next().await?;
+                // The permit may have ended while the connection waited, and its data could still be read.
+                if connection.local_close_reason() != Some(DENIED) {
+                    return Some(connection);
+                }
+            }
+        };
         let connection = dialer.connections.ending.run_until_cancelled(next).await??;
         if let Some(span) = dialer.shared.traced_introductions.accepted(&connection.peer()) {
             describe(&span, name, &connection);
@@ -278,9 +292,10 @@ impl Dialer {
             PathKind::Relayed => Outcome::Relayed,
         };
         self.note_meeting(peer, outcome);
+        self.permit(Direction::Outbound, protocol, &peer)?;
         let quic = self.quic.connect(&peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
         in_use.set_reusable(matches!(quic, Ok(_) | Err(QuicError::ProtocolNotAccepted)));
-        self.connection(protocol, peer, quic?, in_use)
+        self.connection(Direction::Outbound, protocol, peer, quic?, in_use)
     }
 
     /// Notes that no path was found, for [`Node::explain`](crate::Node::explain).
@@ -295,19 +310,39 @@ impl Dialer {
         self.shared.with_connect_history(|history| history.note(Instant::now(), peer, outcome));
     }
 
+    /// The peer's permit, if it allows this connection.
+    fn permit(
+        &self,
+        direction: Direction,
+        protocol: &str,
+        peer: &NodeId,
+    ) -> Result<watch::Receiver<Permit>, ConnectError> {
+        let permit = self.shared.permit(peer).ok_or(QuicError::NoPath)?;
+        if !allows(&permit.borrow(), direction, protocol) {
+            let detail = format!("no rule allows the protocol {protocol} at this peer");
+            return Err(ConnectError::Refused(Refusal::new(Code::AccessDenied).detail(detail)));
+        }
+        Ok(permit)
+    }
+
     /// Starts the supervisor of a connection whose handshake is done.
     fn connection(
         &self,
+        direction: Direction,
         protocol: &str,
         peer: NodeId,
         quic: quinn::Connection,
         in_use: Arc<PeerUse>,
     ) -> Result<Connection, ConnectError> {
         let path = self.shared.last_path(&peer).ok_or(QuicError::NoPath)?;
+        let permit =
+            self.permit(direction, protocol, &peer).inspect_err(|_| quic.close(CLOSE_LOST, NOT_PERMITTED))?;
         let identity = self.shared.identity(&peer).unwrap_or_default();
-        let state = Arc::new(State::new(Arc::clone(&self.connections), peer, identity, protocol, quic));
+        let state =
+            Arc::new(State::new(Arc::clone(&self.connections), peer, identity, permit, protocol, quic));
         let lost = Box::pin(self.quic.lost(peer, Arc::clone(&state.quic)));
-        self.tasks.spawn("connection", Supervisor { state: Arc::clone(&state), path: in_use }.run(lost));
+        self.tasks
+            .spawn("connection", Supervisor { state: Arc::clone(&state), path: in_use, direction }.run(lost));
         Ok(Connection::new(self.id, state, path, Arc::clone(self.quic.paths())))
     }
 }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
+use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::name::{is_same_name, means_node};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId};
 use parking_lot::Mutex;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{Notify, broadcast, mpsc, watch};
 
 use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
@@ -30,6 +31,8 @@ pub(crate) struct Shared {
     /// The traced connects, by the word that names their peer.
     pub(crate) traced_connects: Causes<String>,
     pub(crate) traced_introductions: Introductions,
+    /// Tells the driver that the application has dropped some room.
+    pub(crate) room_dropped: Notify,
 }
 
 #[derive(Debug)]
@@ -43,6 +46,8 @@ struct State {
     behavior: Option<NatBehavior>,
     history: ConnectHistory,
     membership: Option<MembershipCertificate>,
+    /// Rules or a pass bind the node to its home server.
+    needs_home: bool,
     /// By how much this machine's clock was ahead of the server's when that told its time.
     clock_ahead_ms: Option<i64>,
     /// Why there is no server; `None` while there is one.
@@ -81,6 +86,7 @@ pub(crate) struct Identity {
 struct PeerPath {
     identity: Identity,
     path: watch::Sender<PathInfo>,
+    permit: watch::Sender<Permit>,
     /// `false`: it is lost, and connections wait for another one.
     is_open: bool,
     black_hole: Option<BlackHole>,
@@ -136,6 +142,7 @@ impl Shared {
             behavior: None,
             history: ConnectHistory::default(),
             membership: None,
+            needs_home: false,
             clock_ahead_ms: None,
             server_error: None,
             home: None,
@@ -154,6 +161,7 @@ impl Shared {
                 unused,
                 traced_connects: Causes::default(),
                 traced_introductions: Introductions::default(),
+                room_dropped: Notify::new(),
             }),
             receiver,
         )
@@ -331,10 +339,12 @@ impl Shared {
         peers
     }
 
+    /// `permit` is the peer's first one; later ones come by [`Shared::set_permit`].
     pub(crate) fn set_path(
         &self,
         peer: NodeId,
         identity: Identity,
+        permit: Permit,
         info: PathInfo,
         black_hole: Option<BlackHole>,
     ) {
@@ -348,10 +358,35 @@ impl Shared {
             None => {
                 state.paths.insert(
                     peer,
-                    PeerPath { identity, path: watch::Sender::new(info), is_open: true, black_hole },
+                    PeerPath {
+                        identity,
+                        permit: watch::Sender::new(permit),
+                        path: watch::Sender::new(info),
+                        is_open: true,
+                        black_hole,
+                    },
                 );
             }
         }
+    }
+
+    pub(crate) fn set_permit(&self, peer: &NodeId, permit: Permit) {
+        if let Some(known) = self.state.lock().paths.get(peer) {
+            known.permit.send_replace(permit);
+        }
+    }
+
+    /// The permit for a peer that has a path or a connection, now and whenever it changes.
+    pub(crate) fn permit(&self, peer: &NodeId) -> Option<watch::Receiver<Permit>> {
+        self.state.lock().paths.get(peer).map(|known| known.permit.subscribe())
+    }
+
+    pub(crate) fn set_needs_home(&self, needs_home: bool) {
+        self.state.lock().needs_home = needs_home;
+    }
+
+    pub(crate) fn needs_home(&self) -> bool {
+        self.state.lock().needs_home
     }
 
     /// Gives a peer that has a path another name, for new connections.
@@ -367,7 +402,9 @@ impl Shared {
         if let Some(known) = state.paths.get_mut(peer) {
             known.is_open = false;
         }
-        state.paths.retain(|_, known| known.is_open || known.path.receiver_count() > 0);
+        state.paths.retain(|_, known| {
+            known.is_open || known.path.receiver_count() > 0 || known.permit.receiver_count() > 0
+        });
     }
 
     pub(crate) fn black_hole(&self, peer: &NodeId) -> Option<BlackHole> {

@@ -79,10 +79,11 @@ impl Driver {
                 Output::CloseIntroducer { peer } => self.meet.close_introducer(&peer),
                 Output::ToIntroducer { peer, message } => self.send_to_introducer(peer, message),
                 Output::ConnectEnded { request, result } => self.connect_ended(request, result),
-                Output::Membership(membership) => {
-                    self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
-                    self.parts.shared.set_membership(*membership);
-                }
+                Output::Membership(membership) => self.set_membership(*membership),
+                Output::FetchPass => self.fetch_pass(),
+                Output::Permit { peer, permit } => self.parts.shared.set_permit(&peer, *permit),
+                Output::Rules(has_rules) => self.set_has_rules(has_rules),
+                Output::Room { room, news } => self.room_news(&room, news),
                 Output::Lease { lease, news } => self.lease_news(lease, news),
                 Output::Event(event) => self.publish(event),
                 Output::Ended(ended) => self.end(ended),
@@ -198,7 +199,8 @@ impl Driver {
         if let Some(carrier) = info.detour.and_then(|detour| self.parts.shared.path(&detour.through)) {
             info.remote = carrier.borrow().remote;
         }
-        self.parts.shared.set_path(peer, identity, info, self.parts.agent.black_hole(&peer));
+        let permit = self.parts.agent.peer_permit(&peer);
+        self.parts.shared.set_path(peer, identity, permit, info, self.parts.agent.black_hole(&peer));
         if let Err(error) = self.parts.mux.paths().set(&peer, path.pair) {
             self.parts.shared.forget_path(&peer);
             tracing::warn!(%peer, remote = %path.pair.remote, %error, "path not taken");

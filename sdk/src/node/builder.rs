@@ -1,5 +1,7 @@
 //! The settings of a node, and its start.
 
+mod credentials;
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,7 +11,7 @@ use meetpoint_agent::{Agent, BackoffConfig, Config, Ended};
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::text::trim;
-use meetpoint_proto::wire::{Profile, Refusal};
+use meetpoint_proto::wire::{Pass, Profile, Refusal};
 use meetpoint_proto::{ClusterName, ClusterNetwork, Code, JoinToken, NetworkType, NodeName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -22,6 +24,7 @@ use super::text::Text;
 use super::{Node, Started};
 use crate::api::context::NodeContext;
 use crate::api::lifetime::{self, Connections};
+use crate::api::pass::Backend;
 use crate::api::protocol::{Dialer, Protocol};
 use crate::api::shared::Shared;
 use crate::directory;
@@ -40,6 +43,7 @@ use crate::sources::nearest;
 use crate::sources::pool::{self, ConfiguredServer, ConnectFailures, InitialServers, Pool, Server};
 use crate::sources::{MAX_SOURCES, SeedSource, ServerError, Sources};
 use crate::tasks::Tasks;
+use credentials::PassSource;
 
 /// The seed of a server on this machine that was started without flags.
 const DEFAULT_SEED: &str = "default@127.0.0.1:8080";
@@ -75,6 +79,7 @@ pub struct Builder {
     known_servers: Vec<String>,
     sources: Vec<Arc<dyn SeedSource>>,
     cluster: String,
+    is_cluster_set: bool,
     name: String,
     token: Option<String>,
     secrets: Vec<String>,
@@ -82,6 +87,10 @@ pub struct Builder {
     fingerprints: Vec<Fingerprint>,
     profile: Profile,
     key_file: Option<PathBuf>,
+    key: Option<NodeKey>,
+    pass_source: Option<PassSource>,
+    /// The backend with its first pass, once the start has fetched that.
+    pass: Option<(Backend, Pass)>,
     node_addr: Option<SocketAddr>,
     udp_addr: Option<SocketAddr>,
     port: Option<u16>,
@@ -120,6 +129,7 @@ impl Default for Builder {
             known_servers: Vec::new(),
             sources: Vec::new(),
             cluster: "default".to_owned(),
+            is_cluster_set: false,
             name: String::new(),
             token: None,
             secrets: Vec::new(),
@@ -127,6 +137,9 @@ impl Default for Builder {
             fingerprints: Vec::new(),
             profile: Profile::default(),
             key_file: None,
+            key: None,
+            pass_source: None,
+            pass: None,
             node_addr: None,
             udp_addr: None,
             port: None,
@@ -190,10 +203,11 @@ impl Builder {
     /// The cluster to join; `default` if not set.
     pub fn cluster(mut self, cluster: impl Into<String>) -> Self {
         self.cluster = cluster.into();
+        self.is_cluster_set = true;
         self
     }
 
-    /// The node's name, unique in its cluster. Required.
+    /// The node's name, unique in its cluster. Required, except with a [pass](Builder::pass).
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = name.into();
         self
@@ -418,6 +432,7 @@ impl Builder {
                 );
                 self = self.seed(DEFAULT_SEED);
             }
+            self.fetch_first_pass().await?;
             let given = self.clone();
             let joined = self.join().await;
             match &joined {
@@ -468,6 +483,7 @@ impl Builder {
         }
         nearest::prefer_nearest(&mut servers, &egress).await;
         pool::add_known(&mut servers, &self.known_servers, self.insecure_http);
+        let has_pass = self.pass.is_some();
         let (started, driver) = self.assemble(&servers, sources, egress)?;
         let mut stage = started.stage.clone();
         let cancel = started.context.cancel.clone();
@@ -475,6 +491,7 @@ impl Builder {
         node.tasks().spawn("shutdown", driver.run());
         // From here on dropping the node ends the driver.
         match first_outcome(&mut stage, deadline, after_approval, waits_for_portal).await {
+            Some(Stage::Joined) if has_pass => Ok(Node { name: node.current_name().into(), ..node }),
             Some(Stage::Joined) => Ok(node),
             Some(Stage::Ended(Ended::Rejected(refusal))) => Err(StartError::Rejected(refusal)),
             Some(Stage::Starting(failures)) => Err(hopeless_error(&failures)),
@@ -523,7 +540,7 @@ impl Builder {
         let membership = self.membership.as_deref().map(|membership| trim(membership).parse()).transpose()?;
         self.profile.check()?;
         let datacenter = self.profile.datacenter.clone();
-        let key = self.key_file.as_deref().map_or_else(NodeKey::ephemeral, NodeKey::load_or_create)?;
+        let key = self.node_key()?;
         let io = |error: &dyn std::fmt::Display| StartError::Io(error.to_string());
         let sealed = self.expect == Some(ClusterNetwork::Private);
         let of_token = token.as_ref().and_then(JoinToken::fingerprint);
@@ -546,7 +563,7 @@ impl Builder {
             declared: self.declared,
             node_addr: self.node_addr,
             expect: self.expect,
-            ephemeral: self.key_file.is_none(),
+            ephemeral: self.pass.is_some() || (self.key_file.is_none() && self.key.is_none()),
             renamable: self.renamable,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             backoff: self.backoff,
@@ -580,6 +597,7 @@ impl Builder {
             maps_port: self.maps_port && !self.is_relay_only,
             is_relay_only: self.is_relay_only,
             detours: self.detours,
+            pass: self.pass,
         };
         let dialer =
             Dialer::new(key.id(), shared, commands, quic, tasks.clone(), Arc::clone(&parts.connections));

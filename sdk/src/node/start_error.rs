@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use meetpoint_proto::ClusterSecret;
 use meetpoint_proto::certificate::ParseMembershipCertificateError;
 use meetpoint_proto::name::NameError;
 use meetpoint_proto::secret::ParseSecretError;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::token::ParseTokenError;
 use meetpoint_proto::wire::{MAX_SECRETS, ProfileError, Refusal};
+use meetpoint_proto::{ClusterSecret, Code};
 use thiserror::Error;
 
 use crate::key::KeyError;
@@ -59,12 +59,18 @@ pub enum StartError {
     #[error("{0}")]
     Sealed(Arc<OpenError>),
     /// The cluster does not take this node.
-    #[error("rejected: {}: {}", .0.code, .0.hint)]
+    #[error("rejected: {}: {}{}", .0.code, .0.hint, pass_fault(.0))]
     Rejected(Refusal),
     /// No server let the node join in time.
     #[error("no server: {last}")]
     NoServer {
         /// The newest failure of each server.
+        last: String,
+    },
+    /// The function of [`Builder::pass`](crate::Builder::pass) gave no pass in time.
+    #[error("no pass from the application's backend: {last}")]
+    NoPass {
+        /// Its newest failure.
         last: String,
     },
     /// The system refused a socket, or a secure random number.
@@ -88,6 +94,12 @@ impl From<ParseMembershipCertificateError> for StartError {
     fn from(error: ParseMembershipCertificateError) -> Self {
         Self::Membership(error)
     }
+}
+
+/// What is wrong with a pass: the hint alone can't name the claim.
+fn pass_fault(refusal: &Refusal) -> String {
+    let detail = refusal.detail.as_ref().filter(|_| refusal.code == Code::BadPass);
+    detail.map(|detail| format!(" ({detail})")).unwrap_or_default()
 }
 
 /// Reads cluster secrets, the newest first.

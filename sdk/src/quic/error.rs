@@ -14,7 +14,7 @@ pub(super) const CLOSE_WRONG_PATH: VarInt = VarInt::from_u32(1);
 /// Close code: too many connections wait to be accepted.
 pub(super) const CLOSE_BUSY: VarInt = VarInt::from_u32(2);
 
-/// Close code: no path is left. The peer gets it only if there is a path again at this moment.
+/// Close code: no path or no permit is left. The peer gets it only if there is a path at this moment.
 pub(crate) const CLOSE_LOST: VarInt = VarInt::from_u32(3);
 
 /// Close code: the protocol was dropped while the connection was made.
@@ -24,9 +24,14 @@ pub(super) const CLOSE_NOT_ACCEPTED: VarInt = VarInt::from_u32(4);
 pub(super) const BUSY: &[u8] = b"this node does not take connections so fast";
 pub(super) const NOT_ACCEPTED: &[u8] = b"this node does not accept the protocol any more";
 
+/// The reason for closing an open connection that the rules no longer allow.
+pub(crate) const DENIED: &str = "the server no longer permits this connection";
+/// The reason for closing a new connection that the rules do not allow.
+pub(crate) const NOT_PERMITTED: &[u8] = b"no access rule allows this connection";
+
 /// Whether the peer closed a connection before its application got it. The peer's QUIC may have acknowledged data all the same.
 pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
-    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, NOT_ACCEPTED].contains(&&*close.reason))
+    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, NOT_ACCEPTED, NOT_PERMITTED].contains(&&*close.reason))
 }
 
 /// Why a peer was not connected. No connection is left behind.

@@ -28,7 +28,13 @@ impl axum::serve::Listener for Listener {
         let membership = self.node.shared().membership();
         let capabilities =
             membership.map(|membership| membership.certificate.capabilities).unwrap_or_default();
-        Ok(PeerIdentity { id: self.node.id(), name: self.node.current_name(), capabilities })
+        Ok(PeerIdentity {
+            id: self.node.id(),
+            name: self.node.current_name(),
+            capabilities,
+            owner: None,
+            tags: Vec::new(),
+        })
     }
 }
 

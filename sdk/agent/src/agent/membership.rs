@@ -21,6 +21,9 @@ impl Agent {
     pub(super) fn joined(&mut self, now: Instant, mut membership: Welcomed) {
         let Welcomed { kind, effective, again, .. } = membership;
         let revoked = std::mem::take(&mut membership.revoked);
+        if self.is_at_home() {
+            self.set_has_rules(now, membership.has_rules);
+        }
         self.env.event(Event::Joined { effective, kind, again });
         self.present.clear();
         self.reported_candidates = None;
@@ -28,6 +31,7 @@ impl Agent {
         let former = self.membership.as_ref().map(|former| &former.certificate.name);
         let is_renamed = former.is_some_and(|former| *former != membership.certificate.name);
         self.settle_in(now, membership);
+        self.restore_access(now);
         self.send_member_report();
         self.resend_offers(now);
         self.leases.joined(&mut self.env, now, keeps_leases);
@@ -49,6 +53,8 @@ impl Agent {
     pub(super) fn presence_ended(&mut self, now: Instant) {
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
+        self.rooms.set_server(&mut self.env, None);
+        self.control.withdraw_pass();
         self.server_lost(now);
         if !self.requests.unanswered().is_empty() {
             self.control.skip_optional_wait(now);
@@ -58,14 +64,17 @@ impl Agent {
     /// Another server leads, and knows nothing that this node has said so far.
     pub(super) fn resumed(&mut self, now: Instant, resumption: Resumption) {
         let Some(former) = self.membership.clone() else { return };
-        let Resumption { effective, now_unix_ms, stun, revoked, leaderless, .. } = resumption;
+        let Resumption { effective, now_unix_ms, stun, revoked, leaderless, has_rules, .. } = resumption;
         self.presence_ended(now);
         if !self.may_become(&former, effective) {
             return self.refuse_change(now, &former, effective);
         }
         let stun = stun.filter(|_| effective == EffectiveNetwork::Public);
         let clock = ServerClock { at: now, unix_ms: now_unix_ms };
-        self.joined(now, Welcomed { effective, clock, stun, revoked, leaderless, again: true, ..former });
+        self.joined(
+            now,
+            Welcomed { effective, clock, stun, revoked, leaderless, has_rules, again: true, ..former },
+        );
     }
 
     /// Whether the cluster can have this effective network now. It changes only in a DYNAMIC cluster, and a correct server never tells
@@ -168,6 +177,7 @@ impl Agent {
             self.choose_relay();
             self.relays.renew();
         }
+        self.plan_pass(now);
     }
 
     pub(super) fn set_network(&mut self, now: Instant, network: Network) {

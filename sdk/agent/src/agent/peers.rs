@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::access::Permit;
 use meetpoint_proto::certificate::CertificateError;
 use meetpoint_proto::name::means_node;
 use meetpoint_proto::wire::{
@@ -47,6 +48,7 @@ pub(super) struct Peer {
     member_until_unix_s: u64,
     /// When the peer was last introduced without a request of this node.
     pub(super) last_request: Option<Instant>,
+    pub(super) permit: Permit,
     pub(super) path: PathAgent,
 }
 
@@ -115,6 +117,7 @@ impl Agent {
     /// Checks everything about an introduction before anything of it is used.
     fn accept(&mut self, now: Instant, introduction: &Introduction) -> Result<Certificate, Refusal> {
         let peer = self.verify_peer(now, &introduction.certificate)?;
+        self.check_permit(introduction)?;
         self.take_ticket(&peer.node, introduction.ticket)?;
         Ok(peer)
     }
@@ -158,6 +161,7 @@ impl Agent {
         introduction: Introduction,
         certificate: &Certificate,
     ) {
+        let permit = self.permit_after(&introduction);
         let (ticket, requests) = (introduction.ticket, &introduction.requests);
         for number in self.requests.strays(requests, certificate) {
             let refusal = Refusal::new(Code::BadCertificate).detail("the server introduced another node");
@@ -188,6 +192,7 @@ impl Agent {
             is_present: true,
             member_until_unix_s: 0,
             last_request: None,
+            permit: Permit::default(),
             path: PathAgent::new(self.id, id),
         });
         if peer.name != certificate.name {
@@ -199,6 +204,7 @@ impl Agent {
         if !introduced.is_asked {
             peer.last_request = Some(now);
         }
+        self.set_permit(now, id, permit);
         self.feed_path(now, id, Input::Introduced(Box::new(introduced)));
     }
 

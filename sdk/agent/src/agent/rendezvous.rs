@@ -128,7 +128,7 @@ impl Agent {
     /// cluster is effectively PUBLIC.
     #[must_use]
     pub fn serving(&self, now: Instant) -> Option<Serving> {
-        let membership = self.membership.as_ref()?;
+        let membership = self.membership.as_ref().filter(|_| !self.needs_home())?;
         let is_public = membership.effective == EffectiveNetwork::Public && !self.env.is_private_only();
         let is_proven = |(class, evidence): (NetworkClass, Evidence)| {
             class.is_public_and_reachable() && evidence == Evidence::Proven
@@ -161,7 +161,7 @@ impl Agent {
     /// Opens connections to peers that may introduce this node, as far as there are none.
     pub(super) fn look_for_introducers(&mut self, now: Instant) {
         let is_private = self.network.reach().is_none_or(|reach| reach.private_only);
-        if self.control.is_member() || is_private {
+        if self.control.is_member() || is_private || self.needs_home() {
             return self.end_introducers();
         }
         self.timers.set(Timer::Introducers, Some(now + SEARCH_INTERVAL));
@@ -357,6 +357,7 @@ impl Agent {
             peer_rtt_ms: None,
             probe: false,
             traceparent: None,
+            permit: None,
         };
         self.introduced_by_peer(now, introduction);
         Some(())

@@ -7,13 +7,13 @@ use meetpoint_proto::id::{InstanceId, ResumeToken};
 use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::wire::{
     CertificateText, Challenge, ClientMessage, FrameDigest, Hello, MAX_SECRETS, PROTOCOL_VERSION, Proof,
-    REVISION, Refusal, Welcome,
+    REVISION, Refusal, TAKES_PERMITS, Welcome,
 };
 use meetpoint_proto::{
     Certificate, ClusterNetwork, ClusterSecret, Code, EffectiveNetwork, NodeId, Nonce, PublicKey,
 };
 
-use super::{IDLE_TIMEOUT_RANGE, Welcomed};
+use super::{IDLE_TIMEOUT_RANGE, Welcomed, passes};
 use crate::env::{Env, ServerClock};
 
 /// A certificate that is valid for longer counts as valid for a year, because adding an unbounded duration to an `Instant` overflows.
@@ -71,6 +71,9 @@ impl Handshake {
         if pinned.is_some_and(|pinned| pinned != cluster_key) {
             let detail = "the server shows another cluster key than before";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
+        }
+        if env.pass.is_some() && revision < TAKES_PERMITS {
+            return Err(passes::unsupported());
         }
         let transcript = Transcript::new(&self.hello, challenge);
         let round_trip = now.saturating_duration_since(self.opened);
@@ -153,6 +156,7 @@ impl Handshake {
             revision: *revision,
             leases: welcome.leases,
             leaderless: welcome.leaderless,
+            has_rules: welcome.has_rules,
             again: false,
         };
         Ok((membership, idle.clamp(IDLE_TIMEOUT_RANGE.0, IDLE_TIMEOUT_RANGE.1)))
@@ -175,7 +179,7 @@ pub(super) fn own_certificate(
         .map_err(|error| Refusal::new(Code::BadSignature).detail(error))?;
     let config = &env.config;
     let is_own = certificate.cluster == config.cluster
-        && (certificate.name == config.name || config.renamable)
+        && (certificate.name == config.name || config.renamable || env.pass.is_some())
         && certificate.node == NodeId::from(&config.key);
     if is_own {
         Ok(certificate)
@@ -195,6 +199,7 @@ fn hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> Hello 
     // The first nonce also names the process.
     let instance = *env.instance.get_or_insert_with(|| InstanceId::from_bytes(*first_half(&random)));
     let config = &env.config;
+    let membership = config.membership.as_ref().filter(|_| !env.needs_home());
     Hello {
         protocol: PROTOCOL_VERSION,
         cluster: config.cluster.to_string(),
@@ -209,12 +214,13 @@ fn hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> Hello 
         ephemeral: config.ephemeral,
         version: config.version.clone(),
         secrets: secrets(env).iter().map(|secret| secret.id(&config.cluster)).collect(),
-        resume,
-        certificate: config.membership.as_ref().map(|membership| Box::new(membership.certificate.clone())),
+        resume: resume.filter(|_| env.pass.is_none()),
+        certificate: membership.map(|membership| Box::new(membership.certificate.clone())),
         profile: config.profile.clone(),
         revision: REVISION,
         instance: Some(instance),
-        renamable: config.renamable,
+        renamable: config.renamable || env.pass.is_some(),
+        pass: env.pass.clone(),
         digest: FrameDigest::default(),
     }
 }

@@ -138,14 +138,22 @@ impl Presence {
 
 impl RenewalPlan {
     pub(super) fn new(env: &mut Env, now: Instant, lifetime: Duration) -> Self {
-        let varied = RENEW_AFTER_FRACTION
-            + RENEW_JITTER_FRACTION * f64::from(env.rng.next_u32()) / f64::from(u32::MAX);
+        if env.pass.is_some() {
+            // The next pass renews the certificate. Without one, the node joins anew: its pass may outlast the certificate.
+            let end = now + lifetime.max(MIN_RENEWAL_DELAY);
+            return Self { ask_at: end, retry: MIN_RENEWAL_DELAY, rejoin_at: end };
+        }
         Self {
-            ask_at: now + lifetime.mul_f64(varied).max(MIN_RENEWAL_DELAY),
+            ask_at: now + renewal_delay(env, lifetime).max(MIN_RENEWAL_DELAY),
             retry: lifetime.mul_f64(RENEW_RETRY_FRACTION).max(MIN_RENEWAL_DELAY),
             rejoin_at: now + lifetime.mul_f64(REJOIN_AFTER_FRACTION).max(MIN_RENEWAL_DELAY),
         }
     }
+}
+
+pub(super) fn renewal_delay(env: &mut Env, lifetime: Duration) -> Duration {
+    let jitter = RENEW_JITTER_FRACTION * f64::from(env.rng.next_u32()) / f64::from(u32::MAX);
+    lifetime.mul_f64(RENEW_AFTER_FRACTION + jitter)
 }
 
 pub(super) fn publish_membership(env: &mut Env, cluster_key: PublicKey, certificate: &CertificateText) {

@@ -5,7 +5,7 @@ use std::time::Instant;
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::Refusal;
 
-use super::{Control, Step};
+use super::{Control, Step, passes};
 use crate::api::Ended;
 use crate::env::Env;
 
@@ -25,6 +25,8 @@ const FINAL_REFUSALS: &[Code] = &[
     Code::TokenScope,
     Code::NameNotAllowed,
     Code::BadSecret,
+    Code::BadPass,
+    Code::LockedOut,
     Code::NotHome,
     Code::Replaced,
     Code::KeyInUse,
@@ -54,6 +56,14 @@ impl Control {
     }
 
     pub(super) fn refused(&mut self, env: &mut Env, now: Instant, refusal: Refusal) -> Step {
+        if env.pass.is_some() && refusal.code == Code::TokenRequired {
+            return self.refused(env, now, passes::unsupported());
+        }
+        if env.pass.is_some() && self.needs_other_pass(&refusal) {
+            self.withdraw_pass();
+            self.fetch_pass(env);
+            return self.lose(env, now, Some(refusal));
+        }
         if refusal.code == Code::SessionRevoked {
             self.servers.forget_session();
         }

@@ -1,5 +1,6 @@
 //! Black-box tests of the agent: inputs and times in, outputs out.
 
+mod access;
 mod arbitrary;
 mod clock;
 mod cluster;

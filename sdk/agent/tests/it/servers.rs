@@ -511,6 +511,7 @@ fn the_backoff_of_a_dead_server_does_not_outlast_the_time_that_another_has_assig
 fn resumption(leaderless: bool) -> (PresenceId, ServerMessage) {
     let (session, effective) = (PresenceId::from_bytes([7; 16]), EffectiveNetwork::Public);
     let resumption = Resumption {
+        has_rules: false,
         session,
         effective,
         now_unix_ms: (UNIX_S + 5) * 1000,

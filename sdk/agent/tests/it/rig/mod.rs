@@ -256,6 +256,7 @@ impl Rig {
             hint: None,
             leases: true,
             leaderless: false,
+            has_rules: false,
             seeds: Vec::new(),
         }
     }
@@ -318,6 +319,7 @@ impl Rig {
             peer_rtt_ms: None,
             probe: false,
             traceparent: None,
+            permit: None,
         }
     }
 

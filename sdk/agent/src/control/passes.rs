@@ -1,0 +1,149 @@
+//! Replaces the node's pass before it ends.
+//!
+//! The agent never reads a pass. The certificate ends with it, and the server's clock says when that is.
+
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::Code;
+use meetpoint_proto::wire::{ClientMessage, Pass, Refusal};
+
+use super::handshake::MAX_CERTIFICATE_LIFETIME_S;
+use super::presence::renewal_delay;
+use super::{Control, MAX_RETRY_AFTER, State, Step};
+use crate::api::{BackoffConfig, Output};
+use crate::backoff::Backoff;
+use crate::env::Env;
+
+/// The shortest delay between two renewals. A backend with a cache gives the same pass until its end.
+const MIN_DELAY: Duration = Duration::from_millis(500);
+/// A pass without an answer is sent again after this time.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct Passes {
+    is_fetching: bool,
+    /// The next pass, until the server has answered.
+    offered: Option<Pass>,
+    /// The end of the pass in [`Env`], if a server has accepted it.
+    accepted_until: Option<Instant>,
+    due: Option<Instant>,
+    backoff: Backoff,
+}
+
+impl Passes {
+    pub(super) fn new(backoff: BackoffConfig) -> Self {
+        Self {
+            is_fetching: false,
+            offered: None,
+            accepted_until: None,
+            due: None,
+            backoff: Backoff::new(backoff),
+        }
+    }
+
+    fn offer(&mut self, env: &mut Env, now: Instant, pass: Pass) {
+        env.send(ClientMessage::Pass { pass: pass.clone() });
+        self.offered = Some(pass);
+        self.due = Some(now + ANSWER_TIMEOUT);
+    }
+
+    /// Plans another attempt. The backoff does not skip the rest of a valid pass.
+    fn retry(&mut self, env: &mut Env, now: Instant) {
+        let rest = self.accepted_until.and_then(|until| until.checked_duration_since(now));
+        let longest = rest.map_or(Duration::MAX, |rest| (rest / 2).max(MIN_DELAY));
+        self.offered = None;
+        self.due = Some(now + self.backoff.next_delay(&mut env.rng).min(longest));
+    }
+
+    /// Handles the refusal of the next pass.
+    pub(super) fn refused(&mut self, env: &mut Env, now: Instant, refusal: &Refusal) -> Step {
+        if self.offered.is_none() {
+            return Step::Quiet;
+        }
+        if let Some(ms) = refusal.retry_after_ms.filter(|_| refusal.code != Code::PassExpired) {
+            self.due = Some(now + Duration::from_millis(ms).clamp(MIN_DELAY, MAX_RETRY_AFTER));
+            return Step::Quiet;
+        }
+        self.retry(env, now);
+        Step::NoPass
+    }
+}
+
+impl Control {
+    pub(crate) fn pass_due(&self) -> Option<Instant> {
+        self.passes.due
+    }
+
+    pub(crate) fn renew_pass(&mut self, env: &mut Env, now: Instant) {
+        self.passes.due = None;
+        match self.passes.offered.take() {
+            Some(pass) if self.is_member() => self.passes.offer(env, now, pass),
+            _ => {
+                self.fetch_pass(env);
+            }
+        }
+    }
+
+    /// Asks for the next pass. Returns `false` if one is under way already.
+    pub(crate) fn fetch_pass(&mut self, env: &mut Env) -> bool {
+        let is_idle = !self.passes.is_fetching && self.passes.offered.is_none();
+        if is_idle {
+            self.passes.is_fetching = true;
+            self.passes.due = None;
+            env.push(Output::FetchPass);
+        }
+        is_idle
+    }
+
+    pub(crate) fn pass_fetched(&mut self, env: &mut Env, now: Instant, pass: Option<Pass>) -> Step {
+        self.passes.is_fetching = false;
+        let Some(pass) = pass else {
+            self.passes.retry(env, now);
+            return Step::NoPass;
+        };
+        if self.is_member() {
+            self.passes.offer(env, now, pass);
+            return Step::Quiet;
+        }
+        env.pass = Some(pass);
+        // Only the first replacement skips the backoff: a backend may give expired passes for ever.
+        if self.passes.accepted_until.take().is_some() {
+            self.retry_now(now);
+        }
+        if matches!(self.state, State::Handshake { .. }) {
+            // The server's verdict would concern the former pass.
+            self.open(env, now, self.servers.current());
+        }
+        Step::Quiet
+    }
+
+    /// Plans the next pass after a certificate that is valid for so many more seconds.
+    pub(crate) fn pass_accepted(&mut self, env: &mut Env, now: Instant, rest_s: u64) {
+        if env.pass.is_none() {
+            return;
+        }
+        if let Some(pass) = self.passes.offered.take() {
+            env.pass = Some(pass);
+        }
+        let rest = Duration::from_secs(rest_s.min(MAX_CERTIFICATE_LIFETIME_S));
+        self.passes.accepted_until = Some(now + rest);
+        self.passes.due = Some(now + renewal_delay(env, rest).max(MIN_DELAY));
+        self.passes.backoff.reset();
+    }
+
+    /// Forgets a pass whose answer can't come any more.
+    pub(crate) fn withdraw_pass(&mut self) {
+        self.passes.offered = None;
+    }
+
+    /// Whether another pass may help. One that was valid turns bad when its issuer replaces a key.
+    pub(super) fn needs_other_pass(&self, refusal: &Refusal) -> bool {
+        let may_recover = self.passes.accepted_until.is_some() || refusal.retry_after_ms.is_some();
+        refusal.code == Code::PassExpired || (refusal.code == Code::BadPass && may_recover)
+    }
+}
+
+pub(super) fn unsupported() -> Refusal {
+    let hint = "the server is of an earlier release and takes no passes; upgrade it".to_owned();
+    Refusal { hint, ..Refusal::new(Code::ProtocolVersion) }
+}

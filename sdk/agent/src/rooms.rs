@@ -1,0 +1,204 @@
+//! The node's rooms. A server forgets them with the presence, so they are entered again after each join, and only differences are
+//! reported.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::wire::{
+    ClientMessage, MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, Refusal, RoomMember, RoomUpdate,
+};
+use meetpoint_proto::{Code, NodeId, NodeName};
+
+use crate::api::{Output, RoomNews};
+use crate::env::Env;
+use crate::small::{SmallMap, SmallSet};
+
+/// How long members that have lost the same server may take to come back: more than their longest default backoff.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(40);
+/// A full room, and as many members that may not come back.
+const MAX_MEMBERS: usize = 2 * MAX_ROOM_MEMBERS;
+/// Bounds on a delay that the server orders.
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    NoServer,
+    Entering,
+    Deferred(Instant),
+    AwaitsPass,
+    /// With the time at which missing members count as gone.
+    Inside(Option<Instant>),
+}
+
+struct Room {
+    name: String,
+    metadata: BTreeMap<String, String>,
+    state: State,
+    was_entered: bool,
+    /// A pass was fetched because the server refused this room.
+    has_fresh_pass: bool,
+    members: SmallMap<NodeId, RoomMember>,
+    /// The members that the server has not named since the node entered again.
+    missing: SmallSet<NodeId>,
+}
+
+impl Room {
+    fn tell(&self, env: &mut Env, news: RoomNews) {
+        env.push(Output::Room { room: self.name.clone(), news });
+    }
+
+    fn enter(&mut self, env: &mut Env) {
+        self.state = State::Entering;
+        self.missing = self.members.keys().copied().collect();
+        env.send(ClientMessage::EnterRoom { room: self.name.clone(), metadata: self.metadata.clone() });
+    }
+
+    fn add(&mut self, env: &mut Env, member: RoomMember) {
+        let fits = self.members.len() < MAX_MEMBERS || self.members.contains_key(&member.id);
+        if !fits || member.name.parse::<NodeName>().is_err() {
+            env.counters.control_refused += 1;
+            return;
+        }
+        self.missing.remove(&member.id);
+        if self.members.get(&member.id) != Some(&member) {
+            self.members.insert(member.id, member.clone());
+            self.tell(env, RoomNews::Joined(Box::new(member)));
+        }
+    }
+
+    fn remove(&mut self, env: &mut Env, id: NodeId) {
+        if self.members.remove(&id).is_some() {
+            self.tell(env, RoomNews::Left(id));
+        }
+    }
+}
+
+/// The rooms that the application is in, or waits for.
+#[derive(Default)]
+pub(crate) struct Rooms {
+    rooms: Vec<Room>,
+    /// Whether the home server has rooms; `None` while the node is not there.
+    is_supported: Option<bool>,
+}
+
+impl Rooms {
+    pub(crate) fn enter(&mut self, env: &mut Env, name: String, metadata: BTreeMap<String, String>) {
+        let room = Room {
+            name,
+            metadata,
+            state: State::NoServer,
+            was_entered: false,
+            has_fresh_pass: false,
+            members: SmallMap::default(),
+            missing: SmallSet::default(),
+        };
+        if self.rooms.len() >= MAX_ROOMS_PER_NODE {
+            return room.tell(env, RoomNews::Refused(Refusal::new(Code::TooManyRooms)));
+        }
+        self.rooms.push(room);
+        self.enter_all(env, State::NoServer);
+    }
+
+    pub(crate) fn leave(&mut self, env: &mut Env, name: String) {
+        self.rooms.retain(|room| room.name != name);
+        if self.is_supported == Some(true) {
+            env.send(ClientMessage::LeaveRoom { room: name });
+        }
+    }
+
+    /// A presence at the home server has begun, or with `None` ended.
+    pub(crate) fn set_server(&mut self, env: &mut Env, is_supported: Option<bool>) {
+        self.is_supported = is_supported;
+        for room in &mut self.rooms {
+            room.state = State::NoServer;
+            room.has_fresh_pass = false;
+        }
+        self.enter_all(env, State::NoServer);
+    }
+
+    /// The attempt to replace the pass has ended, in whatever way.
+    pub(crate) fn pass_settled(&mut self, env: &mut Env) {
+        self.enter_all(env, State::AwaitsPass);
+    }
+
+    fn enter_all(&mut self, env: &mut Env, state: State) {
+        match self.is_supported {
+            Some(true) => {
+                self.rooms.iter_mut().filter(|room| room.state == state).for_each(|room| room.enter(env))
+            }
+            // During an upgrade the next leader may have rooms again.
+            Some(false) => {
+                for room in self.rooms.extract_if(.., |room| !room.was_entered) {
+                    let hint = "the server is of an earlier release and has no rooms; upgrade it".to_owned();
+                    room.tell(
+                        env,
+                        RoomNews::Refused(Refusal { hint, ..Refusal::new(Code::ProtocolVersion) }),
+                    );
+                }
+            }
+            None => {}
+        }
+    }
+
+    /// Takes the server's news. `fetch_pass` returns `false` if an earlier pass is under way, which may lack the room too.
+    pub(crate) fn update(
+        &mut self,
+        env: &mut Env,
+        now: Instant,
+        name: &str,
+        update: RoomUpdate,
+        fetch_pass: impl FnOnce(&mut Env) -> bool,
+    ) {
+        let is_meant = |room: &&mut Room| room.name == name && room.state != State::NoServer;
+        let Some(room) = self.rooms.iter_mut().find(is_meant) else { return };
+        match update {
+            RoomUpdate::Joined(members) => members.into_iter().for_each(|member| room.add(env, member)),
+            RoomUpdate::Left(id) => room.remove(env, id),
+            RoomUpdate::Entered => {
+                room.state = State::Inside((!room.missing.is_empty()).then(|| now + RETURN_TIMEOUT));
+                room.has_fresh_pass = false;
+                if !std::mem::replace(&mut room.was_entered, true) {
+                    room.tell(env, RoomNews::Entered);
+                }
+            }
+            RoomUpdate::Refused(Refusal { code: Code::AccessDenied, .. })
+                if env.pass.is_some() && !room.has_fresh_pass =>
+            {
+                room.state = State::AwaitsPass;
+                room.has_fresh_pass = fetch_pass(env);
+            }
+            RoomUpdate::Refused(Refusal { retry_after_ms: Some(ms), .. }) => {
+                room.state =
+                    State::Deferred(now + Duration::from_millis(ms).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY));
+            }
+            RoomUpdate::Refused(refusal) => {
+                room.tell(env, RoomNews::Refused(refusal));
+                self.rooms.retain(|room| room.name != name);
+            }
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let due = |room: &Room| match room.state {
+            State::Deferred(at) | State::Inside(Some(at)) => Some(at),
+            _ => None,
+        };
+        self.rooms.iter().filter_map(due).min()
+    }
+
+    pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant) {
+        for room in &mut self.rooms {
+            match room.state {
+                State::Deferred(at) if at <= now => room.enter(env),
+                State::Inside(Some(at)) if at <= now => {
+                    room.state = State::Inside(None);
+                    for id in std::mem::take(&mut room.missing).iter() {
+                        room.remove(env, *id);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Calls the application's backend for passes.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use meetpoint_proto::NodeId;
+use meetpoint_proto::access::MAX_PASS_BYTES;
+use meetpoint_proto::text::trim;
+use meetpoint_proto::wire::Pass;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+/// The limit on one call. A backend that starts on demand takes some seconds.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const NO_ANSWER: &str = "the backend did not answer in time";
+
+/// The function of [`Builder::pass`](crate::Builder::pass).
+pub(crate) type Backend = Arc<dyn Fn(NodeId) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
+
+/// Calls the backend once, and logs a failure.
+pub(crate) async fn fetch(backend: &Backend, key: NodeId) -> Result<Pass, String> {
+    // The mutex keeps this future `Sync`, like that of `Builder::start`.
+    let mut call = Mutex::new(backend(key));
+    let answer = timeout(FETCH_TIMEOUT, poll_fn(move |cx| call.get_mut().as_mut().poll(cx))).await;
+    let pass = answer.unwrap_or_else(|_| Err(NO_ANSWER.to_owned())).and_then(|text| parse(trim(&text)));
+    pass.inspect_err(|error| tracing::warn!(%error, "no pass, so the node asks again"))
+}
+
+/// Refuses what is no JWT at all, such as an error page. The server's refusal would end the node.
+fn parse(text: &str) -> Result<Pass, String> {
+    let is_encoded = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    if is_encoded && text.len() <= MAX_PASS_BYTES && text.split('.').count() == 3 {
+        Ok(Pass(text.to_owned()))
+    } else {
+        Err(format!("the backend has to answer with a bare JWT of at most {MAX_PASS_BYTES} bytes"))
+    }
+}

@@ -1,0 +1,147 @@
+//! A node's key from memory, and its passes.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use data_encoding::BASE64URL_NOPAD;
+use futures_util::FutureExt as _;
+use meetpoint_proto::NodeId;
+use meetpoint_proto::wire::Pass;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use super::Builder;
+use crate::api::pass::{self, Backend, NO_ANSWER};
+use crate::key::{KeyError, NodeKey};
+use crate::node::start_error::StartError;
+
+/// The settings of a node that joins by passes.
+#[derive(Clone)]
+pub(super) struct PassSource {
+    backend: Backend,
+    /// A pointer, so that only programs with passes link the parser.
+    cluster_of: fn(&Pass) -> Option<String>,
+}
+
+impl Builder {
+    /// The node's key, instead of [`Builder::key_file`]. Store it by [`NodeKey::to_pem`].
+    pub fn key(mut self, key: NodeKey) -> Self {
+        self.key = Some(key);
+        self
+    }
+
+    /// Joins by passes: JWTs that the application's backend signs for this node's key. A clone of `fetch` is called at the start, before
+    /// each pass ends, and for a [room](crate::Node::room) that the pass lacks. A call that fails or takes 20 s is logged and repeated
+    /// with [backoff](Builder::backoff). The first pass has a [start timeout](Builder::start_timeout) of its own.
+    ///
+    /// The pass decides the node's name. Its audience `meetpoint:CLUSTER` names the cluster, unless [`Builder::cluster`] does. A server
+    /// without a public certificate needs [`Builder::fingerprint`].
+    ///
+    /// ```no_run
+    /// # use meetpoint::{Node, NodeId, NodeKey};
+    /// # #[derive(Clone)]
+    /// # struct Backend;
+    /// # impl Backend { async fn pass_for(self, _: NodeId) -> std::io::Result<String> { Ok(String::new()) } }
+    /// # async fn example(server: &str, backend: Backend, stored_key: NodeKey) -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::builder(server).pass(|key| backend.pass_for(key)).key(stored_key).start().await?;
+    /// let mut room = node.room("game-7").await?;
+    /// let peer = node.connect(&room.next_joined().await?).await?;
+    /// assert_eq!(peer.peer_owner(), Some("user-42"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// For a method that takes `&self`, write `move |key| async move { backend.pass_for(key).await }`.
+    pub fn pass<F, E>(mut self, fetch: impl FnOnce(NodeId) -> F + Clone + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, E>> + Send + 'static,
+        E: Display + 'static,
+    {
+        let call = move |key: NodeId| {
+            fetch.clone()(key).map(|answer| answer.map_err(|error| error.to_string())).boxed()
+        };
+        self.pass_source = Some(PassSource { backend: Arc::new(call), cluster_of });
+        self
+    }
+
+    pub(super) fn node_key(&self) -> Result<NodeKey, KeyError> {
+        match &self.key {
+            Some(key) => Ok(key.clone()),
+            None => self.key_file.as_deref().map_or_else(NodeKey::ephemeral, NodeKey::load_or_create),
+        }
+    }
+
+    /// Fetches the first pass, if the node joins by passes, and completes the settings by it.
+    pub(super) async fn fetch_first_pass(&mut self) -> Result<(), StartError> {
+        let Some(source) = self.pass_source.take() else { return Ok(()) };
+        let key = self.node_key()?;
+        let backoff = self.backoff;
+        let mut last = NO_ANSWER.to_owned();
+        let attempts = async {
+            let mut delay = backoff.base;
+            loop {
+                match pass::fetch(&source.backend, key.id()).await {
+                    Ok(pass) => return pass,
+                    Err(error) => last = error,
+                }
+                sleep(delay).await;
+                delay = delay.saturating_mul(2).min(backoff.max);
+            }
+        };
+        let outcome = timeout(backoff.give_up_after.unwrap_or(self.start_timeout), attempts).await;
+        let pass = outcome.map_err(|_| StartError::NoPass { last })?;
+        if let Some(cluster) = (source.cluster_of)(&pass).filter(|_| !self.is_cluster_set) {
+            self.cluster = cluster;
+        }
+        // A hello needs a name, which the server replaces.
+        self.name = format!("node-{:.16}", key.id().to_string().as_str());
+        self.key = Some(key);
+        self.pass = Some((source.backend, pass));
+        Ok(())
+    }
+}
+
+/// The cluster that a pass names by its audience. The server verifies it.
+fn cluster_of(pass: &Pass) -> Option<String> {
+    let claims = BASE64URL_NOPAD.decode(pass.0.split('.').nth(1)?.as_bytes()).ok()?;
+    let claims: Value = serde_json::from_slice(&claims).ok()?;
+    let audience = claims.get("aud")?;
+    let all = audience.as_array().map_or(std::slice::from_ref(audience), Vec::as_slice);
+    all.iter().find_map(|audience| audience.as_str()?.strip_prefix("meetpoint:")).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+    use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_first_pass_is_retried_and_names_the_cluster() {
+        let pass = format!("a.{}.c\n", BASE64URL_NOPAD.encode(br#"{"aud":["web","meetpoint:games"]}"#));
+        let is_up = Arc::new(AtomicBool::new(false));
+        let builder = Builder::default()
+            .backoff(Duration::ZERO, Duration::ZERO)
+            .pass(move |_| ready(is_up.swap(true, Relaxed).then_some(pass).ok_or("down")));
+        for (mut builder, cluster) in [(builder.clone(), "games"), (builder.cluster("default"), "default")] {
+            builder.fetch_first_pass().await.unwrap();
+            assert_eq!(builder.cluster, cluster);
+            assert!(builder.name.parse::<meetpoint_proto::NodeName>().is_ok());
+        }
+    }
+
+    #[tokio::test]
+    async fn the_error_names_the_failure_of_the_backend() {
+        let quick = || Builder::default().start_timeout(Duration::from_millis(20));
+        for (mut builder, cause) in [
+            (quick().pass(|_| ready(Err("not signed in"))), "not signed in"),
+            (quick().pass(|_| ready(Ok::<_, String>("<html>".to_owned()))), "bare JWT"),
+            (quick().pass(|_| pending::<Result<String, String>>()), NO_ANSWER),
+        ] {
+            let error = builder.fetch_first_pass().await.unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+}
