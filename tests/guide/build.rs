@@ -5,7 +5,8 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-const PAGES: [&str; 3] = ["../../docs/sdk.md", "../../docs/leases.md", "../../docs/blocks.md"];
+const PAGES: [&str; 4] =
+    ["../../docs/sdk.md", "../../docs/applications.md", "../../docs/leases.md", "../../docs/blocks.md"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut guide = String::new();
