@@ -1,0 +1,52 @@
+//! An application's backend, which signs passes without the server's JWT library.
+
+use std::time::{Duration, SystemTime};
+
+use data_encoding::BASE64URL_NOPAD;
+use ed25519_dalek::{Signer as _, SigningKey};
+use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::{JoinToken, NodeId};
+use serde_json::json;
+
+use crate::binary::Server;
+
+/// A `PUT` of [`issuer`] to this path registers the backend.
+pub const ISSUER_PATH: &str = "/v1/clusters/default/issuers/backend";
+/// The room that each pass names.
+pub const ROOM: &str = "game-7";
+/// A lifetime that outlasts a test.
+pub const HOUR: Duration = Duration::from_secs(3_600);
+const SECRET: [u8; 32] = [7; 32];
+
+/// The backend's public key, as the body of a request.
+pub fn issuer() -> String {
+    let key = BASE64URL_NOPAD.encode(SigningKey::from_bytes(&SECRET).verifying_key().as_bytes());
+    json!({"jwks": {"keys": [{"kty": "OKP", "crv": "Ed25519", "x": key}]}}).to_string()
+}
+
+/// Signs a pass for the default cluster.
+pub fn sign(node: NodeId, owner: &str, lifetime: Duration) -> String {
+    let end = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970") + lifetime;
+    let claims = json!({
+        "iss": "backend", "aud": "meetpoint:default", "sub": owner,
+        "exp": end.as_secs(), "node": node.to_string(), "rooms": [ROOM],
+    });
+    let parts = [json!({"alg": "EdDSA", "typ": "JWT"}), claims];
+    let message = parts.map(|part| BASE64URL_NOPAD.encode(part.to_string().as_bytes())).join(".");
+    let signature = SigningKey::from_bytes(&SECRET).sign(message.as_bytes());
+    format!("{message}.{}", BASE64URL_NOPAD.encode(&signature.to_bytes()))
+}
+
+impl Server {
+    /// Registers the backend at a server on loopback.
+    pub fn add_issuer(&self) {
+        let (status, answer) = self.operate_here("PUT", ISSUER_PATH, &issuer());
+        assert!(status < 300, "{status}: {answer}");
+    }
+
+    /// The fingerprint of the server's certificate.
+    pub fn fingerprint(&self) -> Fingerprint {
+        let token: JoinToken = self.join_token().parse().expect("a join token");
+        token.fingerprint().expect("a self-signed server")
+    }
+}
