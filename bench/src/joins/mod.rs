@@ -52,6 +52,9 @@ pub struct JoinsArgs {
     /// By TLS, as nodes do that join from another machine.
     #[arg(long)]
     pub tls: bool,
+    /// By passes that are signed beforehand, instead of a join token.
+    #[arg(long)]
+    pub passes: bool,
     /// Seconds that the connections are held, while the server's processor time is read.
     #[arg(long, default_value_t = 10.0, value_name = "SECONDS")]
     pub hold: f64,
@@ -89,7 +92,11 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
         .map_err(|error| BenchError::Unexpected(format!("--hold {}: {error}", args.hold)))?;
     let mut host = Host::start(args)?;
     let all = std::iter::once(&host.server).chain(&host.followers).map(|server| server.http).collect();
-    let server = Arc::new(Server::new(all, &host.server.join_token(), args.tls)?);
+    if args.passes {
+        host.server.add_issuer();
+    }
+    let token = (!args.passes).then(|| host.server.join_token());
+    let server = Arc::new(Server::new(all, token.as_deref(), args.tls)?);
     let stats = Arc::new(JoinStats::default());
     // The nodes end when the set is dropped.
     let mut nodes = JoinSet::new();

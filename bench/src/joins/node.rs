@@ -2,14 +2,15 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ed25519_dalek::SigningKey;
 use futures_util::{SinkExt as _, StreamExt as _};
 use meetpoint_agent::{Agent, BackoffConfig, Config, Event, Input, Interface, Output, ServerRank};
-use meetpoint_proto::JoinToken;
-use meetpoint_proto::wire::{CONTROL_PATH, ServerMessage, decode_server, encode};
+use meetpoint_proto::wire::{CONTROL_PATH, Pass, ServerMessage, decode_server, encode};
+use meetpoint_proto::{JoinToken, NodeId};
 use meetpoint_server::unverified_connector;
+use meetpoint_tests::passes;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
@@ -29,12 +30,15 @@ const BUFFER_BYTES: usize = 4 * 1024;
 const NODES_PER_CALLER: u32 = 20;
 /// The port that these two name as their candidate. Nothing is sent to it.
 const CANDIDATE_PORT: u16 = 4000;
+/// As long as the certificate of a node with a token, so that neither is renewed during a run.
+const PASS_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// The addresses and the token with which nodes join the server.
 pub(super) struct Server {
     /// The HTTP addresses of this server and the others.
     http: Vec<SocketAddr>,
-    token: JoinToken,
+    /// Without a token, nodes join by passes.
+    token: Option<JoinToken>,
     tls: Option<TlsConnector>,
     /// Cancelled when the leader has been killed.
     pub(super) killed: CancellationToken,
@@ -42,8 +46,9 @@ pub(super) struct Server {
 
 impl Server {
     /// Nodes would check the certificate's fingerprint: that is their work, not the server's.
-    pub(super) fn new(http: Vec<SocketAddr>, token: &str, tls: bool) -> Result<Self, BenchError> {
-        let token = token.parse().map_err(|error| BenchError::Unexpected(format!("{error}: {token}")))?;
+    pub(super) fn new(http: Vec<SocketAddr>, token: Option<&str>, tls: bool) -> Result<Self, BenchError> {
+        let token = token.map(str::parse::<JoinToken>).transpose();
+        let token = token.map_err(|error| BenchError::Unexpected(format!("the join token: {error}")))?;
         let tls = tls.then(unverified_connector).transpose().map_err(BenchError::io("TLS"))?;
         Ok(Self { http, token, tls, killed: CancellationToken::new() })
     }
@@ -108,11 +113,16 @@ impl Node {
         let mut seed = [0; 32];
         seed[..4].copy_from_slice(&number.to_be_bytes());
         seed[31] = 1;
-        let config = config(&seed, &server.token, number);
+        let config = config(&seed, server.token.clone(), number);
+        let sign = || Pass(passes::sign(NodeId::from(&config.key), &format!("user-{number}"), PASS_LIFETIME));
+        let pass = server.token.is_none().then(sign);
         seed[31] = 2;
         let ranks = vec![ServerRank::default(); server.http.len()];
         let agent = Agent::with_servers(config, ranks, seed);
         let mut node = Self { agent, source, server, socket: None, is_member: false, call: Call::None };
+        if pass.is_some() {
+            node.feed(Input::Pass(pass));
+        }
         if number % NODES_PER_CALLER <= 1 {
             let list = vec![Interface { ip: source.into(), prefix_len: 8 }];
             node.feed(Input::Interfaces { list, port_v4: Some(CANDIDATE_PORT), port_v6: None });
@@ -250,19 +260,19 @@ fn name(number: u32) -> String {
     format!("node-{number}")
 }
 
-fn config(seed: &[u8; 32], token: &JoinToken, number: u32) -> Config {
+fn config(seed: &[u8; 32], token: Option<JoinToken>, number: u32) -> Config {
     Config {
         key: SigningKey::from_bytes(seed),
         cluster: "default".parse().expect("a name"),
         name: name(number).parse().expect("a name"),
-        token: Some(token.clone()),
+        ephemeral: token.is_none(),
+        token,
         secrets: Vec::new(),
         membership: None,
         profile: Default::default(),
         declared: None,
         node_addr: None,
         expect: None,
-        ephemeral: false,
         renamable: false,
         version: "bench".to_owned(),
         backoff: BackoffConfig::default(),
