@@ -6,8 +6,8 @@
  *
  * Ownership. The caller owns each handle that it gets through a pointer, and passes it to the `_free` function of its type,
  * once, in any order: streams keep their connection; connections end with their node, after they have sent what was written. A null
- * pointer may be freed. The library copies what it is given, and never keeps a pointer. It may overwrite all of a buffer.
- * A text that it returns belongs to the handle, and is valid until that is freed.
+ * pointer may be freed. The library copies what it is given, and keeps no pointer but those for passes.
+ * It may overwrite all of a buffer. A text that it returns belongs to the handle, and is valid until that is freed.
  *
  * Threads. Every function may be called in any thread, also with a handle that other threads use at this moment. Only
  * `_free` has to be the last call with its handle. A stream takes one operation at a time, in the order of the calls.
@@ -29,9 +29,9 @@ typedef enum meetpoint_status {
     MEETPOINT_OK = 0,
     MEETPOINT_ARGUMENT = 1,              /* an argument is wrong; the same call fails again */
     MEETPOINT_START = 2,                 /* the node could not start with these settings on this machine */
-    MEETPOINT_NO_SERVER = 3,             /* no server let the node join in time; try again later */
+    MEETPOINT_NO_SERVER = 3,             /* no server let the node join in time, or no pass came; try again later */
     MEETPOINT_REJECTED = 4,              /* the cluster does not take this node */
-    MEETPOINT_REFUSED = 5,               /* the server could not introduce the two nodes, or no path was found */
+    MEETPOINT_REFUSED = 5,               /* the server could not introduce the two nodes, no path was found, or a room was refused */
     MEETPOINT_HANDSHAKE = 6,             /* there is a path, but the handshake failed; try again later */
     MEETPOINT_PROTOCOL_NOT_ACCEPTED = 7, /* the peer does not accept this protocol */
     MEETPOINT_NODE_ENDED = 8,            /* this node has left, or was rejected; start a new one */
@@ -45,6 +45,9 @@ typedef struct meetpoint_node meetpoint_node;
 typedef struct meetpoint_connection meetpoint_connection;
 typedef struct meetpoint_send meetpoint_send;
 typedef struct meetpoint_recv meetpoint_recv;
+typedef struct meetpoint_room meetpoint_room;
+typedef struct meetpoint_member meetpoint_member;
+typedef struct meetpoint_members meetpoint_members;
 
 /* The text of the last error in this thread; never null. Valid until the next error in this thread. */
 const char *meetpoint_error_text(void);
@@ -64,11 +67,27 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  *     const char *settings[] = {"server", "http://127.0.0.1:8080", "name", "alice", "join_token", token, NULL};
  *
  * `name` and a right to join are enough: `join_token` or `cluster_secret`. The others: `server` (a URL), `seed`
- * (NAME@HOST:PORT), `cluster`, `membership`, `fingerprint`, `key_file`, `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE),
+ * (NAME@HOST:PORT), `cluster`, `membership`, `fingerprint`, `key`, `key_file`, `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE),
  * `node_addr` and `udp_addr` (IP:PORT), `network_type`, `expect_network`, `proxy`, `insecure_http` and `relay_only` (true or false),
  * and in seconds `start_timeout`, `give_up_after`, `linger`, `datagram_max_age` and `detours`.
  * Those of which there can be several may be repeated. */
 meetpoint_status meetpoint_node_start(const char *const settings[], meetpoint_node **node);
+
+/* Gets a pass for the node with this id from your backend. It writes the pass into the `size` bytes at `pass` and returns 0, or
+ * returns another number, which appears in the error's text. It runs in a thread of the library, one call at a time for each node.
+ * It may block, but needs a time limit of its own, and must not free the node. A call that fails or takes 20 seconds is repeated. */
+typedef int (*meetpoint_fetch_pass)(void *context, const char *node_id, char *pass, size_t size);
+
+/* Like meetpoint_node_start(), but passes replace `name` and the right to join. `fetch` is called at the start, before each pass
+ * ends, and for a room that the pass lacks. `context` has to stay valid until this function fails, or until the node and its
+ * protocols are freed. Both wait for a running call of `fetch`. */
+meetpoint_status meetpoint_node_start_with_pass(const char *const settings[], meetpoint_fetch_pass fetch, void *context,
+                                                meetpoint_node **node);
+
+#define MEETPOINT_KEY_SIZE 128
+
+/* Writes a new secret key in PEM, for the setting `key`, into MEETPOINT_KEY_SIZE bytes. Whoever has it can act as that node. */
+meetpoint_status meetpoint_new_key(char *buffer, size_t size);
 
 /* Another protocol of the node, with connections of its own. End its name with a version, as in "chat/1". It is used like a node,
  * and accepted until it is freed. */
@@ -76,6 +95,9 @@ meetpoint_status meetpoint_node_protocol(const meetpoint_node *node, const char 
 
 /* The node's key, as text. Null for a null pointer. */
 const char *meetpoint_node_id(const meetpoint_node *node);
+
+/* The node's name, which a pass decides. Null for a null pointer. */
+const char *meetpoint_node_name(const meetpoint_node *node);
 
 /* Connects to a peer that is present, by its name or id. Waits. */
 meetpoint_status meetpoint_node_connect(const meetpoint_node *node, const char *peer, meetpoint_connection **connection);
@@ -98,6 +120,42 @@ meetpoint_status meetpoint_node_check_delivery(const meetpoint_node *node);
 /* Ends the node without a goodbye, if it has not left. Waits for its connections like meetpoint_node_leave. */
 void meetpoint_node_free(meetpoint_node *node);
 
+/* ---- Rooms ---- */
+
+/* Enters a room, whose members see each other. Waits. `metadata` is null, or has keys and values in turn like `settings`. */
+meetpoint_status meetpoint_node_room(const meetpoint_node *node, const char *name, const char *const metadata[],
+                                     meetpoint_room **room);
+
+/* The next event: first the members that were there, then all changes in order. `joined` gets 1 if the member is in the room or its
+ * description has changed, and 0 if it has left. Waits; MEETPOINT_REFUSED if this node may not stay, MEETPOINT_NODE_ENDED once it has
+ * left the room or has ended. */
+meetpoint_status meetpoint_room_next(const meetpoint_room *room, int *joined, meetpoint_member **member);
+
+/* Reads events until one names a new member that is still there. Waits. */
+meetpoint_status meetpoint_room_next_joined(const meetpoint_room *room, meetpoint_member **member);
+
+/* A list of the other members at present, whichever events have been read. */
+meetpoint_status meetpoint_room_members(const meetpoint_room *room, meetpoint_members **members);
+
+/* Leaves the room. Calls in other threads that wait for the room end with an error. */
+meetpoint_status meetpoint_room_leave(const meetpoint_room *room);
+
+/* Leaves the room, if the node has not left it. */
+void meetpoint_room_free(meetpoint_room *room);
+
+/* A member by its index from 0; null after the last one. It belongs to the list. */
+const meetpoint_member *meetpoint_members_get(const meetpoint_members *members, size_t index);
+void meetpoint_members_free(meetpoint_members *members);
+
+/* The description of a member; null for what it lacks, and for a null pointer. Connect to its id. The server attests the owner and
+ * the tags, whose index begins at 0. Nobody has checked the metadata. */
+const char *meetpoint_member_id(const meetpoint_member *member);
+const char *meetpoint_member_name(const meetpoint_member *member);
+const char *meetpoint_member_owner(const meetpoint_member *member);
+const char *meetpoint_member_tag(const meetpoint_member *member, size_t index);
+const char *meetpoint_member_metadata(const meetpoint_member *member, const char *key);
+void meetpoint_member_free(meetpoint_member *member);
+
 /* ---- Connections ---- */
 
 typedef struct meetpoint_path {
@@ -112,6 +170,11 @@ const char *meetpoint_connection_peer(const meetpoint_connection *connection);
 
 /* The peer's name. Another node may have it later. Null for a null pointer. */
 const char *meetpoint_connection_peer_name(const meetpoint_connection *connection);
+
+/* The peer's owner, and its tags by an index from 0, as the server attested them when the connection was opened. Null for what the
+ * peer lacks, and for a null pointer. */
+const char *meetpoint_connection_peer_owner(const meetpoint_connection *connection);
+const char *meetpoint_connection_peer_tag(const meetpoint_connection *connection, size_t index);
 
 /* The connection's present path. The path may change while streams go on. */
 meetpoint_status meetpoint_connection_path(const meetpoint_connection *connection, meetpoint_path *path);

@@ -3,7 +3,9 @@
 use std::any::Any;
 use std::fmt::Display;
 
-use meetpoint::{Code, ConnectError, ConnectionError, HandshakeError, ProtocolError, Refusal, StartError};
+use meetpoint::{
+    Code, ConnectError, ConnectionError, HandshakeError, ProtocolError, Refusal, RoomError, StartError,
+};
 use quinn::{ClosedStream, ReadError, SendDatagramError, StoppedError, WriteError};
 
 /// The category of an error, by which a program decides what to do.
@@ -13,11 +15,11 @@ pub enum Kind {
     Argument,
     /// The node could not start with these settings on this machine.
     Start,
-    /// No server let the node join in time. Try again later.
+    /// No server let the node join in time, or no pass came. Try again later.
     NoServer,
     /// The cluster does not take this node.
     Rejected,
-    /// The server could not introduce the two nodes, or no path was found.
+    /// The server could not introduce the two nodes, no path was found, or a room was refused.
     Refused,
     /// There is a path, but the handshake failed.
     Handshake,
@@ -77,7 +79,7 @@ impl From<StartError> for Failure {
     fn from(error: StartError) -> Self {
         let kind = match &error {
             StartError::Rejected(refusal) => return Self::refused(Kind::Rejected, refusal, &error),
-            StartError::NoServer { .. } => Kind::NoServer,
+            StartError::NoServer { .. } | StartError::NoPass { .. } => Kind::NoServer,
             _ => Kind::Start,
         };
         Self::new(kind, error)
@@ -93,6 +95,16 @@ impl From<ConnectError> for Failure {
             _ => Kind::NodeEnded,
         };
         Self::new(kind, error)
+    }
+}
+
+impl From<RoomError> for Failure {
+    fn from(error: RoomError) -> Self {
+        match &error {
+            RoomError::Refused(refusal) => Self::refused(Kind::Refused, refusal, &error),
+            RoomError::NodeEnded => Self::new(Kind::NodeEnded, error),
+            _ => Self::new(Kind::Argument, error),
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
-use meetpoint::Builder;
+use meetpoint::{Builder, NodeKey};
 
 use crate::failure::{Failure, Kind};
 
@@ -18,6 +18,14 @@ const MAX_SECONDS: f64 = 365.0 * 24.0 * 3600.0;
 /// [`Kind::Argument`] names the setting that does not exist, [`Kind::Start`] one that can't be read. [`Builder::start`] checks the others.
 pub fn builder<'a>(settings: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Builder, Failure> {
     settings.into_iter().try_fold(Builder::default(), |builder, (name, value)| with(builder, name, value))
+}
+
+/// A new secret key, as the setting `key` takes it.
+///
+/// # Errors
+/// [`Kind::Start`] if the system gives no randomness.
+pub fn new_key() -> Result<String, Failure> {
+    NodeKey::ephemeral().map(|key| key.to_pem()).map_err(|error| wrong("key", error))
 }
 
 fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
@@ -37,6 +45,7 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
             let (key, value) = value.split_once('=').ok_or_else(|| wrong(name, "expected KEY=VALUE"))?;
             builder.metadata(key, value)
         }
+        "key" => builder.key(NodeKey::from_pem(value).map_err(|error| wrong(name, error))?),
         "key_file" => builder.key_file(value),
         "node_addr" => builder.node_addr(read(name, value)?),
         "udp_addr" => builder.udp_addr(read(name, value)?),

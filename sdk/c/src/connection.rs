@@ -8,7 +8,7 @@ use meetpoint_bindings::{Failure, Receiver, Sender};
 use sdk::PathKind;
 
 use crate::error::{Status, c_text};
-use crate::ffi::{Buffer, Input, Out, Text, enter, free, given, handle};
+use crate::ffi::{Buffer, Input, Out, Text, enter, free, given, handle, text_or_null};
 use crate::wait::wait;
 
 /// Room for an address of IPv6 with its scope and port, and the zero byte.
@@ -19,6 +19,8 @@ pub(crate) struct Connection {
     connection: sdk::Connection,
     peer: CString,
     peer_name: CString,
+    peer_owner: Option<CString>,
+    peer_tags: Vec<CString>,
 }
 
 /// `meetpoint_path`
@@ -33,7 +35,9 @@ pub(crate) struct Path {
 impl Connection {
     pub(crate) fn new(connection: sdk::Connection) -> Self {
         let (peer, peer_name) = (c_text(connection.peer().to_string()), c_text(connection.peer_name()));
-        Self { connection, peer, peer_name }
+        let peer_owner = connection.peer_owner().map(c_text);
+        let peer_tags = connection.peer_tags().iter().map(|tag| c_text(tag.as_str())).collect();
+        Self { connection, peer, peer_name, peer_owner, peer_tags }
     }
 }
 
@@ -45,6 +49,16 @@ extern "C" fn meetpoint_connection_peer(connection: Option<&Connection>) -> *con
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_connection_peer_name(connection: Option<&Connection>) -> *const c_char {
     connection.map_or(ptr::null(), |connection| connection.peer_name.as_ptr())
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_connection_peer_owner(connection: Option<&Connection>) -> *const c_char {
+    text_or_null(connection.and_then(|connection| connection.peer_owner.as_ref()))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_connection_peer_tag(connection: Option<&Connection>, index: usize) -> *const c_char {
+    text_or_null(connection.and_then(|connection| connection.peer_tags.get(index)))
 }
 
 #[unsafe(no_mangle)]

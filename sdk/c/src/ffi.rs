@@ -1,11 +1,11 @@
 //! The arguments and results of functions that C calls. All pointers that are read as memory are read here.
 
-use std::ffi::{CStr, c_char, c_int};
+use std::ffi::{CStr, CString, c_char, c_int};
 use std::marker::PhantomData;
 use std::mem::MaybeUninit;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::slice;
 use std::sync::Once;
+use std::{ptr, slice};
 
 use meetpoint_bindings::{Failure, Kind, runtime};
 
@@ -59,6 +59,11 @@ pub(crate) fn handle<T: Send + Sync>(value: T) -> *mut T {
     Box::into_raw(Box::new(value))
 }
 
+/// A text that belongs to a handle, or a null pointer.
+pub(crate) fn text_or_null(text: Option<&CString>) -> *const c_char {
+    text.map_or(ptr::null(), |text| text.as_ptr())
+}
+
 /// A text of C, `const char *`.
 #[repr(transparent)]
 pub(crate) struct Text<'a>(*const c_char, PhantomData<&'a c_char>);
@@ -80,6 +85,10 @@ impl<'a> Text<'a> {
 pub(crate) struct Pairs<'a>(*const Text<'a>);
 
 impl<'a> Pairs<'a> {
+    pub(crate) fn is_null(&self) -> bool {
+        self.0.is_null()
+    }
+
     pub(crate) fn read(&self) -> Result<Vec<(&'a str, &'a str)>, Failure> {
         if self.0.is_null() {
             return given(None, "settings");

@@ -3,11 +3,13 @@
 //! Each exported function takes nullable references and boxes, which are pointers to C, so it can check them without unsafe
 //! code. It runs in [`ffi::enter`], which keeps errors for `meetpoint_error_text` and lets no panic out.
 //!
-//! Deliberately absent: callbacks. A program that waits for several things does so in several threads.
+//! Deliberately absent: callbacks, except for passes. A program that waits for several things does so in several threads.
 
 mod connection;
 mod error;
 mod ffi;
 mod node;
+mod passes;
+mod room;
 mod streams;
 mod wait;

@@ -1,37 +1,57 @@
 //! Nodes and their protocols.
 
-use std::ffi::{CString, c_char};
+use std::ffi::{CString, c_char, c_void};
 use std::ptr;
+use std::sync::Arc;
 
 use meetpoint_bindings::{Endpoint, Failure, Kind, builder};
 
 use crate::connection::Connection;
 use crate::error::{Status, c_text};
-use crate::ffi::{Out, Pairs, Text, enter, free, given, handle, leave_at_exit};
+use crate::ffi::{Out, Pairs, Text, enter, free, given, handle, leave_at_exit, text_or_null};
+use crate::passes::{Backend, FetchPass};
 use crate::wait::wait;
 
 /// `meetpoint_node`
 pub(crate) struct Node {
-    endpoint: Endpoint,
+    pub(crate) endpoint: Endpoint,
     id: CString,
+    name: CString,
+    backend: Option<Arc<Backend>>,
 }
 
 impl Node {
-    fn new(endpoint: Endpoint) -> Self {
+    fn new(endpoint: Endpoint, backend: Option<Arc<Backend>>) -> Self {
         let id = c_text(endpoint.node.id().to_string());
-        Self { endpoint, id }
+        let name = c_text(endpoint.node.name());
+        Self { endpoint, id, name, backend }
     }
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_node_start(settings: Pairs<'_>, node: Out<'_, *mut Node>) -> Status {
-    enter(|| {
-        let out = given(node, "node")?;
-        let builder = builder(settings.read()?)?;
-        leave_at_exit();
-        out.write(handle(Node::new(wait(Endpoint::start(builder))?)));
-        Ok(())
-    })
+    enter(|| start(&settings, None, node))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_start_with_pass(
+    settings: Pairs<'_>,
+    fetch: Option<FetchPass>,
+    context: *mut c_void,
+    node: Out<'_, *mut Node>,
+) -> Status {
+    enter(|| start(&settings, Some(Backend::new(given(fetch, "fetch")?, context)), node))
+}
+
+fn start(settings: &Pairs<'_>, backend: Option<Backend>, node: Out<'_, *mut Node>) -> Result<(), Failure> {
+    let out = given(node, "node")?;
+    let mut builder = builder(settings.read()?)?;
+    if let Some(backend) = &backend {
+        builder = backend.attach(builder);
+    }
+    leave_at_exit();
+    out.write(handle(Node::new(wait(Endpoint::start(builder))?, backend.map(Arc::new))));
+    Ok(())
 }
 
 #[unsafe(no_mangle)]
@@ -42,7 +62,8 @@ extern "C" fn meetpoint_node_protocol(
 ) -> Status {
     enter(|| {
         let out = given(protocol, "protocol")?;
-        out.write(handle(Node::new(given(node, "node")?.endpoint.protocol(name.read("name")?)?)));
+        let node = given(node, "node")?;
+        out.write(handle(Node::new(node.endpoint.protocol(name.read("name")?)?, node.backend.clone())));
         Ok(())
     })
 }
@@ -50,6 +71,11 @@ extern "C" fn meetpoint_node_protocol(
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_node_id(node: Option<&Node>) -> *const c_char {
     node.map_or(ptr::null(), |node| node.id.as_ptr())
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_name(node: Option<&Node>) -> *const c_char {
+    text_or_null(node.map(|node| &node.name))
 }
 
 #[unsafe(no_mangle)]

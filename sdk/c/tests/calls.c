@@ -1,4 +1,4 @@
-/* Calls every function of the library, also in ways that are wrong.
+/* Calls every function of the library but those of passes.c, also in ways that are wrong.
  *
  *     calls URL TOKEN     of a server on this machine */
 #include <pthread.h>
@@ -6,21 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "expect.h"
 #include "meetpoint.h"
-
-/* Milliseconds of a busy machine. */
-#define PATIENCE 30000
-
-#define EXPECT(condition)                                                                                        \
-    do {                                                                                                         \
-        if (!(condition)) {                                                                                      \
-            fprintf(stderr, "%s:%d: %s: %s\n", __FILE__, __LINE__, #condition, meetpoint_error_text());          \
-            exit(1);                                                                                             \
-        }                                                                                                        \
-    } while (0)
-#define WORKS(call) EXPECT((call) == MEETPOINT_OK)
-/* The call fails for this reason, and its text has this part. */
-#define FAILS(status, part, call) EXPECT((call) == (status) && strstr(meetpoint_error_text(), part))
 
 static const char *url, *token;
 

@@ -48,6 +48,8 @@ from .events import (
 from .events import Rejected as RejectedEvent
 from .lease import Lease
 from .node import Node, Protocol
+from .passes import new_key
+from .rooms import Room, RoomEvent, RoomMember
 from .streams import RecvStream, SendStream
 
 __version__ = _native.VERSION
@@ -84,8 +86,12 @@ __all__ = [
     "Refused",
     "Rejected",
     "RejectedEvent",
+    "Room",
+    "RoomEvent",
+    "RoomMember",
     "SendStream",
     "StartError",
     "StreamError",
     "TaskFailed",
+    "new_key",
 ]

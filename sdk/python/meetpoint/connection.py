@@ -48,6 +48,16 @@ class Connection:
         return self._native.peer_name
 
     @property
+    def peer_owner(self) -> str | None:
+        """The user to whom the peer belonged when the connection was opened. The server attests it."""
+        return self._native.peer_owner
+
+    @property
+    def peer_tags(self) -> list[str]:
+        """The peer's tags, attested like `peer_owner`."""
+        return self._native.peer_tags
+
+    @property
     def path(self) -> PathInfo:
         """The path that it uses now. It may change while streams go on."""
         return PathInfo(*self._native.path())

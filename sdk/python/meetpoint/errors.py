@@ -25,7 +25,7 @@ class StartError(Error):
 
 
 class NoServer(StartError):
-    """No server let the node join in time. Try again later."""
+    """No server let the node join in time, or no pass came. Try again later."""
 
 
 class Rejected(StartError):
@@ -37,7 +37,7 @@ class ConnectError(Error):
 
 
 class Refused(ConnectError):
-    """The server could not introduce the two nodes, or no path was found."""
+    """The server could not introduce the two nodes, no path was found, or a room was refused."""
 
 
 class HandshakeError(ConnectError):

@@ -10,9 +10,12 @@ from typing import Any
 from . import _native
 from .arrivals import Arrivals, next_of
 from .connection import Connection
+from .errors import ArgumentError
 from .events import Event, Peer, event
 from .lease import Lease
 from .logs import Log, LogInfo, Settings, log_info
+from .passes import FetchPass, backend
+from .rooms import Room, RoomMember
 from .start import NotStarted, Texts, pairs
 
 _NOT_STARTED: Any = NotStarted("node")
@@ -25,9 +28,9 @@ class Protocol:
         self._endpoint = native
         self._connections = native.connections()
 
-    async def connect(self, peer: str) -> Connection:
-        """Connects to a peer that is present, by its name or id."""
-        return Connection(await self._endpoint.connect(peer, False))
+    async def connect(self, peer: str | RoomMember) -> Connection:
+        """Connects to a peer that is present: a name, an id, or a member of a room."""
+        return Connection(await self._endpoint.connect(peer.id if isinstance(peer, RoomMember) else peer, False))
 
     async def connect_when_present(self, peer: str) -> Connection:
         """Like `connect`, but waits for the peer to join."""
@@ -44,17 +47,23 @@ class Node(Protocol):
 
     `name` and a right to join are enough: `join_token` or `cluster_secret`. What takes several values takes one alone as well. Times
     are seconds.
+
+    `fetch_pass` replaces both. It gets the node's id and returns a pass from your backend: at the start, before each pass ends, and for
+    a room that the pass lacks. It is a coroutine function, or a plain one, which runs in a thread. A call that raises or takes 20 s is
+    repeated. `key` is a text of `new_key`, instead of `key_file`.
     """
 
     def __init__(
         self,
         server: Texts = (),
         *,
-        name: str,
+        name: str = "",
+        fetch_pass: FetchPass | None = None,
         join_token: str | None = None,
         cluster_secret: Texts = (),
         membership: str | None = None,
         cluster: str | None = None,
+        key: str | None = None,
         key_file: str | os.PathLike[str] | None = None,
         seed: Texts = (),
         fingerprint: Texts = (),
@@ -75,14 +84,19 @@ class Node(Protocol):
         linger: float | None = None,
         datagram_max_age: float | None = None,
     ) -> None:
-        given = {key: value for key, value in locals().items() if key not in ("self", "__class__")}
+        given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
+        if fetch_pass is not None and not callable(fetch_pass):
+            raise ArgumentError("fetch_pass has to be a function that returns a pass for a node's id")
+        self._fetch_pass = fetch_pass
         self._settings = list(pairs(given))
         self._name = name
         self._endpoint = self._connections = _NOT_STARTED
 
     async def start(self) -> Node:
         """Joins the cluster, and returns this node."""
-        super().__init__(await _native.start(self._settings))
+        ask = None if self._fetch_pass is None else backend(self._fetch_pass)
+        super().__init__(await _native.start(self._settings, ask))
+        self._name = self._endpoint.name
         return self
 
     async def leave(self) -> None:
@@ -97,7 +111,7 @@ class Node(Protocol):
 
     @property
     def name(self) -> str:
-        """This node's name."""
+        """This node's name. A pass decides it at the start."""
         return self._name
 
     @property
@@ -128,6 +142,10 @@ class Node(Protocol):
     def protocol(self, name: str) -> Protocol:
         """Another protocol, with connections of its own. End its name with a version, as in `chat/1`."""
         return Protocol(self._endpoint.protocol(name))
+
+    async def room(self, name: str, metadata: Mapping[str, str] | None = None) -> Room:
+        """Enters a room, whose members see each other and this metadata. Raises Refused if the node may not enter."""
+        return Room(await self._endpoint.room(name, dict(metadata or {})))
 
     async def lease(self, name: str, ttl: float) -> Lease:
         """Takes a lease, and waits until it is free. `ttl` seconds after this node is gone others can have it: 1 to 3,600."""

@@ -34,6 +34,16 @@ impl Connection {
         self.0.peer_name()
     }
 
+    #[getter]
+    fn peer_owner(&self) -> Option<&str> {
+        self.0.peer_owner()
+    }
+
+    #[getter]
+    fn peer_tags(&self) -> Vec<String> {
+        self.0.peer_tags().to_vec()
+    }
+
     fn path(&self) -> Path {
         fields(*self.0.path().borrow())
     }

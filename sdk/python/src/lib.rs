@@ -13,7 +13,9 @@ mod futures;
 mod lease;
 mod logs;
 mod node;
+mod passes;
 mod python_thread;
+mod room;
 
 /// See the package's `_native.pyi`.
 #[pyo3::pymodule]
@@ -35,7 +37,11 @@ mod _native {
     #[pymodule_export]
     use crate::node::{Endpoint, start};
     #[pymodule_export]
+    use crate::passes::new_key;
+    #[pymodule_export]
     use crate::python_thread::stop;
+    #[pymodule_export]
+    use crate::room::Room;
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {

@@ -1,5 +1,6 @@
 //! A node and its protocols.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,8 @@ use crate::events;
 use crate::futures::{Exception, exception, future, future_or_exception};
 use crate::lease::Lease;
 use crate::logs::{self, Log, Settings};
+use crate::passes;
+use crate::room::Room;
 
 /// A year. The clock can't count as many seconds as a float can.
 const MAX_SECONDS: f64 = 365.0 * 24.0 * 3600.0;
@@ -31,10 +34,18 @@ pub(crate) fn exact_duration(seconds: f64) -> Result<Duration, Exception> {
 
 /// Joins a cluster. The settings are those of `meetpoint_bindings::builder`.
 #[pyfunction]
-pub(crate) fn start(py: Python<'_>, settings: Vec<(String, String)>) -> PyResult<Bound<'_, PyAny>> {
+pub(crate) fn start(
+    py: Python<'_>,
+    settings: Vec<(String, String)>,
+    backend: Option<Py<PyAny>>,
+) -> PyResult<Bound<'_, PyAny>> {
     future(py, async move {
         let settings = settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        Ok(Endpoint(bindings::Endpoint::start(bindings::builder(settings)?).await?))
+        let mut builder = bindings::builder(settings)?;
+        if let Some(backend) = backend.map(Arc::new) {
+            builder = builder.pass(move |key| passes::fetch(backend, key));
+        }
+        Ok(Endpoint(bindings::Endpoint::start(builder).await?))
     })
 }
 
@@ -47,6 +58,11 @@ impl Endpoint {
     #[getter]
     fn id(&self) -> String {
         self.0.node.id().to_string()
+    }
+
+    #[getter]
+    fn name(&self) -> &str {
+        self.0.node.name()
     }
 
     #[getter]
@@ -90,6 +106,19 @@ impl Endpoint {
         Arrivals::new(events, async |events| match events.lock().await.next().await {
             Some(event) => arrival(events::named(&event)),
             None => Ok(None),
+        })
+    }
+
+    fn room<'py>(
+        &self,
+        py: Python<'py>,
+        name: String,
+        metadata: BTreeMap<String, String>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let node = Arc::clone(&self.0.node);
+        future(py, async move {
+            let room = node.room_with(&name, metadata).await?;
+            Ok(Room(Arc::new(bindings::Room::new(room))))
         })
     }
 

@@ -8,3 +8,4 @@ async def misspelt(node: Node, connection: Connection) -> None:
     await node.conect("bob")  # type: ignore[attr-defined]
     connection.per  # type: ignore[attr-defined]
     Node(name="alice", join_tokn="x")  # type: ignore[call-arg]
+    Node(fetch_pass="a.b.c")  # type: ignore[arg-type]

@@ -24,7 +24,7 @@ pub(crate) struct Reply {
 
 impl Reply {
     /// A handle to answer with, and the receiver of that answer.
-    pub(super) fn new() -> (Self, Answer) {
+    pub(crate) fn new() -> (Self, Answer) {
         let (answer, given) = oneshot::channel();
         let ended = CancellationToken::new();
         let reply = Self { answer: Mutex::new(Some(answer)), ended: ended.clone() };
@@ -66,8 +66,8 @@ impl Reply {
 }
 
 /// The answer that Python gives. Dropping it ends the handler.
-pub(super) struct Answer {
-    given: oneshot::Receiver<Outcome>,
+pub(crate) struct Answer {
+    pub(crate) given: oneshot::Receiver<Outcome>,
     _ended: DropGuard,
 }
 

@@ -1,0 +1,81 @@
+//! Keys from memory, and passes from a function of the program.
+
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::sync::Arc;
+
+use meetpoint_bindings::{Failure, Kind, new_key};
+use sdk::{Builder, NodeId};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+
+use crate::error::{Status, c_text};
+use crate::ffi::{Buffer, enter};
+
+/// The size of the buffer for a pass. It exceeds the longest pass, so the SDK refuses one that was cut off.
+const PASS_SIZE: usize = 16 * 1024;
+
+/// `meetpoint_fetch_pass`
+pub(crate) type FetchPass = extern "C" fn(*mut c_void, *const c_char, *mut c_char, usize) -> c_int;
+
+struct Callback {
+    fetch: FetchPass,
+    context: *mut c_void,
+}
+
+// SAFETY: the header says that the function gets its context in threads of the library, one call at a time.
+unsafe impl Send for Callback {}
+
+impl Callback {
+    fn call(&self, key: NodeId) -> Result<String, String> {
+        let key = c_text(key.to_string());
+        // The last byte stays zero.
+        let mut buffer = vec![0_u8; PASS_SIZE + 1];
+        let status = (self.fetch)(self.context, key.as_ptr(), buffer.as_mut_ptr().cast(), PASS_SIZE);
+        if status != 0 {
+            return Err(format!("the function returned {status}"));
+        }
+        Ok(CStr::from_bytes_until_nul(&buffer).unwrap_or_default().to_string_lossy().into_owned())
+    }
+}
+
+/// The program's source of passes. Dropping it waits for a running call and prevents further ones, so the program can free the context.
+pub(crate) struct Backend(Arc<Mutex<Option<Callback>>>);
+
+impl Backend {
+    pub(crate) fn new(fetch: FetchPass, context: *mut c_void) -> Self {
+        Self(Arc::new(Mutex::new(Some(Callback { fetch, context }))))
+    }
+
+    pub(crate) fn attach(&self, builder: Builder) -> Builder {
+        let callback = Arc::clone(&self.0);
+        builder.pass(move |key| fetch(callback, key))
+    }
+}
+
+impl Drop for Backend {
+    fn drop(&mut self) {
+        *self.0.blocking_lock() = None;
+    }
+}
+
+async fn fetch(callback: Arc<Mutex<Option<Callback>>>, key: NodeId) -> Result<String, String> {
+    // The lock comes first, so a function that hangs occupies only one thread.
+    let callback = callback.lock_owned().await;
+    let called = spawn_blocking(move || callback.as_ref().map(|callback| callback.call(key))).await;
+    called.ok().flatten().unwrap_or_else(|| Err("the node has ended".to_owned()))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_new_key(buffer: Buffer<'_>, size: usize) -> Status {
+    enter(|| {
+        let key = new_key()?;
+        if size <= key.len() {
+            return Err(Failure::new(
+                Kind::Argument,
+                "the buffer is too small; give MEETPOINT_KEY_SIZE bytes",
+            ));
+        }
+        buffer.clear(size)?[..key.len()].copy_from_slice(key.as_bytes());
+        Ok(())
+    })
+}
