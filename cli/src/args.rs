@@ -2,6 +2,8 @@
 
 use clap::{Parser, Subcommand};
 
+mod access;
+mod attributes;
 mod backup;
 mod ca;
 mod cluster;
@@ -18,6 +20,7 @@ mod operator;
 mod publish;
 mod reach;
 mod relay;
+mod scoped_tokens;
 mod seeds;
 mod serve;
 mod servers;
@@ -26,6 +29,10 @@ mod upgrade;
 mod watch;
 
 use crate::log::LogFormat;
+pub(crate) use access::{
+    IssuersArgs, IssuersCommand, LockoutsArgs, LockoutsCommand, RulesArgs, RulesCommand,
+};
+pub(crate) use attributes::AttributeArgs;
 pub(crate) use backup::{BackupArgs, BundleArgs, RestoreArgs};
 pub(crate) use ca::{CaArgs, CaCommand};
 #[cfg(feature = "cluster")]
@@ -59,7 +66,10 @@ pub(crate) use reach::{
     Address, Allowed, CredentialArgs, ForwardArgs, JoinArgs, LoginArgs, Network, Offer, OfferArgs,
     OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, TemporaryNodeArgs, UpArgs,
 };
-pub(crate) use relay::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
+pub(crate) use relay::{
+    QuotasCommand, RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand,
+};
+pub(crate) use scoped_tokens::{ScopedTokensArgs, ScopedTokensCommand};
 pub(crate) use seeds::{InvitedSeed, SeedChangeArgs, SeedCommand, SeedsArgs, SeedsCommand};
 pub(crate) use serve::{AnnounceArgs, AnnounceBy, ServeCommand};
 pub(crate) use servers::{ServersArgs, ServersCommand};
@@ -143,6 +153,14 @@ pub(crate) enum Command {
     Demo(DemoArgs),
     /// Create, list and revoke join tokens; replace the API tokens.
     Tokens(TokensArgs),
+    /// Create, list and revoke API tokens with scopes.
+    ApiTokens(ScopedTokensArgs),
+    /// Add, list and remove the backends whose passes admit nodes.
+    Issuers(IssuersArgs),
+    /// Show, check, set or remove the access rules of a cluster.
+    Rules(RulesArgs),
+    /// Lock users out, list them, or let them in again.
+    Users(LockoutsArgs),
     /// Create, list and remove cluster secrets.
     ///
     /// Nodes can join with one instead of a token.
@@ -153,7 +171,7 @@ pub(crate) enum Command {
     ///
     /// List them with leader and lag, restart them, remove one, or recover from the last one left.
     Servers(ServersArgs),
-    /// List the nodes of a cluster, approve new ones, or rename one.
+    /// List the nodes of a cluster, approve new ones, or change one.
     Nodes(NodesArgs),
     /// Remove nodes permanently, list them, or let them join again.
     Revocations(RevocationsArgs),
@@ -165,7 +183,7 @@ pub(crate) enum Command {
     ///
     /// Also manages their groups, and the messages that are kept for members.
     Log(LogArgs),
-    /// Manage the relay's users, credential secrets and allocations.
+    /// Manage the relay's users, secrets, allocations and quotas.
     Relay(RelayArgs),
     /// Verify the server's audit log.
     Audit(AuditArgs),
@@ -192,6 +210,8 @@ pub(crate) enum Command {
     /// Shows its NAT, the reachability of servers, and which nodes it could connect to directly.
     Netcheck(NetcheckArgs),
     /// Explain why two nodes have a direct path, or are relayed.
+    ///
+    /// Also names the access rules that let each one reach the other.
     Explain(ExplainArgs),
     /// Show the status of a server.
     Status(StatusArgs),

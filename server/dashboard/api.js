@@ -56,9 +56,9 @@ export async function get(path, signal) {
   return (await ask(path, 'application/json', signal)).json();
 }
 
-/** Sends a change, once. Returns the answer's body, or `null` if it has none. */
+/** Sends a change, once: an object, or JSON as text. Returns the answer's body, or `null` if it has none. */
 export async function change(method, path, body) {
-  const response = await ask(path, 'application/json', AbortSignal.timeout(CHANGE_TIMEOUT_MS), body && { 'content-type': 'application/json' }, { method, body: JSON.stringify(body) });
+  const response = await ask(path, 'application/json', AbortSignal.timeout(CHANGE_TIMEOUT_MS), body && { 'content-type': 'application/json' }, { method, body: typeof body === 'string' ? body : JSON.stringify(body) });
   return response.status === 204 ? null : response.json();
 }
 

@@ -5,6 +5,7 @@
 import { shareToken, token } from './api.js';
 import { closeDialog, notify } from './dialog.js';
 import { h, set, span, state } from './dom.js';
+import { access } from './pages/access.js';
 import { audit } from './pages/audit.js';
 import { events } from './pages/events.js';
 import { latency } from './pages/latency.js';
@@ -28,7 +29,7 @@ const THEMES = ['auto', 'light', 'dark'];
 const TABS = [
   ['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['members', 'Members', members], ['logs', 'Logs', logs], ['paths', 'Paths', paths],
   ['latency', 'Latency', latency], ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['published', 'Published', published], ['tokens', 'Tokens', tokens],
-  ['events', 'Events', events], ['audit', 'Audit', audit],
+  ['access', 'Access', access], ['events', 'Events', events], ['audit', 'Audit', audit],
 ];
 
 const by = (id) => document.getElementById(id);

@@ -15,11 +15,11 @@ export function action(store, words, open, { about, key, main } = {}) {
   return h('button', { type: 'button', class: main && 'main', 'aria-label': about && `${words}: ${about}`, 'data-key': `${words} ${key ?? about ?? ''}`, onclick: open }, words);
 }
 
-/** A field of a dialog, with the attributes of its input. It is a list if there are `choices`, and a check box for that `type`. */
+/** A field of a dialog, with the attributes of its input. It is a list if there are `choices`, a text area with `rows`, and a check box for that `type`. */
 export function field(name, label, { help, choices, ...attributes } = {}) {
   const common = { name, 'aria-describedby': help && `help-${name}`, ...attributes };
   const input = choices ? h('select', common, choices.map(([value, words]) => h('option', { value }, words)))
-    : h('input', { autocomplete: 'off', autocapitalize: 'none', spellcheck: 'false', ...common });
+    : h(attributes.rows ? 'textarea' : 'input', { autocomplete: 'off', autocapitalize: 'none', spellcheck: 'false', ...common });
   return h('div', {}, h('label', { class: attributes.type === 'checkbox' ? 'check' : 'field' }, h('span', {}, label), input), help && h('p', { class: 'soft', id: `help-${name}` }, help));
 }
 

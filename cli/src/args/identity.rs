@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use super::attributes::AttributeArgs;
 use super::operator::{ClusterArgs, ServerArgs};
 
 /// `meetpoint tokens`.
@@ -37,6 +38,8 @@ pub(crate) enum TokensCommand {
         /// Make each new machine with this token wait until you approve it by `meetpoint nodes approve`.
         #[arg(long)]
         approval: bool,
+        #[command(flatten)]
+        attributes: AttributeArgs,
     },
     /// List the join tokens. The server does not store the tokens themselves, so only their ids are shown.
     List {

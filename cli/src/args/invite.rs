@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use meetpoint_server::invitation::Shell;
 
+use super::attributes::AttributeArgs;
 use super::duration;
 use super::operator::ClusterArgs;
 use super::reach::Offer;
@@ -30,4 +31,6 @@ pub(crate) struct InviteArgs {
     /// Service that the machine offers once the program is installed, as for `meetpoint up --install`. May be repeated.
     #[arg(long = "offer", value_name = "NAME=ADDRESS", value_delimiter = ',')]
     pub(crate) offers: Vec<Offer>,
+    #[command(flatten)]
+    pub(crate) attributes: AttributeArgs,
 }

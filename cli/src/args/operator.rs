@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use meetpoint_server::AuditHead;
 
+use super::attributes::AttributeArgs;
+
 /// How an operator command connects to the server.
 #[derive(Debug, Args)]
 pub(crate) struct ServerArgs {
@@ -94,6 +96,19 @@ pub(crate) enum NodesCommand {
         /// Name or id of the old machine's node.
         #[arg(value_name = "NODE")]
         node: String,
+    },
+    /// Set a node's owner, or replace its tags. The access rules apply to them at once.
+    Set {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Name or id of the node.
+        #[arg(value_name = "NODE")]
+        node: String,
+        #[command(flatten)]
+        attributes: AttributeArgs,
+        /// Remove the owner unless --owner is given, and the tags unless --tag is given.
+        #[arg(long)]
+        clear: bool,
     },
     /// Give a machine another name, which it keeps whatever `--name` it is started with. Its connections go on.
     Rename {

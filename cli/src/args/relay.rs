@@ -29,6 +29,27 @@ pub(crate) enum RelayCommand {
         #[command(subcommand)]
         command: Option<SessionsCommand>,
     },
+    /// List the relayed bytes by day and user. The traffic of nodes is not included.
+    Usage {
+        #[command(flatten)]
+        server: ServerArgs,
+        /// Only this month or day in UTC: 2026-11 or 2026-11-22.
+        #[arg(long)]
+        period: Option<String>,
+        /// Only this user.
+        #[arg(long)]
+        user: Option<String>,
+    },
+    /// Manage the bytes that users may relay each day.
+    #[command(subcommand)]
+    Quotas(QuotasCommand),
+    /// Revoke a user's time-limited credentials, and end their allocations.
+    Revoke {
+        #[command(flatten)]
+        server: ServerArgs,
+        /// The user. That of a pass is CLUSTER/OWNER.
+        user: String,
+    },
     /// End an allocation. The same as `relay sessions end`.
     Kill {
         #[command(flatten)]
@@ -107,5 +128,31 @@ pub(crate) enum SessionsCommand {
         server: ServerArgs,
         /// Id of the allocation, from the list.
         id: String,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum QuotasCommand {
+    /// List the daily quotas.
+    List {
+        #[command(flatten)]
+        server: ServerArgs,
+    },
+    /// Set a daily quota. A user who reaches it has no relay until midnight in UTC.
+    Set {
+        #[command(flatten)]
+        server: ServerArgs,
+        /// The user, or `*` for the default. That of a pass is CLUSTER/OWNER.
+        user: String,
+        /// Bytes of both directions, such as 500M or 20G.
+        #[arg(value_parser = meetpoint_server::parse_size)]
+        bytes: u64,
+    },
+    /// Remove a daily quota.
+    Remove {
+        #[command(flatten)]
+        server: ServerArgs,
+        /// The user, from the list.
+        user: String,
     },
 }

@@ -2,10 +2,11 @@
 
 use std::fmt::Display;
 
+use meetpoint_proto::url::segment;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::args::ServerArgs;
+use crate::args::{ClusterArgs, ServerArgs};
 use crate::exit::Failure;
 use crate::output;
 
@@ -16,10 +17,13 @@ pub(crate) mod backup;
 pub(crate) mod bundle;
 pub(crate) mod client;
 pub(crate) mod events;
+mod explain;
 pub(crate) mod healthcheck;
 pub(crate) mod identity;
 pub(crate) mod invite;
+pub(crate) mod issuers;
 pub(crate) mod leases;
+pub(crate) mod lockouts;
 pub(crate) mod logs;
 mod machines;
 mod node;
@@ -28,19 +32,27 @@ pub(crate) mod notifications;
 mod problem;
 pub(crate) mod publishing;
 mod relay;
+pub(crate) mod rules;
+pub(crate) mod scoped_tokens;
 pub(crate) mod seeds;
 pub(crate) mod servers;
 mod status;
 mod tokens;
 
 pub(crate) use audit::audit;
-pub(crate) use nodes::{explain, nodes};
+pub(crate) use explain::explain;
+pub(crate) use nodes::nodes;
 pub(crate) use relay::relay;
 pub(crate) use status::status;
 pub(crate) use tokens::tokens;
 
 /// Largest page the server gives.
 const PAGE_SIZE: usize = 200;
+
+/// The path of one of a cluster's resources.
+fn cluster_path(at: &ClusterArgs, what: &str) -> String {
+    format!("/v1/clusters/{}/{what}", segment(&at.cluster))
+}
 
 /// Prints the server's whole answer as JSON, or the text that is made of its typed fields.
 fn show_answer<T: DeserializeOwned>(

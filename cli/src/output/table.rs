@@ -1,6 +1,7 @@
 //! Tables for the terminal.
 
 use std::fmt;
+use std::iter::once;
 
 /// Rows below a header. Each column is as wide as its widest cell.
 pub(crate) struct Table {
@@ -13,11 +14,25 @@ impl Table {
     }
 
     pub(crate) fn row<const N: usize>(&mut self, cells: [String; N]) {
-        // The cells come from a server, and control characters could manipulate the terminal.
-        let clean =
-            |cell: String| cell.chars().map(|c| if c.is_control() { '\u{FFFD}' } else { c }).collect();
-        self.rows.push(cells.into_iter().map(clean).collect());
+        self.rows.push(cells.into_iter().map(|cell| clean(&cell)).collect());
     }
+
+    /// Adds a column to the rows so far, unless it has no value.
+    pub(crate) fn optional_column(&mut self, head: &str, cells: impl Iterator<Item = Option<String>>) {
+        let cells: Vec<_> = cells.collect();
+        if cells.iter().all(Option::is_none) {
+            return;
+        }
+        let mut column = once(Some(head.to_owned())).chain(cells);
+        for row in &mut self.rows {
+            row.push(clean(column.next().flatten().as_deref().unwrap_or("-")));
+        }
+    }
+}
+
+/// The cells come from a server, and control characters could manipulate the terminal.
+fn clean(cell: &str) -> String {
+    cell.replace(char::is_control, "\u{FFFD}")
 }
 
 impl fmt::Display for Table {

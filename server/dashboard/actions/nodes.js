@@ -1,7 +1,7 @@
 // Changes to nodes: approving, denying, renaming and replacing one, removing it, locking out a lost machine, and lifting a removal.
 
 import { all, change, seg, unlessGone } from '../api.js';
-import { confirm, field, notify } from '../dialog.js';
+import { confirm, field, flag, listed, notify } from '../dialog.js';
 import { h, isolated, sentence } from '../dom.js';
 import { names } from '../parts.js';
 import { tokenName, tokenPath } from './tokens.js';
@@ -38,6 +38,20 @@ export function deny(store, one) {
     async run() {
       await change('POST', `${store.base()}/pending/${seg(one.id)}/deny`);
       return `${isolated(one.name)} is denied.`;
+    },
+  });
+}
+
+export function setAttributes(store, node) {
+  confirm(store, {
+    title: `Owner and tags of ${isolated(node.name)}`,
+    fields: [field('owner', 'Owner', { maxlength: 255, value: node.owner }), field('tags', 'Tags', { value: node.tags?.join(', '), help: 'Separated by commas.' })],
+    effects: () => ['The access rules apply to them at once. Connections that the rules then forbid end.'],
+    command: ({ owner, tags }) => ['nodes', 'set', node.name, '--clear', flag('owner', owner), flag('tag', listed(tags).join())],
+    verb: 'Set',
+    async run({ owner, tags }) {
+      await change('PUT', `${store.base()}/nodes/${seg(node.id)}/attributes`, { owner: owner || undefined, tags: listed(tags) });
+      return `The owner and tags of ${isolated(node.name)} are set.`;
     },
   });
 }

@@ -1,6 +1,6 @@
 // The page of one node.
 
-import { lockOut, remove, rename, replace } from '../actions/nodes.js';
+import { lockOut, remove, rename, replace, setAttributes } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
@@ -38,7 +38,7 @@ export function node(store, [id]) {
     { title: 'Time to connect', right: true, minor: true, cell: (row) => ms(row.elapsed_ms) },
     { title: 'Reported', minor: true, cell: (row) => ago(row.said_unix_ms, store.skew) },
   ], 'No paths since this node connected.');
-  const ofMachines = store.nodes.get(id)?.ephemeral ? [] : [['Rename', rename], ['Replace', replace]];
+  const ofMachines = store.nodes.get(id)?.ephemeral ? [] : [['Rename', rename], ['Replace', replace], ['Owner and tags', setAttributes]];
   const changes = [...ofMachines, ['Remove', remove], ['Lock out', lockOut]];
   const buttons = changes.map(([words, ask]) => action(store, words, () => ask(store, store.nodes.get(id)))).filter(Boolean);
   const element = [
@@ -79,6 +79,7 @@ export function node(store, [id]) {
     set(profile, facts([
       ['Node ID', h('code', {}, known.id)], ['Version', known.version], ['Capabilities', known.capabilities.join(', ') || 'none'],
       ['Data center', known.datacenter ?? '–'], ['Rack', known.rack ?? '–'], ['Ephemeral', yes(known.ephemeral)],
+      known.owner && ['Owner', h('bdi', {}, known.owner)], known.tags?.length && ['Tags', known.tags.join(', ')], known.issuer && ['Issuer of its pass', known.issuer],
       ['First seen', ago(known.first_seen_unix_ms, store.skew)],
       ...Object.entries(known.metadata).map(([name, value]) => [h('code', {}, name), value]),
     ]));

@@ -13,6 +13,9 @@ const MAX_REFUSED = 50;
 
 const address = (node) => node.public_address ?? node.observed ?? node.presence?.source;
 
+/** A node's owner and tags, as access rules select them. */
+const attributes = ({ owner, tags = [] }) => [owner && `owner:${owner}`, ...tags.map((tag) => `tag:${tag}`)].filter(Boolean).join(' ') || null;
+
 /** The offers that a node declares. */
 export const offers = (node) => node.presence?.offers ?? [];
 
@@ -39,7 +42,7 @@ export function nodes(store) {
   const found = filter('Find', () => show());
   const total = h('p', { class: 'soft push', role: 'status' });
   const list = table('Nodes', [
-    { title: 'Name', cut: true, cell: (node) => nodeLink(store, node.id), value: (node) => node.name },
+    { title: 'Name', cut: true, cell: (node) => [nodeLink(store, node.id), attributes(node) && [' ', h('bdi', { class: 'soft', title: attributes(node) }, attributes(node))]], value: (node) => node.name },
     { title: 'State', cell: (node) => presence(node, store.skew), value: (node) => (node.refused ? `refused: ${node.refused.reason}` : node.away ? `offline since ${moment(node.last_seen_unix_ms)}` : 'online') },
     { title: 'Reachability', cell: reachability, value: (node) => node.reachability },
     { title: 'Class', minor: true, cell: (node) => kind(node.class), value: (node) => node.class },
@@ -67,7 +70,7 @@ export function nodes(store) {
     turnedAway.hidden = store.refusals.length === 0;
     refused.show([...store.refusals].sort((a, b) => b.refused.last_unix_ms - a.refused.last_unix_ms).slice(0, MAX_REFUSED));
     const every = [...store.nodes.values()].map((node) => Object.assign(node, { away: !node.presence && !node.announced_unix_ms }));
-    const fitting = every.filter((node) => found.fits(node.name, node.id, node.class, reachability(node), node.datacenter, node.observed, node.presence?.source, node.version, ...offers(node).map((offer) => offer.name)));
+    const fitting = every.filter((node) => found.fits(node.name, attributes(node), node.id, node.class, reachability(node), node.datacenter, node.observed, node.presence?.source, node.version, ...offers(node).map((offer) => offer.name)));
     fitting.sort((a, b) => a.away - b.away || a.name.localeCompare(b.name));
     total.textContent = some(fitting, every, 'node');
     list.show(fitting);

@@ -71,12 +71,14 @@ files! {
     "/dashboard/parts.js" = "parts.js", SCRIPT, REVALIDATE;
     "/dashboard/store.js" = "store.js", SCRIPT, REVALIDATE;
     "/dashboard/table.js" = "table.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/access.js" = "actions/access.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/invite.js" = "actions/invite.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/logs.js" = "actions/logs.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/nodes.js" = "actions/nodes.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/publishing.js" = "actions/publishing.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/seeds.js" = "actions/seeds.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/tokens.js" = "actions/tokens.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/access.js" = "pages/access.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/audit.js" = "pages/audit.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/blocks.js" = "pages/blocks.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/events.js" = "pages/events.js", SCRIPT, REVALIDATE;
@@ -89,6 +91,7 @@ files! {
     "/dashboard/pages/paths.js" = "pages/paths.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/published.js" = "pages/published.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/relay.js" = "pages/relay.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/rules.js" = "pages/rules.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/seeds.js" = "pages/seeds.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/tokens.js" = "pages/tokens.js", SCRIPT, REVALIDATE;
     "/dashboard/vendor/uplot-1.6.32.min.js" = "vendor/uplot-1.6.32.min.js", SCRIPT, IMMUTABLE;

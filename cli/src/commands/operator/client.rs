@@ -101,8 +101,9 @@ impl Client {
     pub(crate) async fn list(&self, path: &str, limit: usize) -> Result<Value, Failure> {
         let mut items = Vec::new();
         let mut after = String::new();
+        let separator = if path.contains('?') { '&' } else { '?' };
         loop {
-            let page: Page = parse(&self.get(&format!("{path}?limit={limit}{after}")).await?)?;
+            let page: Page = parse(&self.get(&format!("{path}{separator}limit={limit}{after}")).await?)?;
             items.extend(page.items);
             match page.next {
                 Some(cursor) => after = format!("&after={}", segment(&cursor)),

@@ -26,6 +26,7 @@ use crate::output::qr;
 use crate::terminal;
 
 mod address;
+mod at_server;
 
 /// Timeout for the server to admit this command.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,23 +44,21 @@ pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
         None => address::best(&client, &args.at.cluster).await?,
     };
     let inviter = Inviter { client, args, url };
-    let token = inviter.make_token(
-        None,
-        json!({
-            "label": "invitation",
-            "expires_in_s": inviter.args.expires_in.as_secs().max(1),
-            "max_uses": INVITATION_USES,
-        }),
-    );
-    let (id, invitation) = token.await?;
-    let outcome = inviter.receive(&invitation, async {
+    let is_at_server = inviter.may_have_rules().await?;
+    let (id, invitation) =
+        if is_at_server { inviter.create_at_server().await? } else { inviter.create().await? };
+    let stopped = async {
         tokio::select! {
             signal = stop.wait() => signal,
             // The terminal was closed.
             _ = hangups.next() => StopSignal::Terminate,
         }
-    });
-    let outcome = outcome.await;
+    };
+    let outcome = if is_at_server {
+        inviter.in_time(inviter.watch(&invitation), stopped).await
+    } else {
+        inviter.receive(&invitation, stopped).await
+    };
     let withdrawn = tokio::select! {
         withdrawn = inviter.revoke(&id) => withdrawn,
         _ = stop.wait() => Err(Failure::failed("interrupted")),
@@ -82,6 +81,13 @@ struct Inviter {
 }
 
 impl Inviter {
+    /// Creates the invitation, and returns it with its id. The machine's own token inherits its owner and tags.
+    async fn create(&self) -> Result<(String, JoinToken), Failure> {
+        let seconds = self.args.expires_in.as_secs().max(1);
+        let body = json!({ "label": "invitation", "expires_in_s": seconds, "max_uses": INVITATION_USES });
+        self.make_token(None, self.args.attributes.add_to(body)).await
+    }
+
     /// Creates a token, and returns it with its id. With `invitation` it is the own token of the machine that has used that.
     async fn make_token(
         &self,
@@ -107,27 +113,38 @@ impl Inviter {
         invitation: &JoinToken,
         stopped: impl Future<Output = StopSignal>,
     ) -> Result<(), Failure> {
-        let (node, invitee) = tokio::select! {
-            arrived = self.show_and_wait(invitation) => arrived?,
-            () = sleep(self.args.expires_in) => {
-                return Err(Failure::failed("nobody has used the invitation, and it has expired: run `meetpoint invite` again"));
-            }
-            signal = stopped => {
-                return Err(Failure::stopped(signal, "interrupted: the invitation is withdrawn"));
-            }
-        };
+        let (node, invitee) = self.in_time(Box::pin(self.show_and_wait(invitation)), stopped).await?;
         // Admitting takes seconds at most, and is not interrupted: the machine would not know whether it can join.
         let admitted = self.admit(invitee, invitation).await;
         node.leave().await;
         admitted
     }
 
+    /// Waits for the machine's arrival until the invitation expires, or the command is stopped.
+    async fn in_time<T>(
+        &self,
+        arrival: impl Future<Output = Result<T, Failure>>,
+        stopped: impl Future<Output = StopSignal>,
+    ) -> Result<T, Failure> {
+        tokio::select! {
+            arrived = arrival => arrived,
+            () = sleep(self.args.expires_in) => {
+                Err(Failure::failed("nobody has used the invitation, and it has expired: run `meetpoint invite` again"))
+            }
+            signal = stopped => Err(Failure::stopped(signal, "interrupted: the invitation is withdrawn")),
+        }
+    }
+
+    async fn show_lines(&self, invitation: &JoinToken) -> Result<(), Failure> {
+        let server = address::with_pin(&self.url, invitation).await?;
+        let offers = self.args.offers.iter().map(ToString::to_string).collect();
+        self.print(&Lines::new(server, invitation, &self.args.at.cluster, offers))
+    }
+
     async fn show_and_wait(&self, invitation: &JoinToken) -> Result<(Node, Invitee), Failure> {
         let node = self.join(invitation).await?;
         let protocol = node.protocol(invitation::PROTOCOL).map_err(Failure::failed)?;
-        let server = address::with_pin(&self.url, invitation).await?;
-        let offers = self.args.offers.iter().map(ToString::to_string).collect();
-        self.print(&Lines::new(server, invitation, &self.args.at.cluster, offers))?;
+        self.show_lines(invitation).await?;
         tokio::select! {
             Some(invitee) = invitation::next_invitee(&node, &protocol, invitation) => Ok((node, invitee)),
             failure = join::ended(node.events(), |_| ()) => Err(failure),
@@ -197,6 +214,11 @@ impl Inviter {
                 "{machine} has broken off: {error}; run `meetpoint invite` again"
             )));
         }
+        self.report(machine.as_str(), &id)
+    }
+
+    /// Prints which machine has joined, and the id of its token.
+    fn report(&self, machine: &str, id: &str) -> Result<(), Failure> {
         let cluster = &self.args.at.cluster;
         let joined = format!("{machine} has joined the cluster {cluster}, with the token {id}");
         if self.args.install.is_some() && !self.args.at.server.json {
@@ -204,7 +226,7 @@ impl Inviter {
             output::warn(joined);
             return Ok(());
         }
-        show(&self.args.at.server, &json!({ "machine": machine.as_str(), "token": id }), || joined)
+        show(&self.args.at.server, &json!({ "machine": machine, "token": id }), || joined)
     }
 }
 

@@ -1,4 +1,4 @@
-//! `meetpoint nodes pending`, `approve`, `deny`, `replace` and `rename`.
+//! `meetpoint nodes pending`, `approve`, `deny`, `replace`, `set` and `rename`.
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::name::is_same_name;
@@ -10,8 +10,8 @@ use serde_json::json;
 use super::answer::parse;
 use super::client::{Access, Client};
 use super::node::{Node, named};
-use super::{PAGE_SIZE, show, show_answer};
-use crate::args::{ClusterArgs, NodesCommand};
+use super::{PAGE_SIZE, cluster_path, or_dash, show, show_answer};
+use crate::args::{AttributeArgs, ClusterArgs, NodesCommand};
 use crate::exit::Failure;
 use crate::output::table::Table;
 
@@ -33,12 +33,14 @@ pub(super) struct PendingMachine {
 pub(super) async fn run(command: NodesCommand) -> Result<(), Failure> {
     match command {
         NodesCommand::Pending { at } => {
-            let list = Client::new(&at.server, Access::Read)?.list(&path(&at, "pending"), PAGE_SIZE).await?;
+            let list =
+                Client::new(&at.server, Access::Read)?.list(&cluster_path(&at, "pending"), PAGE_SIZE).await?;
             show_answer(&at.server, &list, pending_table)
         }
         NodesCommand::Approve { at, machine } => decide(&at, &machine, "approve", "approved").await,
         NodesCommand::Deny { at, machine } => decide(&at, &machine, "deny", "denied").await,
         NodesCommand::Replace { at, node } => replace(&at, &node).await,
+        NodesCommand::Set { at, node, attributes, clear } => set(&at, &node, &attributes, clear).await,
         NodesCommand::Rename { at, node, name } => rename(&at, &node, &name).await,
     }
 }
@@ -50,7 +52,7 @@ pub(super) fn pending_sentence(machine: &PendingMachine) -> String {
 
 async fn decide(at: &ClusterArgs, word: &str, action: &str, done: &str) -> Result<(), Failure> {
     let client = Client::new(&at.server, Access::Change)?;
-    let pending = path(at, "pending");
+    let pending = cluster_path(at, "pending");
     let list: Vec<PendingMachine> = parse(&client.list(&pending, PAGE_SIZE).await?)?;
     let machine = waiting(&list, word)?;
     let id = &machine.id;
@@ -81,7 +83,7 @@ fn waiting<'a>(list: &'a [PendingMachine], word: &str) -> Result<&'a PendingMach
 
 async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
     let client = Client::new(&at.server, Access::Change)?;
-    let nodes = path(at, "nodes");
+    let nodes = cluster_path(at, "nodes");
     let list: Vec<Node> = parse(&client.list(&nodes, PAGE_SIZE).await?)?;
     let Node { id, name, .. } = named(&list, word)?;
     client.call(Method::POST, &format!("{nodes}/{}/replace", segment(id)), None).await?;
@@ -90,9 +92,22 @@ async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
     })
 }
 
+async fn set(at: &ClusterArgs, word: &str, attributes: &AttributeArgs, clear: bool) -> Result<(), Failure> {
+    let client = Client::new(&at.server, Access::Change)?;
+    let nodes = cluster_path(at, "nodes");
+    let list: Vec<Node> = parse(&client.list(&nodes, PAGE_SIZE).await?)?;
+    let node = named(&list, word)?;
+    let kept = if clear { json!({}) } else { json!({ "owner": node.owner, "tags": node.tags }) };
+    let path = format!("{nodes}/{}/attributes", segment(&node.id));
+    let changed = client.put(&path, &attributes.add_to(kept)).await?;
+    show_answer(&at.server, &changed, |node: Node| {
+        format!("{}: owner {}, tags {}", node.name, or_dash(node.owner.as_ref()), or_dash(node.tags_text()))
+    })
+}
+
 async fn rename(at: &ClusterArgs, word: &str, name: &str) -> Result<(), Failure> {
     let client = Client::new(&at.server, Access::Change)?;
-    let nodes = path(at, "nodes");
+    let nodes = cluster_path(at, "nodes");
     let list: Vec<Node> = parse(&client.list(&nodes, PAGE_SIZE).await?)?;
     let node = named(&list, word)?;
     let former = &node.name;
@@ -121,10 +136,6 @@ fn described(machine: &PendingMachine) -> String {
 
 fn short_id(machine: &PendingMachine) -> String {
     machine.id.chars().take(SHORT_ID_LEN).collect()
-}
-
-fn path(at: &ClusterArgs, what: &str) -> String {
-    format!("/v1/clusters/{}/{what}", segment(&at.cluster))
 }
 
 #[cfg(test)]

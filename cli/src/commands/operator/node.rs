@@ -13,6 +13,9 @@ pub(super) struct Node {
     #[serde(default)]
     pub(super) ephemeral: bool,
     pub(super) join_token: Option<String>,
+    pub(super) owner: Option<String>,
+    #[serde(default)]
+    pub(super) tags: Vec<String>,
     pub(super) reachability: Option<String>,
     pub(super) public_address: Option<String>,
     pub(super) observed: Option<String>,
@@ -51,6 +54,11 @@ pub(super) struct RemovedNodes {
 }
 
 impl Node {
+    /// The tags as `--tag` takes them, if there are any.
+    pub(super) fn tags_text(&self) -> Option<String> {
+        (!self.tags.is_empty()).then(|| self.tags.join(","))
+    }
+
     pub(super) fn state(&self) -> &'static str {
         // A node that speaks only HTTP has no connection, and announces itself.
         let is_away = self.presence.is_none() && self.announced_unix_ms.is_none();

@@ -1,4 +1,4 @@
-//! `meetpoint nodes` and `meetpoint explain`: the nodes of a cluster, and the path between two of them.
+//! `meetpoint nodes`: the nodes of a cluster.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use super::client::{Access, Client};
 use super::machines::{self, PendingMachine};
 use super::node::{Node, Refusal, RemovedNodes, index_of, reachability_text};
 use super::{PAGE_SIZE, or_dash, show_answer};
-use crate::args::{ClusterArgs, ExplainArgs, NodesArgs};
+use crate::args::{ClusterArgs, NodesArgs};
 use crate::exit::Failure;
 use crate::output;
 use crate::output::table::Table;
@@ -26,14 +26,10 @@ struct NodeDetails {
     node: Node,
     class: Option<String>,
     evidence: Option<String>,
+    issuer: Option<String>,
     version: String,
     first_seen_unix_ms: i64,
     last_seen_unix_ms: i64,
-}
-
-#[derive(Deserialize)]
-struct Explanation {
-    text: String,
 }
 
 /// `meetpoint nodes`.
@@ -72,15 +68,6 @@ async fn optional_list<T: DeserializeOwned>(client: &Client, path: &str) -> Resu
     client.list(path, PAGE_SIZE).await.map_or_else(|_| Ok(Vec::new()), |list| parse(&list))
 }
 
-/// `meetpoint explain`.
-pub(crate) async fn explain(args: ExplainArgs) -> Result<(), Failure> {
-    let ClusterArgs { server, cluster } = args.at;
-    let [cluster, a, b] = [&cluster, &args.a, &args.b].map(|word| segment(word));
-    let path = format!("/v1/clusters/{cluster}/paths/{a}/{b}");
-    let pair = Client::new(&server, Access::Read)?.get(&path).await?;
-    show_answer(&server, &pair, |explanation: Explanation| explanation.text)
-}
-
 /// The table, and below it why nodes are refused.
 fn node_text(list: &[Node]) -> String {
     let mut lines = vec![node_table(list)];
@@ -103,6 +90,8 @@ fn node_table(list: &[Node]) -> String {
         let reachability = reachability_text(node.reachability.as_deref());
         table.row([node.name.clone(), node.state().to_owned(), reachability, address]);
     }
+    table.optional_column("OWNER", list.iter().map(|node| node.owner.clone()));
+    table.optional_column("TAGS", list.iter().map(Node::tags_text));
     table.to_string()
 }
 
@@ -110,6 +99,7 @@ fn node_table(list: &[Node]) -> String {
 fn details_text(details: NodeDetails) -> String {
     let node = details.node;
     let state = node.state();
+    let tags = node.tags_text();
     let mut lines = vec![
         ("name", node.name),
         ("id", node.id),
@@ -122,6 +112,9 @@ fn details_text(details: NodeDetails) -> String {
         ("last seen", date::utc(details.last_seen_unix_ms)),
         ("join token", or_dash(node.join_token)),
     ];
+    for (what, value) in [("owner", node.owner), ("tags", tags), ("issuer", details.issuer)] {
+        lines.extend(value.map(|value| (what, value)));
+    }
     if node.presence.as_ref().is_some_and(|presence| presence.long_polling) {
         lines
             .push(("channel", "HTTP long polling: no WebSocket passes between it and the server".to_owned()));

@@ -12,6 +12,8 @@ use crate::exit::Failure;
 use crate::input::secret_file;
 use crate::output::table::Table;
 
+mod limits;
+
 const USERS: &str = "/v1/relay/users";
 const SECRETS: &str = "/v1/relay/secrets";
 const SESSIONS: &str = "/v1/relay/sessions";
@@ -67,6 +69,9 @@ pub(crate) async fn relay(args: RelayArgs) -> Result<(), Failure> {
         RelayCommand::Sessions { server, command } => {
             sessions(command.unwrap_or(SessionsCommand::List { server })).await
         }
+        RelayCommand::Usage { server, period, user } => limits::usage(&server, period, user).await,
+        RelayCommand::Quotas(command) => limits::quotas(command).await,
+        RelayCommand::Revoke { server, user } => limits::revoke(&server, &user).await,
         RelayCommand::Kill { server, id } => sessions(SessionsCommand::End { server, id }).await,
     }
 }

@@ -47,6 +47,7 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
             expires_in,
             max_uses,
             approval,
+            attributes,
         } => {
             let mut body = json!({
                 "label": label.unwrap_or_default(),
@@ -59,6 +60,7 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
             if approval {
                 body["approval"] = true.into();
             }
+            let body = attributes.add_to(body);
             let made = Client::new(&server, Access::Change)?.post(&tokens_path(&cluster), &body).await?;
             show_answer(&server, &made, |made: CreatedToken| made.secret)?;
         }

@@ -2,6 +2,7 @@
 //! operator's commands.
 #![cfg(target_os = "linux")]
 
+mod access;
 mod backup;
 mod ca;
 mod drain;

@@ -1,0 +1,52 @@
+//! `meetpoint rules`: the access rules of a cluster.
+
+use std::path::Path;
+
+use meetpoint_proto::access::{Document, Rules};
+use meetpoint_server::read_text;
+use serde_json::json;
+
+use super::client::{Access, Client};
+use super::{cluster_path, show};
+use crate::args::{RulesArgs, RulesCommand};
+use crate::exit::Failure;
+
+/// `meetpoint rules`.
+pub(crate) async fn run(args: RulesArgs) -> Result<(), Failure> {
+    let server = &args.at.server;
+    let path = cluster_path(&args.at, "rules");
+    match args.command {
+        RulesCommand::Show => {
+            let document = Client::new(server, Access::Read)?.get(&path).await?;
+            show(server, &document, || format!("{document:#}"))
+        }
+        RulesCommand::Set { file } => {
+            let document = read(&file)?;
+            let stored = Client::new(server, Access::Change)?.put(&path, &json!(document)).await?;
+            show(server, &stored, || format!("set the rules {}", counts(&document)))
+        }
+        RulesCommand::Check { file } => {
+            let rules = Rules::new(read(&file)?)
+                .map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
+            show(server, &json!({ "valid": true }), || {
+                format!("{} is valid {}", file.display(), counts(rules.document()))
+            })
+        }
+        RulesCommand::Remove => {
+            Client::new(server, Access::Change)?.delete(&path).await?;
+            show(server, &json!({ "removed": true }), || {
+                "removed the rules: every node may reach every other".to_owned()
+            })
+        }
+    }
+}
+
+/// Parses the file here, so that an error has the file's own line and column.
+fn read(file: &Path) -> Result<Document, Failure> {
+    let text = read_text(file).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
+    serde_json::from_str(&text).map_err(|error| Failure::failed(format!("{}: {error}", file.display())))
+}
+
+fn counts(document: &Document) -> String {
+    format!("(rules: {}, tests: {})", document.rules.len(), document.tests.len())
+}

@@ -1,0 +1,70 @@
+// Who may reach whom: the cluster's access rules, the issuers of passes, and the users who are locked out.
+
+import { addIssuer, isSegment, lockUser, removeIssuer, unlockUser } from '../actions/access.js';
+import { all, get, unlessGone } from '../api.js';
+import { action, field } from '../dialog.js';
+import { ago, card, count, h, isolated, set } from '../dom.js';
+import { actionColumn, asking, atHomeOnly, head, withActions } from '../parts.js';
+import { table } from '../table.js';
+import { rulesEditor } from './rules.js';
+
+/** Lock-outs that are read: each reading has to stay within the rate limit. */
+const MAX_LOCKOUTS = 2000;
+
+export function access(store) {
+  if (store.cluster.foreign) return atHomeOnly('Access');
+  let known = [];
+  const notes = h('div', {});
+  const rules = rulesEditor(store);
+  const more = h('p', { class: 'soft', hidden: true }, `These are the first ${count(MAX_LOCKOUTS)}. `, h('code', {}, 'meetpoint users list'), ' lists all.');
+  const issuers = table('Issuers', [
+    { title: 'Name', cut: true, cell: (one) => h('b', {}, one.name) },
+    { title: 'Claim iss', long: true, cell: (one) => one.issuer },
+    { title: 'Claim aud', long: true, cell: (one) => one.audience },
+    { title: 'Keys', long: true, cell: keys },
+    actionColumn(store, (one) => action(store, 'Remove', () => removeIssuer(store, one), { about: one.name })),
+  ], 'No backend may sign passes.');
+  const lockouts = table('Locked-out users', [
+    { title: 'User', cut: true, cell: (one) => h('b', { title: one.owner }, one.owner), value: (one) => one.owner },
+    { title: 'Locked out', cell: (one) => ago(one.since_unix_ms, store.skew), value: (one) => one.since_unix_ms },
+    actionColumn(store, (one) => isSegment(one.owner) && action(store, 'Unlock', () => unlockUser(store, one), { about: one.owner })),
+  ], 'Nobody is locked out.');
+  const end = asking(store, notes, async (signal) => {
+    const base = store.base();
+    const [stored, found, locked] = await Promise.all([get(`${base}/rules`, signal).catch(unlessGone), get(`${base}/issuers`, signal), all(`${base}/lockouts`, signal, MAX_LOCKOUTS)]);
+    known = found.items;
+    rules.show(stored);
+    issuers.show(known);
+    lockouts.show(locked);
+    more.hidden = locked.length < MAX_LOCKOUTS;
+  });
+  const heading = withActions(head('Access'), action(store, 'Add an issuer', () => addIssuer(store, known)), action(store, 'Lock out a user', () => lockUser(store)));
+  const element = [heading, notes, h('div', { class: 'wide' }, rules.element, explanation(store)), card('Issuers', null, issuers.element), card('Locked-out users', more, lockouts.element)];
+  return { title: 'Access', element, end };
+}
+
+function keys(issuer) {
+  const algorithms = issuer.keys.map((key) => key.algorithm).join(', ') || 'none yet';
+  return h('span', {}, algorithms, issuer.jwks_url && ` from ${issuer.jwks_url}`, issuer.jwks_error && h('span', { class: 'wrong' }, ` (${issuer.jwks_error})`));
+}
+
+/** The card that names the saved rules by which one node may reach another. */
+function explanation(store) {
+  const answer = h('div', { role: 'status' });
+  let asked = 0;
+  async function onsubmit(event) {
+    event.preventDefault();
+    const own = ++asked;
+    const [from, to] = [...new FormData(event.target).values()].map((name) => name.trim());
+    const lines = await get(`${store.base()}/rules/explain?${new URLSearchParams({ from, to })}`).then((found) => sentences(found, `${from} reach ${to}`), (error) => [error.message]);
+    if (own === asked) set(answer, lines.map((line) => h('p', {}, line)));
+  }
+  return card('Explain', h('p', { class: 'soft' }, 'By the saved rules.'), h('form', { class: 'body stack', onsubmit },
+    field('from', 'From node', { required: true }), field('to', 'To node', { required: true }), h('div', {}, h('button', { type: 'submit' }, 'Explain')), answer));
+}
+
+function sentences({ has_rules: hasRules, rules }, reach) {
+  if (!hasRules) return [`The cluster has no rules, and so lets ${reach}.`];
+  if (rules.length === 0) return [`No rule lets ${reach}.`];
+  return rules.map(({ index, name, allow }) => `rules[${index}]${name ? ` (${isolated(name)})` : ''} lets ${reach}: ${allow.join(', ')}`);
+}

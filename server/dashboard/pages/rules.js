@@ -1,0 +1,93 @@
+// The editor of a cluster's access rules. The server gets the unchanged text, so its line numbers are the editor's.
+
+import { removeRules, saveRules } from '../actions/access.js';
+import { change } from '../api.js';
+import { action } from '../dialog.js';
+import { card, h, plural, sentence, set } from '../dom.js';
+
+const EXAMPLE = {
+  rules: [{ name: 'own devices', from: ['*'], to: ['same-owner'], allow: ['*'] }],
+  tests: [{ from: { owner: 'ann' }, to: { owner: 'bob' }, deny: ['*'] }],
+};
+/** Each cluster's edited `text`, and the `base` from which the edit began. They outlast a visit to another page. */
+const drafts = new Map();
+
+/** The card, and `show`, which takes the server's rules or `null`. It leaves an edited text alone. */
+export function rulesEditor(store) {
+  const draft = (store.mayChange() && drafts.get(store.cluster.name)) || { base: '', text: '' };
+  drafts.set(store.cluster.name, draft);
+  let stored = '';
+  const about = h('p', { class: 'soft' });
+  const verdict = h('p', { id: 'verdict', role: 'status' });
+  const input = h('textarea', { rows: 14, wrap: 'off', spellcheck: 'false', autocapitalize: 'none', readonly: !store.mayChange(), 'aria-label': 'Rules in JSON', 'aria-describedby': 'verdict', oninput() { draft.text = input.value; set(verdict); } }, draft.text);
+  const remove = action(store, 'Remove the rules', () => removeRules(store));
+  const buttons = h('div', { class: 'buttons' }, action(store, 'Check', check), action(store, 'Save', save, { main: true }), action(store, 'Discard changes', reset), remove);
+  const body = h('div', { class: 'body stack', hidden: true }, input, verdict, buttons);
+  function reset() {
+    input.value = draft.text = draft.base = stored;
+    set(verdict);
+  }
+  function show(rules) {
+    stored = format(rules ?? EXAMPLE);
+    if (draft.text === draft.base && draft.base !== stored) reset();
+    about.textContent = rules ? 'Whatever no rule allows is denied.' : `The cluster has none: every node may reach every other.${remove ? ' The text below is not saved.' : ''}`;
+    body.hidden = !rules && !remove;
+    if (remove) remove.hidden = !rules;
+  }
+  /** Returns the document, unless it has a mistake or was edited meanwhile. */
+  async function check() {
+    const { text } = draft;
+    const answer = await change('PUT', `${store.base()}/rules?dry_run=true`, text || '{}').catch((error) => error);
+    if (text !== draft.text || !input.isConnected) return null;
+    if (!(answer instanceof Error)) {
+      set(verdict, `The document is valid, with ${plural(answer.rules.length, 'rule')} and ${plural(answer.tests?.length ?? 0, 'test')}.`);
+      return answer;
+    }
+    const range = locate(text, answer.message);
+    set(verdict, h('span', { class: 'wrong' }, range && `Line ${select(input, range)}: `, answer.problem ? sentence(answer.message) : 'The server did not answer.'));
+    return null;
+  }
+  async function save() {
+    const checked = await check();
+    if (checked) saveRules(store, checked, draft.base !== stored, (rules) => { show(rules); reset(); });
+  }
+  return { element: card('Rules', about, body), show };
+}
+
+/** JSON with one line for each rule and test. */
+function format(rules) {
+  const line = (entry) => `\n    ${JSON.stringify(entry, null, 1).replace(/,\n */g, ', ').replace(/\n */g, '')}`;
+  return `{\n${Object.entries(rules).map(([name, list]) => `  "${name}": [${list.map(line).join()}\n  ]`).join(',\n')}\n}\n`;
+}
+
+/** The start and end of what the server's message names: a line, or a place such as `rules[2].to[0]`. */
+function locate(text, message) {
+  const line = / at line (\d+) column \d+$/.exec(message);
+  if (line) {
+    const lines = text.split('\n').slice(0, Math.max(1, line[1]));
+    const end = lines.join('\n').length;
+    return [end - lines.at(-1).length, end];
+  }
+  const wanted = message.split(':')[0].match(/\w+/g)?.join();
+  // An index for each open array, and a key for each open object: `null` until it is read.
+  const path = [];
+  for (const { 0: token, index } of text.matchAll(/"(?:[^"\\]|\\.)*"|[{}[\],]/g)) {
+    const last = path.length - 1;
+    if (token === '}' || token === ']') path.pop();
+    else if (token === ',') path[last] = typeof path[last] === 'number' ? path[last] + 1 : null;
+    else if (path[last] === null) path[last] = token.slice(1, -1);
+    else if (path.join() === wanted) return [index, index + token.length];
+    else if (token === '{' || token === '[') path.push(token === '[' ? 0 : null);
+  }
+  return null;
+}
+
+/** Selects a range, and returns the number of its line. */
+function select(input, [start, end]) {
+  // Browsers scroll to the caret when a field gets the focus, but not to a selection.
+  input.blur();
+  input.setSelectionRange(start, start);
+  input.focus();
+  input.setSelectionRange(start, end);
+  return input.value.slice(0, start).split('\n').length;
+}
