@@ -230,6 +230,12 @@ impl Node {
         Some(SignedRequest::open(&home, &self.context.key, clock_ahead_ms, request).await)
     }
 
+    /// Whether access rules or a pass apply to this node. Its peers may then be strangers to each other.
+    #[must_use]
+    pub fn is_restricted(&self) -> bool {
+        self.shared().needs_home()
+    }
+
     /// The members that are present, by name, without this node. In a cluster of more than 100 the server announces
     /// only the first 100; every other can be connected to by name or id all the same.
     #[must_use]

@@ -54,7 +54,9 @@ impl Scopes {
 
     /// Reads [`Self::words`]. A scope of a later release allows nothing.
     pub(crate) fn from_words(words: &str) -> Self {
-        Self::of(ApiScope::ALL.into_iter().filter(|scope| words.split(' ').any(|word| word == scope.as_str())))
+        Self::of(
+            ApiScope::ALL.into_iter().filter(|scope| words.split(' ').any(|word| word == scope.as_str())),
+        )
     }
 
     /// The scopes, separated by spaces.

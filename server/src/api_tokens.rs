@@ -271,7 +271,12 @@ impl ApiTokens {
             return Some(VerifiedToken { holder: Holder::Role(role), scopes, cluster: None, digest });
         }
         let row = self.scoped.valid(now, &digest.0)?;
-        Some(VerifiedToken { holder: Holder::Scoped(row.name), scopes: row.scopes, cluster: row.cluster, digest })
+        Some(VerifiedToken {
+            holder: Holder::Scoped(row.name),
+            scopes: row.scopes,
+            cluster: row.cluster,
+            digest,
+        })
     }
 
     /// The state of both tokens, without their values.

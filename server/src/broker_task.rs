@@ -240,7 +240,11 @@ impl BrokerTask {
                 self.repeat_after_join(cluster, *node, |cluster, node| Input::EndPass { cluster, node });
             }
             Input::Attributes { cluster, node, attributes } => {
-                self.repeat_after_join(cluster, *node, |cluster, node| Input::Attributes { cluster, node, attributes: attributes.clone() });
+                self.repeat_after_join(cluster, *node, |cluster, node| Input::Attributes {
+                    cluster,
+                    node,
+                    attributes: attributes.clone(),
+                });
             }
             Input::LockOut { cluster, owner } => {
                 // The owners of joining nodes are not known yet.
@@ -308,6 +312,12 @@ impl BrokerTask {
                 }
                 Output::Mint { conn, presence } => self.mint(conn, presence),
                 Output::Search { conn, request, cluster, peer } => self.search(conn, request, cluster, peer),
+                Output::EndAllocations { cluster, presence } => {
+                    self.tell_relays(&cluster, StunRequest::removed(presence));
+                }
+                Output::Unpair { cluster, presences } => {
+                    self.tell_relays(&cluster, StunRequest::unpaired(presences));
+                }
                 // Sending fails on a single server, where no control link subscribes.
                 Output::Awaited { node } => drop(self.awaited.send(node)),
                 Output::Lease(change) => self.change_lease(change),

@@ -53,6 +53,7 @@
 
 mod addons;
 mod addresses;
+mod api_scope;
 mod api_tokens;
 mod audit_chain;
 mod broker_channel;

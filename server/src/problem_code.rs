@@ -117,7 +117,7 @@ problems! {
         meaning: "The request has no token, or an unknown one.",
         causes: [
             "There is no Authorization header.",
-            "The token belongs to another server, or was replaced.",
+            "The token belongs to another server, has expired, or was replaced or revoked.",
             "A space or a line break was copied with it.",
             "The scheme is not `Bearer`.",
         ],
@@ -125,8 +125,8 @@ problems! {
     }
     Forbidden = FORBIDDEN, "forbidden" {
         meaning: "The token is valid, but does not allow this.",
-        causes: ["The viewer token was used for a change."],
-        hint: "the viewer token allows reading only; send the admin token",
+        causes: ["The viewer token was used for a change.", "The token lacks a scope, or is bound to a cluster."],
+        hint: "the viewer token allows reading only; send the admin token, or one with the scope and cluster of this request",
     }
     BadForwarded = BAD_REQUEST, "bad_forwarded" {
         meaning: "A trusted proxy gives two different client addresses, so neither is used.",
@@ -349,15 +349,30 @@ problems! {
         causes: ["--admin-token-file, --viewer-token-file or their variables are in use."],
         hint: "change the file or variable that the server gets the token from; the server replaces only tokens in its data directory",
     }
+    KnownScopedToken = CONFLICT, "known_scoped_token" {
+        meaning: "Another scoped token has this name.",
+        causes: ["The request was repeated.", "An expired token keeps its name until it is revoked."],
+        hint: "choose another name, or revoke the other token first",
+    }
+    UnknownScopedToken = NOT_FOUND, "unknown_scoped_token" {
+        meaning: "No scoped token has this name.",
+        causes: ["It was revoked already.", "Its cluster was deleted."],
+        hint: "GET /v1/scoped-tokens lists the tokens",
+    }
+    TooManyScopedTokens = CONFLICT, "too_many_scoped_tokens" {
+        meaning: "The server has 1,000 scoped tokens, which is the limit.",
+        causes: ["Expired tokens count until they are revoked."],
+        hint: "revoke the tokens that are not needed; GET /v1/scoped-tokens shows their last use",
+    }
     NoTokenBefore = NOT_FOUND, "no_token_before" {
         meaning: "There is no previous token that is still valid.",
         causes: ["It was revoked already.", "Its time is over.", "The token was never replaced."],
         hint: "GET /v1/api-tokens shows whether a replaced token is still accepted",
     }
     RelayFull = CONFLICT, "relay_full" {
-        meaning: "The relay's limit of static users or secrets is reached.",
+        meaning: "The relay's limit of static users, secrets, quotas or revocations is reached.",
         causes: ["Old ones were never removed."],
-        hint: "DELETE one of /v1/relay/users or /v1/relay/secrets that is no longer needed",
+        hint: "DELETE one of /v1/relay/users, secrets, quotas or revocations that is no longer needed",
     }
     RelayOff = CONFLICT, "relay_off" {
         meaning: "This server does not relay.",

@@ -88,7 +88,8 @@ impl Seed {
         let identity = Arc::new(Identity::load_or_make(&data)?);
         let secret = Secret::new(credential_secret(&key, &invitation.cluster_key).as_bytes());
         let secrets = secret.and_then(|secret| Secrets::new(vec![secret])).map_err(SecretsError::from)?;
-        let keys = watch::Sender::new(RelayKeys { secrets, users: Users::default() });
+        let keys =
+            watch::Sender::new(RelayKeys { secrets, users: Users::default(), restrictions: Arc::default() });
         let (turn, ends) = TurnServer::new(&config, http, sockets, &identity, keys.subscribe(), &addresses)?;
         let StunChannels { observations, requests } = ends.channels;
         let homes = Homes { key, identity, listen_addrs, addresses, requests, table: Arc::default() };

@@ -6,6 +6,7 @@ mod error;
 mod info;
 mod leader_context;
 mod links;
+mod relay_usage;
 mod reloads;
 mod sockets;
 mod start;
@@ -123,7 +124,7 @@ impl Server {
 
         let seed_identity = Arc::new(seed_identity(&config, &sockets, &decision.verdict, &data)?);
         let join_token = usable_join_token(&config, &data, &identity, &service, started).await?;
-        let (api_tokens, admin_token) = ApiTokens::establish(&config, &data)?;
+        let (api_tokens, admin_token) = ApiTokens::establish(&config, &data, &service)?;
         let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
         let keys = Keys { identity, seed_identity, api_tokens: Arc::new(api_tokens) };
 
@@ -254,6 +255,7 @@ impl Server {
         if timeout(GRACEFUL_STOP_TIMEOUT, work.wait()).await.is_err() {
             warn!("some connections did not end in time and are cut off");
         }
+        relay_usage::finish(&app).await;
         hard.cancel();
         note_stop(&app.service, &outcome).await;
         addons::close(&app).await;

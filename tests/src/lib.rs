@@ -16,10 +16,14 @@ pub mod lab;
 #[cfg(target_os = "linux")]
 pub mod networks;
 #[cfg(target_os = "linux")]
+pub mod passes;
+#[cfg(target_os = "linux")]
 pub mod poll;
 #[cfg(target_os = "linux")]
 pub mod port;
 pub mod registry;
+#[cfg(target_os = "linux")]
+mod rules;
 pub mod sim;
 #[cfg(target_os = "linux")]
 pub mod ssh;

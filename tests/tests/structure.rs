@@ -29,7 +29,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "server/src",
         &[
-            "audit_chain clock limits mux problem_code reload_handle seed_facts shell token_fault unverified_tls uplink util warning",
+            "api_scope audit_chain clock limits mux problem_code reload_handle seed_facts shell token_fault unverified_tls uplink util warning",
             "data_dir invitation metrics trusted_proxies",
             "config events store",
             "broker_channel listen programs secrets",
@@ -128,7 +128,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "api counters keepalive requests small stun synthetic testing",
             "backoff network route",
             "env",
-            "control leases nat path",
+            "control leases nat path rooms",
             "netcheck relay",
             "agent",
         ],
@@ -139,16 +139,16 @@ const CRATES: [(&str, &[&str]); 10] = [
             "api limits source",
             "hints state",
             "candidates",
-            "introduce judge",
-            "announcements clusters connection contention directory discovery guest handshake leases membership observations pairs paths \
-             refused relayed reports requests resumption returns sites tickets views wall witnesses",
+            "directory introduce judge passes",
+            "absence access announcements clusters connection contention discovery guest handshake leases listings membership observations pairs paths \
+             pacing permits refused relayed reports requests resumption returns rooms sites tickets views wall witnesses",
             "introducer",
         ],
     ),
     (
         "sdk/cluster/src",
         &[
-            "clock details reader shared",
+            "access clock details reader shared",
             "links member",
             "event",
             "messages",

@@ -86,6 +86,7 @@ fn joins_are_measured() {
     let args = JoinsArgs {
         followers: 0,
         import: false,
+        passes: false,
         nodes: 20,
         rate: 200.0,
         tls: true,
@@ -94,6 +95,8 @@ fn joins_are_measured() {
         meetpoint_arg: vec![],
         data: Some(data.path().to_owned()),
     };
+    joins::run(&args).unwrap();
+    let args = JoinsArgs { passes: true, ..args };
     joins::run(&args).unwrap();
     let none = JoinsArgs { nodes: 0, ..args };
     assert!(joins::run(&none).unwrap_err().to_string().contains("more than 0"));

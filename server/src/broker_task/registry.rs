@@ -94,9 +94,18 @@ impl BrokerTask {
     }
 
     /// Asks the registry to replace a member's pass.
-    pub(super) fn renew_pass(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId, pass: Pass) {
+    pub(super) fn renew_pass(
+        &self,
+        conn: ConnId,
+        presence: PresenceId,
+        cluster: ClusterName,
+        node: NodeId,
+        pass: Pass,
+    ) {
         let service = Arc::clone(&self.service);
-        self.ask(async move { Answer::NextPass(conn, service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await) });
+        self.ask(async move {
+            Answer::NextPass(conn, service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await)
+        });
     }
 
     /// Requests a STUN credential for a member of a cluster that became PUBLIC.
@@ -170,7 +179,10 @@ impl BrokerTask {
     fn attest(&mut self, conn: ConnId, attestation: Attestation) {
         if !attestation.is_empty() {
             let Attestation { attributes, pass } = attestation;
-            self.broker.handle(Instant::now(), Input::Attested { conn, attributes, pass: pass.map(|pass| pass.terms) });
+            self.broker.handle(
+                Instant::now(),
+                Input::Attested { conn, attributes, pass: pass.map(|pass| pass.terms) },
+            );
         }
     }
 
@@ -210,7 +222,9 @@ impl BrokerTask {
                 } else {
                     // Strangers must not learn the holder's address.
                     let is_trusted = !has_pass && self.service.rules(cluster.as_str()).is_none();
-                    let holder = (code == Code::NameTaken && is_trusted).then(|| self.holder(&cluster, &name)).flatten();
+                    let holder = (code == Code::NameTaken && is_trusted)
+                        .then(|| self.holder(&cluster, &name))
+                        .flatten();
                     Input::Refused { conn, code, detail: Some(holder.unwrap_or_else(|| error.to_string())) }
                 }
             }

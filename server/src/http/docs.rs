@@ -51,6 +51,7 @@ static CONTRACT: LazyLock<String> = LazyLock::new(super::contract);
         (name = "nodes", description = "Registered nodes, which of them are present, and the paths between them."),
         (name = "clusters", description = "Clusters and their network types."),
         (name = "join-tokens", description = "Tokens with which nodes join a cluster."),
+        (name = "access", description = "An application's users: issuers of passes, access rules and lock-outs."),
         (name = "relay", description = "TURN: credentials and allocations. Needs a server with a relay."),
         (name = "events", description = "A stream of events. `/asyncapi.yaml` describes them."),
         (name = "status", description = "The server's state (public, without addresses), reload and drain."),

@@ -236,8 +236,9 @@ impl FromRequestParts<App> for Caller {
 }
 
 /// The refusal of an unknown token.
-pub(super) const UNKNOWN: Denied =
-    Denied::Unauthorized("the token is neither the admin token nor the viewer token, nor a valid scoped token");
+pub(super) const UNKNOWN: Denied = Denied::Unauthorized(
+    "the token is neither the admin token nor the viewer token, nor a valid scoped token",
+);
 
 /// The bearer token of a request.
 pub(super) fn bearer(headers: &HeaderMap) -> Result<&str, Denied> {

@@ -12,11 +12,12 @@ use meetpoint_proto::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::App;
 use super::attributes::{self, Tag};
 use super::extract::{Admin, Body, Path, Reader, whole};
 use super::problem::{Problem, ProblemCode};
 use super::tokens::parse_id;
+use super::{App, scopes};
+use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 use crate::invitation::{Line, Lines, Shell, qr_modules};
 use crate::service::Invitation;
@@ -45,7 +46,12 @@ pub(super) struct NewInvitation {
     #[schema(max_items = 16)]
     offers: Vec<String>,
     /// The owner of the machine: at most 255 bytes.
-    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "user-42")]
+    #[schema(
+        min_length = 1,
+        max_length = 255,
+        pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$",
+        example = "user-42"
+    )]
     owner: Option<String>,
     /// The tags of the machine.
     #[serde(default)]
@@ -86,6 +92,8 @@ pub(super) struct LineView {
 pub(super) struct CreatedInvitation {
     /// The invitation's public half.
     invitation: InvitationView,
+    /// The invitation itself, for `meetpoint login --invitation`.
+    secret: String,
     /// The server's URL in the lines.
     url: String,
     /// For a machine that has the program.
@@ -158,6 +166,7 @@ fn is_offer(text: &str) -> bool {
 )]
 pub(super) async fn create(
     Admin(actor): Admin,
+    caller: VerifiedToken,
     State(app): State<App>,
     Path(cluster): Path<String>,
     headers: HeaderMap,
@@ -165,16 +174,19 @@ pub(super) async fn create(
 ) -> Result<(StatusCode, [(HeaderName, String); 1], Json<CreatedInvitation>), Problem> {
     let lifetime = body.check()?;
     let attributes = attributes::parse(body.owner.as_deref(), &body.tags)?;
+    scopes::may_attest(caller, &attributes)?;
     let cluster = app.service.cluster(&cluster)?;
     let fingerprint = app.keys.identity.fingerprint();
     let server = address::find(&app, &cluster, body.url.as_deref(), &headers, fingerprint).await?;
     let (now, cluster, url) = (UnixMs::now(), cluster.name.as_str(), server.url.clone());
-    let (invitation, secret) = app.service.invite(now, &actor, cluster, lifetime, attributes, fingerprint).await?;
+    let (invitation, secret) =
+        app.service.invite(now, &actor, cluster, lifetime, attributes, fingerprint).await?;
     let lines = Lines::new(server, &secret, cluster, body.offers);
     let location = [(LOCATION, format!("/v1/clusters/{cluster}/invitations/{}", invitation.token.id))];
     let created = CreatedInvitation {
         invitation: InvitationView::new(invitation, now),
         url,
+        secret: secret.reveal().to_owned(),
         login: lines.login().into(),
         install: lines.install(Shell::Sh).into(),
         install_powershell: lines.install(Shell::Powershell).into(),

@@ -87,10 +87,17 @@ impl NewIssuer {
         let audience = self.audience.unwrap_or_else(|| format!("meetpoint:{}", cluster.name));
         for (field, text) in [("issuer", &issuer), ("audience", &audience)] {
             if !(1..=MAX_CLAIM_LEN).contains(&text.chars().count()) || text.contains(char::is_control) {
-                return Err(format!("{field}: 1 to {MAX_CLAIM_LEN} characters, none of them a control character"));
+                return Err(format!(
+                    "{field}: 1 to {MAX_CLAIM_LEN} characters, none of them a control character"
+                ));
             }
         }
-        let url = self.jwks_url.as_deref().map(jwks::parse_url).transpose().map_err(|why| format!("jwks_url: {why}"))?;
+        let url = self
+            .jwks_url
+            .as_deref()
+            .map(jwks::parse_url)
+            .transpose()
+            .map_err(|why| format!("jwks_url: {why}"))?;
         let keys = match (&self.public_key, &self.jwks, &url) {
             (Some(pem), None, None) => keys::from_pem(pem).map_err(|why| format!("public_key: {why}"))?,
             (None, Some(set), None) => keys::from_jwks(set).map_err(|why| format!("jwks: {why}"))?,
@@ -100,12 +107,24 @@ impl NewIssuer {
         if keys.is_empty() && url.is_none() {
             return Err(keys::EXPECTED.to_owned());
         }
-        Ok(IssuerRow { cluster: cluster.id, name: name.to_owned(), issuer, audience, jwks_url: url.map(String::from), keys })
+        Ok(IssuerRow {
+            cluster: cluster.id,
+            name: name.to_owned(),
+            issuer,
+            audience,
+            jwks_url: url.map(String::from),
+            keys,
+        })
     }
 }
 
 fn views(app: &App, cluster: &Cluster) -> Vec<IssuerView> {
-    app.service.issuers().iter().filter(|issuer| issuer.row.cluster == cluster.id).map(IssuerView::from).collect()
+    app.service
+        .issuers()
+        .iter()
+        .filter(|issuer| issuer.row.cluster == cluster.id)
+        .map(IssuerView::from)
+        .collect()
 }
 
 /// Lists the issuers of passes.
@@ -115,7 +134,11 @@ fn views(app: &App, cluster: &Cluster) -> Vec<IssuerView> {
         (status = OK, body = IssuerList, description = "The issuers")
     )
 )]
-pub(super) async fn list(_: Reader, State(app): State<App>, Path(cluster): Path<String>) -> Result<Json<IssuerList>, Problem> {
+pub(super) async fn list(
+    _: Reader,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+) -> Result<Json<IssuerList>, Problem> {
     let cluster = app.service.cluster(&cluster)?;
     Ok(Json(IssuerList { items: views(&app, &cluster) }))
 }
@@ -139,7 +162,12 @@ pub(super) async fn put(
     let cluster = app.service.cluster(&cluster)?;
     let row = body.check(&cluster, &name).map_err(|detail| Problem::new(ProblemCode::Invalid, detail))?;
     app.service.put_issuer(UnixMs::now(), actor, &cluster, row).await?;
-    Ok(Json(views(&app, &cluster).into_iter().find(|view| view.name == name).ok_or(ServiceError::UnknownIssuer)?))
+    Ok(Json(
+        views(&app, &cluster)
+            .into_iter()
+            .find(|view| view.name == name)
+            .ok_or(ServiceError::UnknownIssuer)?,
+    ))
 }
 
 /// Removes an issuer, and disconnects the nodes that have its passes.

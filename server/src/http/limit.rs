@@ -157,7 +157,9 @@ pub(super) async fn rest(
 /// The principal that a request is counted for: by a valid token, else by its source address.
 fn key(app: &App, client: SocketAddr, headers: &HeaderMap) -> Key {
     let Ok(token) = bearer(headers) else { return Key::source(client.ip()) };
-    let Some(token) = app.keys.api_tokens.verify(UnixMs::now(), token) else { return Key::source(client.ip()) };
+    let Some(token) = app.keys.api_tokens.verify(UnixMs::now(), token) else {
+        return Key::source(client.ip());
+    };
     match token.holder {
         Holder::Role(Role::Admin) => Key::Admin,
         Holder::Role(Role::Viewer) => Key::Viewer,

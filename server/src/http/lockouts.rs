@@ -46,7 +46,8 @@ pub(super) async fn list(
 ) -> Result<Json<LockoutPage>, Problem> {
     let (after, limit) = page.parse::<String>()?;
     let Page { items, next } = app.service.lockouts(&cluster, &after.unwrap_or_default(), limit).await?;
-    let items = items.into_iter().map(|(owner, since_unix_ms)| LockoutView { owner, since_unix_ms }).collect();
+    let items =
+        items.into_iter().map(|(owner, since_unix_ms)| LockoutView { owner, since_unix_ms }).collect();
     Ok(Json(LockoutPage { items, next }))
 }
 

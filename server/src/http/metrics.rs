@@ -13,11 +13,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use data_encoding::BASE64;
 
-use super::App;
-use super::extract::{Denied, Reader, UNKNOWN};
+use super::extract::{Denied, Reader};
 use super::problem::{Problem, ProblemCode};
+use super::{App, scopes};
 use crate::addons;
-use crate::clock::UnixMs;
 use crate::metrics::{Format, Members, Snapshot, registry};
 
 /// The route label of requests that match no route.
@@ -35,9 +34,7 @@ impl FromRequestParts<App> for Scraper {
             return Ok(Self);
         }
         let granted = match basic_password(&parts.headers) {
-            Some(password) => {
-                app.keys.api_tokens.role_of(UnixMs::now(), &password).map(|_| Self).ok_or(UNKNOWN)
-            }
+            Some(password) => scopes::admit(app, parts, &password).await.map(|_| Self),
             None => Reader::from_request_parts(parts, app).await.map(|_| Self),
         };
         granted.map_err(ScrapeDenied)

@@ -51,6 +51,8 @@ mod revocations;
 pub(crate) mod right;
 pub(crate) mod route_groups;
 mod rules;
+mod scoped_tokens;
+mod scopes;
 mod secrets;
 mod seed_invitations;
 pub(crate) mod seed_links;
@@ -108,7 +110,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(polling::MAX_WAIT_MS as u64
 /// Concurrent requests on the `--metrics` listener.
 const MAX_SCRAPES: usize = 4;
 
-/// The contract's routes. Reading needs the viewer token, everything else the admin token. No token is needed for `health`, `status`
+/// The contract's routes. [`scopes`] says which tokens may use each. No token is needed for `health`, `status`
 /// and `seed_proof`, a seed's own registration, a cluster's signed revocations, and requests that nodes or logins sign.
 fn api() -> OpenApiRouter<App> {
     OpenApiRouter::with_openapi(docs::contract_head())
@@ -148,6 +150,8 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(api_tokens::list))
         .routes(routes!(api_tokens::replace))
         .routes(routes!(api_tokens::drop_before))
+        .routes(routes!(scoped_tokens::list, scoped_tokens::create))
+        .routes(routes!(scoped_tokens::revoke))
         .routes(routes!(events::watch))
         .routes(routes!(events::create_ticket))
         .routes(routes!(operations::reload))
@@ -174,7 +178,12 @@ fn access_api() -> OpenApiRouter<App> {
 /// The part of [`api`] about the relay.
 fn relay_api() -> OpenApiRouter<App> {
     OpenApiRouter::new()
-        .routes(routes!(relay::create_credentials))
+        .routes(routes!(relay::credentials::create))
+        .routes(routes!(relay::usage::list))
+        .routes(routes!(relay::usage::export))
+        .routes(routes!(relay::limits::list_quotas))
+        .routes(routes!(relay::limits::put_quota, relay::limits::remove_quota))
+        .routes(routes!(relay::limits::revoke, relay::limits::restore))
         .routes(routes!(relay::users::list))
         .routes(routes!(relay::users::put, relay::users::remove))
         .routes(routes!(relay::secrets::list, relay::secrets::add))
@@ -234,6 +243,7 @@ fn router(app: App) -> Router {
         .layer(TraceLayer::new_for_http().make_span_with(span))
         .layer(PropagateRequestIdLayer::x_request_id())
         .layer(header(X_CONTENT_TYPE_OPTIONS, "nosniff"))
+        .layer(from_fn(relay::credentials::allow_pages))
         .layer(header(X_FRAME_OPTIONS, "DENY"))
         .layer(header(REFERRER_POLICY, "no-referrer"))
         .layer(header(CONTENT_SECURITY_POLICY, "default-src 'none'; frame-ancestors 'none'"))

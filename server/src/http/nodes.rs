@@ -179,7 +179,12 @@ pub(super) struct NodePage {
 }
 
 impl NodeView {
-    fn new(row: NodeRow, Attestation { attributes, pass }: Attestation, activity: NodeActivity, now: UnixMs) -> Self {
+    fn new(
+        row: NodeRow,
+        Attestation { attributes, pass }: Attestation,
+        activity: NodeActivity,
+        now: UnixMs,
+    ) -> Self {
         let reachability = activity.connected.as_ref().and_then(|presence| presence.reachability);
         Self {
             id: row.id.to_string(),
@@ -360,7 +365,12 @@ pub(super) async fn rename(
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeAttributes {
     /// The owner of the node: at most 255 bytes.
-    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "user-42")]
+    #[schema(
+        min_length = 1,
+        max_length = 255,
+        pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$",
+        example = "user-42"
+    )]
     owner: Option<String>,
     /// The tags of the node.
     #[serde(default)]

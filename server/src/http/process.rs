@@ -22,6 +22,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_raft_types::ProcessResponse;
 use meetpoint_relay::{RelayHandle, TLS_HANDSHAKE};
+use meetpoint_turn::Usage;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -30,6 +31,7 @@ use tower::ServiceExt as _;
 use super::health::{self, Ready, healthz};
 use super::metrics::{is_from_here, text_response, wanted};
 use super::problem::{self, Problem, ProblemCode};
+use super::raft_group::RELAY_USAGE_PATH;
 use super::{header, probes, servers};
 use crate::metrics;
 use crate::warning::{Trouble, Troubles};
@@ -70,6 +72,7 @@ impl Process {
     pub(crate) async fn tell(&self, path: &str) -> Result<ProcessResponse, axum::Error> {
         let request = Request::get(path).body(Body::empty()).map_err(axum::Error::new)?;
         let routes = self.routes().route(TROUBLES_PATH, get(own_troubles).with_state(self.clone()));
+        let routes = routes.route(RELAY_USAGE_PATH, get(take_relay_usage).with_state(self.clone()));
         let Ok(response) = routes.oneshot(request).await;
         let media_type = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
         let (status, media_type) = (response.status().as_u16(), media_type.unwrap_or_default().to_owned());
@@ -131,6 +134,10 @@ async fn readyz(State(process): State<Process>) -> Result<Json<Ready>, Problem> 
 
 async fn own_troubles(State(process): State<Process>) -> Json<Vec<Trouble>> {
     Json(process.0.troubles.own())
+}
+
+async fn take_relay_usage(State(process): State<Process>) -> Json<Usage> {
+    Json(process.0.machines.take_usage().await)
 }
 
 async fn scrape(State(process): State<Process>, headers: HeaderMap) -> Result<Response, Problem> {

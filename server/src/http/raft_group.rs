@@ -13,6 +13,9 @@ use super::handoff::Handoff;
 use crate::addons;
 use crate::warning::Troubles;
 
+/// The path at which the leader takes the relayed bytes of another server. Clients can't request it.
+pub(crate) const RELAY_USAGE_PATH: &str = "/relay-usage";
+
 /// The other servers that share the registry, as this one knows them. Empty if it is the only server.
 #[derive(Clone, Default)]
 pub(crate) struct RaftGroup {
@@ -33,6 +36,9 @@ pub(crate) struct RaftGroup {
 /// state that took a third of this crate's build.
 pub(crate) trait Servers: Send + Sync {
     fn list(&self) -> Vec<ServerState>;
+
+    /// The ids of the other servers.
+    fn others(&self) -> Vec<u64>;
 
     /// Whether a majority confirms that this server leads. If so, its registry has every acknowledged change.
     fn confirm(&self) -> BoxFuture<'_, bool>;

@@ -30,7 +30,11 @@ pub(super) const MAX_BODY_BYTES: usize = 1 << 20;
         (status = OK, body = AccessRules, description = "The rules")
     )
 )]
-pub(super) async fn get(_: Reader, State(app): State<App>, Path(cluster): Path<String>) -> Result<Json<Document>, Problem> {
+pub(super) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+) -> Result<Json<Document>, Problem> {
     app.service.cluster(&cluster)?;
     Ok(Json(app.service.rules(&cluster).ok_or(ServiceError::NoRules)?.document().clone()))
 }
@@ -72,7 +76,11 @@ pub(super) async fn put(
         (status = NO_CONTENT, description = "Removed")
     )
 )]
-pub(super) async fn remove(Admin(actor): Admin, State(app): State<App>, Path(cluster): Path<String>) -> Result<StatusCode, Problem> {
+pub(super) async fn remove(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+) -> Result<StatusCode, Problem> {
     app.service.remove_rules(UnixMs::now(), actor, &cluster).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -122,7 +130,12 @@ pub(super) async fn explain(
     let [mut shared_rooms, of_peer] = app.broker.query(rooms).await?;
     shared_rooms.retain(|room| of_peer.contains(room));
     let Some(all) = app.service.rules(&cluster) else {
-        return Ok(Json(AccessExplanation { has_rules: false, allowed: Allowed::all().0, rules: Vec::new(), shared_rooms }));
+        return Ok(Json(AccessExplanation {
+            has_rules: false,
+            allowed: Allowed::all().0,
+            rules: Vec::new(),
+            shared_rooms,
+        }));
     };
     let share_room = !shared_rooms.is_empty();
     let view = |index: usize| {
@@ -130,7 +143,12 @@ pub(super) async fn explain(
         MatchingRule { index, name: rule.name.clone(), allow: rule.allow.0.clone() }
     };
     let rules = all.between(&from, &to, share_room).into_iter().map(view).collect();
-    Ok(Json(AccessExplanation { has_rules: true, allowed: all.allowed(&from, &to, share_room).0, rules, shared_rooms }))
+    Ok(Json(AccessExplanation {
+        has_rules: true,
+        allowed: all.allowed(&from, &to, share_room).0,
+        rules,
+        shared_rooms,
+    }))
 }
 
 /// The node with this name or id, as the rules see it.

@@ -113,7 +113,10 @@ pub(super) async fn create(
         return Err(Problem::new(ProblemCode::Invalid, "scopes: at least one"));
     }
     if body.expires_in_s.is_some_and(|seconds| !(1..=MAX_EXPIRES_IN_S).contains(&seconds)) {
-        return Err(Problem::new(ProblemCode::Invalid, format!("expires_in_s: from 1 to {MAX_EXPIRES_IN_S}")));
+        return Err(Problem::new(
+            ProblemCode::Invalid,
+            format!("expires_in_s: from 1 to {MAX_EXPIRES_IN_S}"),
+        ));
     }
     let cluster = body.cluster.as_deref().map(|name| app.service.cluster(name)).transpose()?;
     let now = UnixMs::now();

@@ -70,7 +70,11 @@ pub(super) fn may_attest(token: VerifiedToken, attributes: &Attributes) -> Resul
 }
 
 /// The cluster to which a handler must confine the token, if any. Refuses a request that has `named` another one.
-pub(super) fn confine(app: &App, token: VerifiedToken, named: Option<&str>) -> Result<Option<ClusterName>, Problem> {
+pub(super) fn confine(
+    app: &App,
+    token: VerifiedToken,
+    named: Option<&str>,
+) -> Result<Option<ClusterName>, Problem> {
     let Some(id) = token.cluster else { return Ok(None) };
     let is_own = named.is_none_or(|name| app.service.cluster(name).is_ok_and(|cluster| cluster.id == id));
     let own = app.service.cache().cluster_name(id).filter(|_| is_own);
@@ -100,7 +104,9 @@ fn lacks(token: VerifiedToken, scopes: &[ApiScope]) -> String {
 pub(super) fn describe(contract: &mut OpenApi) {
     for (path, item) in &mut contract.paths.paths {
         let PathItem { get, put, post, delete, patch, .. } = item;
-        for (method, operation) in [("GET", get), ("PUT", put), ("POST", post), ("DELETE", delete), ("PATCH", patch)] {
+        for (method, operation) in
+            [("GET", get), ("PUT", put), ("POST", post), ("DELETE", delete), ("PATCH", patch)]
+        {
             let (Some(operation), Some(group)) = (operation, find(method, path)) else { continue };
             let scopes = group.scopes.iter().map(|scope| SecurityRequirement::new(SCHEME, [scope.as_str()]));
             operation.security.get_or_insert_default().extend(scopes);

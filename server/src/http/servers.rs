@@ -29,7 +29,8 @@ use crate::store::StoreError;
 use crate::warning::Warning;
 
 /// Prefixes of the paths that read or change the registry.
-const REGISTRY_PATHS: [&str; 5] = ["/v1/audit", "/v1/clusters", "/v1/relay/", "/blocks/", "/node/peers"];
+const REGISTRY_PATHS: [&str; 6] =
+    ["/v1/audit", "/v1/scoped-tokens", "/v1/clusters", "/v1/relay/", "/blocks/", "/node/peers"];
 
 pub(super) const METRICS: &str = "/metrics";
 /// Paths about the process that the client connected to. `/healthz` is not among them: a forwarded request proves that the process is

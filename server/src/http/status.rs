@@ -149,6 +149,7 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
         .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
         .chain(app.access.proxies.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
+        .chain(app.service.issuer_warnings())
         .chain(app.stun.addresses.faults())
         .chain(super::missing_relay::warnings(app))
         .collect();

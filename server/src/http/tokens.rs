@@ -13,11 +13,13 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::query::OriginQuery;
-use super::App;
 use super::attributes::{self, Tag};
 use super::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
 use super::nodes::RemovedNodes;
 use super::problem::{Problem, ProblemCode};
+use super::{App, scopes};
+use crate::api_scope::ApiScope;
+use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 use crate::service::{MAX_LABEL_LEN, NewToken};
 use crate::store::tokens::{TokenKind, TokenRow};
@@ -58,7 +60,12 @@ pub(super) struct NewTokenBody {
     /// A new machine with this token waits until the operator approves it. Only for the scope `node`.
     approval: Option<bool>,
     /// The owner of new nodes: at most 255 bytes.
-    #[schema(min_length = 1, max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "user-42")]
+    #[schema(
+        min_length = 1,
+        max_length = 255,
+        pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$",
+        example = "user-42"
+    )]
     owner: Option<String>,
     /// The tags of new nodes.
     #[serde(default)]
@@ -226,6 +233,7 @@ pub(super) async fn list(
 )]
 pub(super) async fn create(
     Admin(actor): Admin,
+    caller: VerifiedToken,
     State(app): State<App>,
     Path(cluster): Path<String>,
     Query(OriginQuery { invitation }): Query<OriginQuery>,
@@ -234,10 +242,19 @@ pub(super) async fn create(
     let now = UnixMs::now();
     let fingerprint = app.keys.identity.fingerprint();
     let new = body.check(now, invitation.as_deref().map(parse_id).transpose()?)?;
+    if new.scope == TokenScope::Seed {
+        scopes::require(caller, ApiScope::Seeds, "scope")?;
+    }
+    scopes::may_attest(caller, &new.attributes)?;
+    if let Some(origin) = new.came_by {
+        // The new token inherits the invitation's owner and tags.
+        scopes::may_attest(caller, &app.service.attestation(&cluster, origin.as_bytes()).await?.attributes)?;
+    }
     let (row, token) = app.service.create_token(now, &actor, &cluster, new, fingerprint).await?;
     let location = [(LOCATION, format!("/v1/clusters/{cluster}/join-tokens/{}", row.id))];
     let attributes = app.service.attestation(&cluster, row.id.as_bytes()).await?.attributes;
-    let created = CreatedToken { token: TokenView::new(row, attributes, now), secret: token.reveal().to_owned() };
+    let created =
+        CreatedToken { token: TokenView::new(row, attributes, now), secret: token.reveal().to_owned() };
     Ok((StatusCode::CREATED, location, Json(created)))
 }
 

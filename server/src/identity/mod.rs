@@ -242,6 +242,12 @@ impl Identity {
         *self.public.write() = is_own.then(|| (name.to_owned(), certified));
     }
 
+    /// The host for which the server has the operator's certificate or an authority's.
+    pub(crate) fn certified_host(&self) -> Option<Host> {
+        let public = self.public.read().as_ref().map(|(name, _)| Host::Dns(name.clone()));
+        public.or_else(|| self.host().cloned())
+    }
+
     /// Sets the host by which clients reach the server.
     pub(crate) fn set_host(&self, host: Host) {
         // The host is set once, at the start.

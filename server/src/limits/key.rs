@@ -14,6 +14,8 @@ pub(crate) enum Key {
     Admin,
     /// The viewer token.
     Viewer,
+    /// A scoped token, by its digest.
+    Token([u8; 32]),
     /// A node that has signed with its key.
     Node(NodeId),
 }

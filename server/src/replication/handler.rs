@@ -76,6 +76,11 @@ impl Servers for Consensus {
         self.servers()
     }
 
+    fn others(&self) -> Vec<u64> {
+        let (_, all) = self.server_ids();
+        all.into_iter().filter(|id| *id != self.own_id()).collect()
+    }
+
     fn confirm(&self) -> BoxFuture<'_, bool> {
         self.confirm_leadership().boxed()
     }

@@ -52,6 +52,7 @@ impl Upkeep {
                 self.note_present(),
                 self.check_registry(),
                 self.refresh_issuer_keys(),
+                super::relay_usage::run(&self.app),
                 addons::upkeep(&self.app),
             )
         };

@@ -45,7 +45,11 @@ impl Service {
     }
 
     /// The attestations of the nodes or join tokens with these ids.
-    pub(crate) async fn attestations(&self, cluster: &str, ids: &[&[u8]]) -> Result<Attestations, ServiceError> {
+    pub(crate) async fn attestations(
+        &self,
+        cluster: &str,
+        ids: &[&[u8]],
+    ) -> Result<Attestations, ServiceError> {
         let cluster = self.cluster(cluster)?.id;
         Ok(self.store.timed(attestations::find_all(self.store.reads(), cluster, ids)).await?)
     }
@@ -59,7 +63,13 @@ impl Service {
     }
 
     /// Replaces a cluster's rules.
-    pub(crate) async fn put_rules(&self, now: UnixMs, actor: Actor, cluster: &str, new: Rules) -> Result<(), ServiceError> {
+    pub(crate) async fn put_rules(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        new: Rules,
+    ) -> Result<(), ServiceError> {
         let cluster = self.cluster(cluster)?;
         self.require_upgraded_servers().await?;
         let work = self.store.write(move |tx| {
@@ -76,7 +86,12 @@ impl Service {
     }
 
     /// Removes a cluster's rules, which allows everything.
-    pub(crate) async fn remove_rules(&self, now: UnixMs, actor: Actor, cluster: &str) -> Result<(), ServiceError> {
+    pub(crate) async fn remove_rules(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+    ) -> Result<(), ServiceError> {
         let cluster = self.cluster(cluster)?;
         let work = self.store.write(move |tx| {
             Box::pin(async move {
@@ -110,10 +125,13 @@ impl Service {
                 if let Some(token) = machines::own_token(tx, cluster.id, &id).await? {
                     attestations::put_token(tx, cluster.id, &token, attributes.clone()).await?;
                 }
-                let detail = json!({ "name": node.name.as_str(), "owner": attributes.owner, "tags": attributes.tags });
-                attestations::put_nodes(tx, cluster.id, &[(id, &Attestation { attributes, pass: None })]).await?;
+                let detail =
+                    json!({ "name": node.name.as_str(), "owner": attributes.owner, "tags": attributes.tags });
+                attestations::put_nodes(tx, cluster.id, &[(id, &Attestation { attributes, pass: None })])
+                    .await?;
                 tx.mark_changed(Change::Attributes(cluster.id, id));
-                record(tx, now, &actor, Action::NodeSetAttributes, &format!("{}/{id}", cluster.name), detail).await
+                record(tx, now, &actor, Action::NodeSetAttributes, &format!("{}/{id}", cluster.name), detail)
+                    .await
             })
         });
         work.await

@@ -37,7 +37,10 @@ impl AccessCache {
         let rules = document.and_then(|text| {
             let rules = serde_json::from_str(text).ok().and_then(|document| Rules::new(document).ok());
             rules.or_else(|| {
-                error!(cluster_id = cluster.0, "the stored access rules are damaged, so nothing is allowed; set them again");
+                error!(
+                    cluster_id = cluster.0,
+                    "the stored access rules are damaged, so nothing is allowed; set them again"
+                );
                 Rules::new(Document::default()).ok()
             })
         });
@@ -57,7 +60,9 @@ impl AccessCache {
         let mut sources: BTreeMap<String, Arc<Jwks>> =
             before.iter().filter_map(|issuer| issuer.row.jwks_url.clone().zip(issuer.jwks.clone())).collect();
         let issuer = |row: IssuerRow| {
-            let source = |url: String| Arc::clone(sources.entry(url).or_insert_with_key(|url| Arc::new(Jwks::new(url))));
+            let source = |url: String| {
+                Arc::clone(sources.entry(url).or_insert_with_key(|url| Arc::new(Jwks::new(url))))
+            };
             Issuer { jwks: row.jwks_url.clone().map(source), row }
         };
         *self.issuers.write() = Arc::new(rows.into_iter().map(issuer).collect());

@@ -100,7 +100,12 @@ pub(super) struct Changes {
 }
 
 impl AdmissionState {
-    pub(super) fn new(standing: Standing, holders: Vec<Holder>, tokens: Vec<TokenRow>, access: AccessRows) -> Self {
+    pub(super) fn new(
+        standing: Standing,
+        holders: Vec<Holder>,
+        tokens: Vec<TokenRow>,
+        access: AccessRows,
+    ) -> Self {
         Self {
             nodes: standing.nodes,
             max_nodes: standing.max_nodes,
@@ -142,7 +147,11 @@ impl AdmissionState {
         let attestation = self.attest(request, right, pass, now)?;
         if request.is_resumed {
             let is_unchanged = own.is_some_and(|own| own.name == request.name && own.resume.is_some());
-            return if is_unchanged { Ok(Admitted { attestation, ..Admitted::default() }) } else { Err(ServiceError::TokenRequired) };
+            return if is_unchanged {
+                Ok(Admitted { attestation, ..Admitted::default() })
+            } else {
+                Err(ServiceError::TokenRequired)
+            };
         }
         let is_new = own.is_none();
         if is_new && self.nodes >= self.max_nodes {
@@ -172,7 +181,13 @@ impl AdmissionState {
     }
 
     /// The attestation that a node joins with: that of its pass, else its registered one, else that of its join token.
-    fn attest(&self, request: &AdmitRequest, right: Right, pass: Option<&Attestation>, now: UnixMs) -> Result<Attestation, ServiceError> {
+    fn attest(
+        &self,
+        request: &AdmitRequest,
+        right: Right,
+        pass: Option<&Attestation>,
+        now: UnixMs,
+    ) -> Result<Attestation, ServiceError> {
         let AccessRows { attestations, locked_out, issuers } = &self.access;
         let attestation = match (pass, self.holders.get(&request.node), right.token()) {
             (Some(_), Some(own), _) if !own.ephemeral => {

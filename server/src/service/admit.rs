@@ -44,7 +44,11 @@ impl Service {
     ///
     /// A registered node comes back by its key, which it has proven. Others need a pass, a cluster secret or a join token; a use of the
     /// join token is counted for each new node only.
-    pub(crate) async fn admit(&self, now: UnixMs, mut request: AdmitRequest) -> Result<Admission, ServiceError> {
+    pub(crate) async fn admit(
+        &self,
+        now: UnixMs,
+        mut request: AdmitRequest,
+    ) -> Result<Admission, ServiceError> {
         if let Some(until_unix_s) = request.visitor_until_unix_s {
             return self.admit_visitor(now, &request, until_unix_s).await;
         }
@@ -55,8 +59,10 @@ impl Service {
             return self.admit_by_pass(now, cluster.id, request, &pass).await;
         }
         let request = Arc::new(request);
-        let (admitted, session_token) = self.store_member(cluster.id, cluster.open_join, now, &request).await?;
-        let admission = self.admission(now, &request.cluster, &request.presence, admitted.attestation).await?;
+        let (admitted, session_token) =
+            self.store_member(cluster.id, cluster.open_join, now, &request).await?;
+        let admission =
+            self.admission(now, &request.cluster, &request.presence, admitted.attestation).await?;
         Ok(Admission { session_token, given_name: admitted.given_name, ..admission })
     }
 
@@ -152,7 +158,13 @@ impl Service {
     ) -> Result<Admission, ServiceError> {
         let not_after_unix_s = until_unix_s.min(now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S);
         let credential = self.credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
-        Ok(Admission { not_after_unix_s: until_unix_s, credential, session_token: None, given_name: None, attestation: Attestation::default() })
+        Ok(Admission {
+            not_after_unix_s: until_unix_s,
+            credential,
+            session_token: None,
+            given_name: None,
+            attestation: Attestation::default(),
+        })
     }
 
     /// Renews the membership certificate and the resume token of a member that is present.
@@ -170,11 +182,7 @@ impl Service {
         let work = self
             .store
             .write(move |tx| Box::pin(async move { nodes::renew(tx, id, &node, expires_ms).await }));
-        if work.await? {
-            Ok(admission)
-        } else {
-            Err(ServiceError::Removed)
-        }
+        if work.await? { Ok(admission) } else { Err(ServiceError::Removed) }
     }
 
     /// A STUN credential bound to the presence, in effectively PUBLIC clusters.

@@ -130,6 +130,13 @@ actions! {
     NodeReplace = "node.replace";
     NodeForget = "node.forget";
     NodeRestore = "node.restore";
+    NodeSetAttributes = "node.set_attributes";
+    IssuerPut = "issuer.put";
+    IssuerRemove = "issuer.remove";
+    RulesPut = "rules.put";
+    RulesRemove = "rules.remove";
+    UserLock = "user.lock";
+    UserUnlock = "user.unlock";
     SessionEnd = "node_session.end";
     ClusterAdd = "cluster.add";
     ClusterChange = "cluster.change";
@@ -147,6 +154,9 @@ actions! {
     ApiTokenReplace = "api_token.replace";
     ApiTokenDrop = "api_token.drop";
     CredentialsCreate = "relay_credentials.create";
+    CredentialsRevoke = "relay_credentials.revoke";
+    CredentialsRestore = "relay_credentials.restore";
+    RelayQuotaSet = "relay_quota.set";
     RelayUserPut = "relay_user.put";
     RelayUserRemove = "relay_user.remove";
     RelaySecretAdd = "relay_secret.add";

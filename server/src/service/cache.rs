@@ -9,14 +9,16 @@ use meetpoint_broker::ClusterConfig;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork, PublicKey};
 use meetpoint_relay::RelayKeys;
-use meetpoint_turn::{Secret, Secrets, Users};
+use meetpoint_turn::{Restrictions, Secret, Secrets, Users};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 
 use super::access_cache::AccessCache;
 use super::registration::Watchers;
 use super::relay_keys;
+use super::scoped_tokens::ScopedTokens;
 use super::{Cluster, Clusters, DEFAULT_CLUSTER, Foreign, ForeignClusters, ServiceError};
+use crate::store::clusters::ClusterId;
 use crate::store::relay::SecretRow;
 
 /// Home servers that can use this server's relay. Each one's secret costs an HMAC for every forged request.
@@ -36,6 +38,7 @@ pub(crate) struct Cache {
     pub(crate) node_removed: Notify,
     /// Notified when a node was removed or renamed, or its session was ended, for its public addresses.
     pub(crate) node_changed: Notify,
+    pub(crate) scoped_tokens: Arc<ScopedTokens>,
     pub(super) watchers: Watchers,
     pub(super) access: AccessCache,
     stun: RwLock<Vec<StunServer>>,
@@ -70,10 +73,16 @@ impl Cache {
             clusters_changed: watch::Sender::new(()),
             node_removed: Notify::new(),
             node_changed: Notify::new(),
+            scoped_tokens: Arc::default(),
             watchers: Watchers::default(),
             access: AccessCache::default(),
             stun: RwLock::new(stun),
         })
+    }
+
+    /// The STUN servers that nodes are given.
+    pub(crate) fn stun_servers(&self) -> Vec<StunServer> {
+        read(&self.stun)
     }
 
     /// Replaces the STUN servers that nodes are given. The caller must also notify the broker.
@@ -89,6 +98,11 @@ impl Cache {
     /// The clusters whose home is another server.
     pub(crate) fn foreign(&self) -> ForeignClusters {
         read(&self.foreign)
+    }
+
+    /// The name of a cluster whose home is this server.
+    pub(crate) fn cluster_name(&self, id: ClusterId) -> Option<ClusterName> {
+        self.clusters().values().find(|cluster| cluster.id == id).map(|cluster| cluster.name.clone())
     }
 
     pub(super) fn set_clusters(&self, clusters: Clusters) {
@@ -148,6 +162,10 @@ impl Cache {
 
     pub(super) fn relay_users(&self) -> Users {
         self.relay_keys.borrow().users.clone()
+    }
+
+    pub(super) fn set_relay_restrictions(&self, restrictions: Restrictions) {
+        self.relay_keys.send_modify(|keys| keys.restrictions = Arc::new(restrictions));
     }
 
     pub(super) fn set_relay_users(&self, users: Users) {

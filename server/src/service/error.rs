@@ -167,6 +167,12 @@ pub(crate) enum ServiceError {
     CredentialFile(#[from] SecretsError),
     #[error("the token comes from the server's start; write the file of {0} and send the server SIGHUP")]
     GivenToken(&'static str),
+    #[error("a scoped token of that name exists")]
+    KnownScopedToken,
+    #[error("no scoped token of that name")]
+    UnknownScopedToken,
+    #[error("the limit of scoped tokens is reached")]
+    TooManyScopedTokens,
     #[error("no replaced token is accepted")]
     NoTokenBefore,
     #[error("the token's file: {0}")]
@@ -264,6 +270,9 @@ impl ServiceError {
             Self::RelayUser(_) => (P::Invalid, None),
             Self::RelaySecret(_) => (P::Invalid, None),
             Self::GivenToken(_) => (P::GivenToken, None),
+            Self::KnownScopedToken => (P::KnownScopedToken, None),
+            Self::UnknownScopedToken => (P::UnknownScopedToken, None),
+            Self::TooManyScopedTokens => (P::TooManyScopedTokens, None),
             Self::NoTokenBefore => (P::NoTokenBefore, None),
             Self::BackupRuns => (P::BackupRuns, None),
             Self::MissingFeature(_) => (P::Storage, None),

@@ -24,13 +24,25 @@ impl Service {
     pub(crate) fn issuer_warnings(&self) -> Vec<Warning> {
         let issuers = self.issuers();
         let is_open = |cluster: &&Arc<Cluster>| {
-            self.cache.access.rules(cluster.id).is_none() && issuers.iter().any(|issuer| issuer.row.cluster == cluster.id)
+            self.cache.access.rules(cluster.id).is_none()
+                && issuers.iter().any(|issuer| issuer.row.cluster == cluster.id)
         };
-        self.cache.clusters().values().filter(is_open).map(|cluster| Warning::IssuerWithoutRules(cluster.name.clone())).collect()
+        self.cache
+            .clusters()
+            .values()
+            .filter(is_open)
+            .map(|cluster| Warning::IssuerWithoutRules(cluster.name.clone()))
+            .collect()
     }
 
     /// Adds or replaces an issuer. Its nodes stay until their passes end.
-    pub(crate) async fn put_issuer(&self, now: UnixMs, actor: Actor, cluster: &Cluster, row: IssuerRow) -> Result<(), ServiceError> {
+    pub(crate) async fn put_issuer(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &Cluster,
+        row: IssuerRow,
+    ) -> Result<(), ServiceError> {
         self.require_upgraded_servers().await?;
         let target = format!("{}/{}", cluster.name, row.name);
         let work = self.store.write(move |tx| {
@@ -53,7 +65,13 @@ impl Service {
     }
 
     /// Removes an issuer, and the nodes that have joined by its passes.
-    pub(crate) async fn remove_issuer(&self, now: UnixMs, actor: Actor, cluster: &str, name: String) -> Result<(), ServiceError> {
+    pub(crate) async fn remove_issuer(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        name: String,
+    ) -> Result<(), ServiceError> {
         let cluster = self.cluster(cluster)?;
         let work = self.store.write(move |tx| {
             Box::pin(async move {

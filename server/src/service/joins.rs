@@ -179,7 +179,9 @@ pub(super) async fn admit(
             Some(error) => Err(error.clone().into()),
             None => check_own_name(tx, cluster, &registered, request, *right).await,
         };
-        outcomes.push(checked.and_then(|()| registered.judge(number, request, *right, pass.as_ref(), *resume, *now)));
+        outcomes.push(
+            checked.and_then(|()| registered.judge(number, request, *right, pass.as_ref(), *resume, *now)),
+        );
     }
     write(tx, cluster, applicants, registered.changes()).await?;
     Ok(outcomes)
@@ -235,7 +237,8 @@ async fn look_up_access(
     let attestations = attestations::find_all(&mut *tx, cluster, &ids).await?;
     let passes: Vec<&Attestation> = applicants.iter().filter_map(|join| join.pass.as_ref()).collect();
     let issuers = if passes.is_empty() { Vec::new() } else { issuers::names(tx, cluster).await? };
-    let owners: Vec<String> = attestations.values().chain(passes).filter_map(|known| known.attributes.owner.clone()).collect();
+    let owners: Vec<String> =
+        attestations.values().chain(passes).filter_map(|known| known.attributes.owner.clone()).collect();
     let locked_out = lockouts::among(tx, cluster, &owners).await?;
     Ok(AccessRows { attestations, locked_out, issuers })
 }
@@ -263,8 +266,11 @@ async fn write(
     if !joins.is_empty() {
         nodes::join(tx, cluster, &joins).await?;
     }
-    let mut attested: Vec<_> =
-        changes.joined.iter().map(|(number, admitted)| (applicants[*number].request.node, &admitted.attestation)).collect();
+    let mut attested: Vec<_> = changes
+        .joined
+        .iter()
+        .map(|(number, admitted)| (applicants[*number].request.node, &admitted.attestation))
+        .collect();
     attested.retain(|(_, attestation)| !attestation.is_empty());
     if !attested.is_empty() {
         attestations::put_nodes(tx, cluster, &attested).await?;

@@ -19,13 +19,24 @@ const MAX_LOCKOUTS: i64 = 100_000;
 
 impl Service {
     /// At most `limit` owners above `after`, each with the time of the lock-out.
-    pub(crate) async fn lockouts(&self, cluster: &str, after: &str, limit: u32) -> Result<Page<(String, i64)>, ServiceError> {
+    pub(crate) async fn lockouts(
+        &self,
+        cluster: &str,
+        after: &str,
+        limit: u32,
+    ) -> Result<Page<(String, i64)>, ServiceError> {
         let cluster = self.cluster(cluster)?.id;
         Ok(self.store.timed(lockouts::page(self.store.reads(), cluster, after, limit)).await?)
     }
 
     /// Locks an owner out. If this fails midway, calling it again does the rest.
-    pub(crate) async fn lock_out(&self, now: UnixMs, actor: Actor, cluster: &str, owner: String) -> Result<(), ServiceError> {
+    pub(crate) async fn lock_out(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        owner: String,
+    ) -> Result<(), ServiceError> {
         let cluster = self.cluster(cluster)?;
         self.require_upgraded_servers().await?;
         let user = format!("{}/{owner}", cluster.name);
@@ -46,22 +57,35 @@ impl Service {
     }
 
     /// Lifts a lock-out.
-    pub(crate) async fn unlock(&self, now: UnixMs, actor: Actor, cluster: &str, owner: String) -> Result<(), ServiceError> {
+    pub(crate) async fn unlock(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        owner: String,
+    ) -> Result<(), ServiceError> {
         let cluster = self.cluster(cluster)?;
         let work = self.store.write(move |tx| {
             Box::pin(async move {
                 if !lockouts::delete(tx, cluster.id, &owner).await? {
                     return Err(ServiceError::UnknownLockout);
                 }
-                record(tx, now, &actor, Action::UserUnlock, &format!("{}/{owner}", cluster.name), json!({})).await
+                record(tx, now, &actor, Action::UserUnlock, &format!("{}/{owner}", cluster.name), json!({}))
+                    .await
             })
         });
         work.await
     }
 
     /// A node's attestation. Fails if its owner is locked out, or its pass has ended.
-    pub(super) async fn attestation_in_force(&self, now: UnixMs, cluster: ClusterId, node: &NodeId) -> Result<Attestation, ServiceError> {
-        let attestation = self.store.timed(attestations::find(self.store.reads(), cluster, node.as_bytes())).await?;
+    pub(super) async fn attestation_in_force(
+        &self,
+        now: UnixMs,
+        cluster: ClusterId,
+        node: &NodeId,
+    ) -> Result<Attestation, ServiceError> {
+        let attestation =
+            self.store.timed(attestations::find(self.store.reads(), cluster, node.as_bytes())).await?;
         check_owner(self.store.reads(), cluster, &attestation.attributes).await?;
         check_end(now, attestation.until_unix_s())?;
         Ok(attestation)
@@ -69,7 +93,11 @@ impl Service {
 }
 
 /// Refuses an owner who is locked out.
-pub(super) async fn check_owner(db: impl SqliteExecutor<'_>, cluster: ClusterId, attributes: &Attributes) -> Result<(), ServiceError> {
+pub(super) async fn check_owner(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    attributes: &Attributes,
+) -> Result<(), ServiceError> {
     let locked = lockouts::among(db, cluster, attributes.owner.as_slice()).await?;
     if locked.is_empty() { Ok(()) } else { Err(ServiceError::LockedOut) }
 }

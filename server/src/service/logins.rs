@@ -118,6 +118,14 @@ async fn exchange(
     pending::delete(tx, cluster.id, &id).await?;
     tokens::count_uses(tx, cluster.id, &shown.id, 1).await?;
     let own = NewToken { came_by: Some(shown.id), ..NewToken::unlimited(request.machine.as_str()) };
-    super::tokens::add(tx, now, &actor, cluster, &own.row(now, request.own_token, request.own_key), Attributes::default()).await?;
+    super::tokens::add(
+        tx,
+        now,
+        &actor,
+        cluster,
+        &own.row(now, request.own_token, request.own_key),
+        Attributes::default(),
+    )
+    .await?;
     Ok(true)
 }

@@ -34,8 +34,10 @@ mod registration;
 mod registry;
 mod relay;
 pub(crate) mod relay_keys;
+mod relay_usage;
 mod rename;
 mod revocations;
+pub(crate) mod scoped_tokens;
 mod seeds;
 mod token_keys;
 mod tokens;
@@ -171,7 +173,9 @@ impl Service {
                     Change::ForeignClusters,
                     Change::RelayUsers,
                     Change::RelaySecrets,
+                    Change::RelayRestrictions,
                     Change::Revocations(now.0 / 1000),
+                    Change::ScopedTokens,
                     Change::Leases,
                     Change::Rules(None),
                     Change::Issuers,

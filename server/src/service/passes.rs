@@ -52,7 +52,8 @@ impl Service {
         let Verified { issuer, claims, .. } = self.verify(now, Some(cluster), &pass.0).await?;
         let pass = Some(claims.attestation(request.node, issuer)?);
         let name = claims.node_name(request.node)?;
-        let mut request = AdmitRequest { name, ephemeral: true, renamable: false, name_holder: None, ..request };
+        let mut request =
+            AdmitRequest { name, ephemeral: true, renamable: false, name_holder: None, ..request };
         if claims.name.is_some() {
             request.name_holder = self.name_holder(&request).await?;
         }
@@ -61,7 +62,8 @@ impl Service {
         let resume = Resume { hash: random::bytes()?, expires_ms: now.0.saturating_add(RESUME_LIFETIME_MS) };
         let applicant = Applicant { request: Arc::clone(&request), right: Right::Pass, pass, resume, now };
         let admitted = self.join_or_wait(cluster, applicant).await?;
-        let admission = self.admission(now, &request.cluster, &request.presence, admitted.attestation).await?;
+        let admission =
+            self.admission(now, &request.cluster, &request.presence, admitted.attestation).await?;
         Ok(Admission { given_name: Some(request.name.clone()), ..admission })
     }
 
@@ -97,16 +99,28 @@ impl Service {
     pub(crate) async fn verify_relay_pass(&self, now: UnixMs, pass: &str) -> Result<RelayPass, ServiceError> {
         let Verified { cluster, claims, .. } = self.verify(now, None, pass).await?;
         if claims.node.is_some() || claims.relay != Some(true) {
-            return Err(bad("a pass for relay credentials needs the claim `relay` with the value true, and no claim `node`"));
+            return Err(bad(
+                "a pass for relay credentials needs the claim `relay` with the value true, and no claim `node`",
+            ));
         }
         check_owner(self.store.reads(), cluster, &claims.attributes()?).await?;
         let clusters = self.cache.clusters();
-        let cluster = clusters.values().find(|known| known.id == cluster).ok_or(ServiceError::UnknownCluster)?;
-        Ok(RelayPass { cluster: cluster.name.clone(), until_unix_s: claims.until_unix_s(), owner: claims.sub })
+        let cluster =
+            clusters.values().find(|known| known.id == cluster).ok_or(ServiceError::UnknownCluster)?;
+        Ok(RelayPass {
+            cluster: cluster.name.clone(),
+            until_unix_s: claims.until_unix_s(),
+            owner: claims.sub,
+        })
     }
 
     /// Verifies a pass for one cluster, or for any.
-    async fn verify(&self, now: UnixMs, cluster: Option<ClusterId>, text: &str) -> Result<Verified, ServiceError> {
+    async fn verify(
+        &self,
+        now: UnixMs,
+        cluster: Option<ClusterId>,
+        text: &str,
+    ) -> Result<Verified, ServiceError> {
         let pass = Unverified::parse(text)?;
         let known = self.issuers();
         let issuer = pass.issuer(&known, cluster)?;
@@ -116,7 +130,9 @@ impl Service {
             is_signed = pass.is_signed_by(&pass.issuer(&self.issuers(), Some(issuer.row.cluster))?.row.keys);
         }
         if !is_signed {
-            return Err(bad("none of the issuer's keys has signed it; compare key, `kid` and `alg` with `meetpoint issuers list`"));
+            return Err(bad(
+                "none of the issuer's keys has signed it; compare key, `kid` and `alg` with `meetpoint issuers list`",
+            ));
         }
         pass.claims.check_times(now)?;
         Ok(Verified { cluster: issuer.row.cluster, issuer: issuer.row.name.clone(), claims: pass.claims })
@@ -124,10 +140,17 @@ impl Service {
 }
 
 /// Stores a node's next pass. Returns whether it has other tags.
-async fn replace_pass(tx: &mut Tx, cluster: ClusterId, node: NodeId, next: Attestation) -> Result<bool, ServiceError> {
+async fn replace_pass(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    node: NodeId,
+    next: Attestation,
+) -> Result<bool, ServiceError> {
     let before = attestations::find(&mut **tx, cluster, node.as_bytes()).await?;
     if before.pass.is_none() || before.attributes.owner != next.attributes.owner {
-        return Err(bad("the node has not joined by a pass with this `sub`; start it again for another user"));
+        return Err(bad(
+            "the node has not joined by a pass with this `sub`; start it again for another user",
+        ));
     }
     check_owner(&mut **tx, cluster, &next.attributes).await?;
     check_issuer(&next, &issuers::names(tx, cluster).await?)?;

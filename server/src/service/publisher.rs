@@ -78,6 +78,7 @@ impl Publisher {
                 list.retain(|known| **known.name() != *name);
                 list.extend(row.as_ref().and_then(user));
             }),
+            Rows::RelayRestrictions(restrictions) => self.cache.set_relay_restrictions(restrictions),
             Rows::RelaySecrets(rows) => self.relay_secrets(rows).await,
             Rows::Revocations(rows) => self.revocations(&rows).await,
             Rows::SessionEnd(cluster, node) => {
@@ -99,8 +100,13 @@ impl Publisher {
             Rows::Attributes(id, node, attributes) => {
                 self.access_changed(id, |cluster| Input::Attributes { cluster, node, attributes }).await;
             }
-            Rows::LockOut(id, owner) => self.access_changed(id, |cluster| Input::LockOut { cluster, owner }).await,
-            Rows::PassEnd(id, node) => self.access_changed(id, |cluster| Input::EndPass { cluster, node }).await,
+            Rows::LockOut(id, owner) => {
+                self.access_changed(id, |cluster| Input::LockOut { cluster, owner }).await
+            }
+            Rows::PassEnd(id, node) => {
+                self.access_changed(id, |cluster| Input::EndPass { cluster, node }).await
+            }
+            Rows::ScopedTokens(rows) => self.cache.scoped_tokens.set(rows),
             Rows::Leases(rows) => {
                 let holder = |(cluster, name, holder)| {
                     Some(Input::Lease { cluster: self.cluster(cluster)?, name, holder })
@@ -134,7 +140,7 @@ impl Publisher {
     }
 
     fn cluster(&self, id: ClusterId) -> Option<ClusterName> {
-        self.cache.clusters().values().find(|cluster| cluster.id == id).map(|cluster| cluster.name.clone())
+        self.cache.cluster_name(id)
     }
 
     fn clusters(&self, rows: Vec<(ClusterRow, Vec<SeedRow>)>) {
@@ -233,7 +239,8 @@ impl Publisher {
         };
         let changed = now.values().filter(is_new).cloned().map(Input::Cluster);
         let gone = gone.into_iter().map(|cluster| Input::ClusterGone { cluster });
-        let inputs = gone.chain(changed).chain(now.values().filter_map(|config| self.initial_rules(config))).collect();
+        let inputs =
+            gone.chain(changed).chain(now.values().filter_map(|config| self.initial_rules(config))).collect();
         self.served = now;
         self.tell_broker(inputs).await;
     }

@@ -57,10 +57,16 @@ impl Service {
     }
 
     /// Like [`Self::machine`], with the time that is left of the node's pass.
-    async fn machine_until(&self, cluster: ClusterId, id: NodeId) -> Result<Option<(Machine, Duration)>, ServiceError> {
+    async fn machine_until(
+        &self,
+        cluster: ClusterId,
+        id: NodeId,
+    ) -> Result<Option<(Machine, Duration)>, ServiceError> {
         let now = UnixMs::now();
         let left = match self.attestation_in_force(now, cluster, &id).await {
-            Ok(attestation) => Duration::from_secs(attestation.until_unix_s().saturating_sub(now.unsigned() / 1000)),
+            Ok(attestation) => {
+                Duration::from_secs(attestation.until_unix_s().saturating_sub(now.unsigned() / 1000))
+            }
             Err(ServiceError::LockedOut | ServiceError::PassExpired { .. }) => return Ok(None),
             Err(error) => return Err(error),
         };
@@ -81,7 +87,9 @@ impl Service {
             // Created before the registry is read, so that no change is missed.
             let changed = changes.notified();
             match self.machine_until(node.cluster, node.id).await {
-                Ok(Some((now, left))) if now.name == node.name => tokio::time::timeout(left, changed).await.unwrap_or_default(),
+                Ok(Some((now, left))) if now.name == node.name => {
+                    tokio::time::timeout(left, changed).await.unwrap_or_default()
+                }
                 Ok(_) => return,
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }

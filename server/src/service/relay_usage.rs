@@ -51,7 +51,8 @@ impl Service {
 
     /// Drops old days, and the revocations whose credentials have all expired.
     pub(crate) async fn prune_relay_usage(&self, now: UnixMs) -> Result<(), ServiceError> {
-        let first_day = relay_usage::first_day(self.store.reads(), now.minus(RETENTION).0 / 1000, MAX_ROWS).await?;
+        let first_day =
+            relay_usage::first_day(self.store.reads(), now.minus(RETENTION).0 / 1000, MAX_ROWS).await?;
         let revoked = now.minus(Duration::from_secs(MAX_LIFETIME_S));
         loop {
             let first_day = first_day.clone();
@@ -68,7 +69,11 @@ impl Service {
     }
 
     /// At most `limit` users above `after`, each with its bytes per day.
-    pub(crate) async fn relay_quotas(&self, after: &str, limit: u32) -> Result<Page<(String, i64)>, ServiceError> {
+    pub(crate) async fn relay_quotas(
+        &self,
+        after: &str,
+        limit: u32,
+    ) -> Result<Page<(String, i64)>, ServiceError> {
         Ok(self.store.timed(relay_limits::page_quotas(self.store.reads(), after, limit)).await?)
     }
 
@@ -96,7 +101,12 @@ impl Service {
     }
 
     /// Revokes the time-limited credentials that a user has now, and ends their allocations on all servers.
-    pub(crate) async fn revoke_relay_user(&self, now: UnixMs, actor: &Actor, user: &str) -> Result<(), ServiceError> {
+    pub(crate) async fn revoke_relay_user(
+        &self,
+        now: UnixMs,
+        actor: &Actor,
+        user: &str,
+    ) -> Result<(), ServiceError> {
         self.require_upgraded_servers().await?;
         let actor = *actor;
         let user = user.to_owned();
@@ -111,7 +121,12 @@ impl Service {
     }
 
     /// Accepts a user's revoked credentials again.
-    pub(crate) async fn restore_relay_user(&self, now: UnixMs, actor: &Actor, user: String) -> Result<(), ServiceError> {
+    pub(crate) async fn restore_relay_user(
+        &self,
+        now: UnixMs,
+        actor: &Actor,
+        user: String,
+    ) -> Result<(), ServiceError> {
         let actor = *actor;
         let stored = self.store.write(move |tx| {
             Box::pin(async move {

@@ -105,7 +105,8 @@ impl Service {
     /// Notes the use of the token with this digest, if it is a scoped one. The request does not wait for the commit.
     pub(crate) fn note_scoped_token_use(&self, now: UnixMs, digest: [u8; 32]) {
         if self.cache.scoped_tokens.touch(now, &digest) && !self.is_leaderless {
-            self.store.post::<(), StoreError, _>(move |tx| Box::pin(scoped_tokens::note_use(tx, digest, now.0)));
+            self.store
+                .post::<(), StoreError, _>(move |tx| Box::pin(scoped_tokens::note_use(tx, digest, now.0)));
         }
     }
 }

@@ -3,6 +3,7 @@
 mod approval;
 mod passes;
 mod registered;
+mod relay_days;
 mod relay_secrets;
 mod rename;
 mod rights;

@@ -76,14 +76,19 @@ pub(crate) async fn find_all(
             NodeId::LEN => ("node_attestations.attestation", "node_id"),
             _ => ("token_attestations.attestation", "token_id"),
         };
-        let parsed = json::<Attestation>(column, &text).map_err(|unparsed| unparsed.in_row(with_id(key, &id)));
+        let parsed =
+            json::<Attestation>(column, &text).map_err(|unparsed| unparsed.in_row(with_id(key, &id)));
         (id, parsed)
     };
     Ok(Attestations(rows.into_iter().map(parse).collect()))
 }
 
 /// The attestation of one node or join token.
-pub(crate) async fn find(db: impl SqliteExecutor<'_>, cluster: ClusterId, id: &[u8]) -> Result<Attestation, StoreError> {
+pub(crate) async fn find(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    id: &[u8],
+) -> Result<Attestation, StoreError> {
     find_all(db, cluster, &[id]).await?.of(id)
 }
 
@@ -97,7 +102,8 @@ pub(crate) async fn put_nodes(
                SELECT ?1, unhex(value ->> 0), value ->> 1 FROM jsonb_each(?2) WHERE true ORDER BY key
                ON CONFLICT (cluster_id, node_id) DO UPDATE SET attestation = excluded.attestation
                WHERE attestation <> excluded.attestation";
-    let rows = text_of(&rows.iter().map(|(id, row)| (HEXLOWER.encode(id.as_bytes()), row)).collect::<Vec<_>>())?;
+    let rows =
+        text_of(&rows.iter().map(|(id, row)| (HEXLOWER.encode(id.as_bytes()), row)).collect::<Vec<_>>())?;
     sqlx::query(sql).bind(cluster.0).bind(rows).execute(db).await?;
     Ok(())
 }
@@ -117,7 +123,11 @@ pub(crate) async fn put_token(
 }
 
 /// The nodes of an owner. This scans the cluster's rows, because an index would slow down every join.
-pub(crate) async fn nodes_of(db: &mut SqliteConnection, cluster: ClusterId, owner: &str) -> Result<Vec<NodeId>, StoreError> {
+pub(crate) async fn nodes_of(
+    db: &mut SqliteConnection,
+    cluster: ClusterId,
+    owner: &str,
+) -> Result<Vec<NodeId>, StoreError> {
     let sql = "SELECT node_id FROM node_attestations
                WHERE cluster_id = ? AND json_valid(attestation) AND attestation ->> '$.attributes.owner' = ?";
     let ids: Vec<Vec<u8>> = sqlx::query_scalar(sql).bind(cluster.0).bind(owner).fetch_all(db).await?;

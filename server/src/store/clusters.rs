@@ -111,6 +111,7 @@ pub(crate) async fn set_limits(
 /// Removes a cluster with its seeds, tokens and secrets.
 pub(crate) async fn delete(tx: &mut Tx, cluster: ClusterId) -> Result<(), StoreError> {
     sqlx::query!("DELETE FROM clusters WHERE id = ?", cluster.0).execute(&mut **tx).await?;
+    tx.mark_changed(Change::ScopedTokens);
     tx.mark_changed(Change::Clusters);
     tx.mark_changed(Change::Rules(Some(cluster)));
     tx.mark_changed(Change::Issuers);

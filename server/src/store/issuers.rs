@@ -37,7 +37,14 @@ impl TryFrom<Raw> for IssuerRow {
     type Error = Unparsed;
 
     fn try_from((cluster, name, issuer, audience, jwks_url, keys): Raw) -> Result<Self, Unparsed> {
-        Ok(Self { cluster: ClusterId(cluster), name, issuer, audience, jwks_url, keys: json("issuers.public_keys", &keys)? })
+        Ok(Self {
+            cluster: ClusterId(cluster),
+            name,
+            issuer,
+            audience,
+            jwks_url,
+            keys: json("issuers.public_keys", &keys)?,
+        })
     }
 }
 
@@ -50,7 +57,10 @@ pub(crate) async fn all(db: &mut SqliteConnection) -> Result<Vec<IssuerRow>, Sto
 
 /// The names of a cluster's issuers.
 pub(crate) async fn names(db: &mut SqliteConnection, cluster: ClusterId) -> Result<Vec<String>, StoreError> {
-    Ok(sqlx::query_scalar("SELECT name FROM issuers WHERE cluster_id = ?").bind(cluster.0).fetch_all(db).await?)
+    Ok(sqlx::query_scalar("SELECT name FROM issuers WHERE cluster_id = ?")
+        .bind(cluster.0)
+        .fetch_all(db)
+        .await?)
 }
 
 /// Adds or replaces an issuer. Fetched keys stay if the address is the same.
@@ -69,7 +79,11 @@ pub(crate) async fn put(tx: &mut Tx, row: &IssuerRow) -> Result<(), StoreError> 
 /// Stores the keys that were fetched from an address, for the issuers that still have that address.
 pub(crate) async fn set_fetched(tx: &mut Tx, jwks_url: &str, keys: &[IssuerKey]) -> Result<(), StoreError> {
     let keys = text_of(&keys)?;
-    sqlx::query("UPDATE issuers SET public_keys = ? WHERE jwks_url = ?").bind(keys).bind(jwks_url).execute(&mut **tx).await?;
+    sqlx::query("UPDATE issuers SET public_keys = ? WHERE jwks_url = ?")
+        .bind(keys)
+        .bind(jwks_url)
+        .execute(&mut **tx)
+        .await?;
     tx.mark_changed(Change::Issuers);
     Ok(())
 }

@@ -8,7 +8,11 @@ use super::{Change, StoreError, Tx, attestations};
 use crate::util::page::Page;
 
 /// Those of these owners who are locked out.
-pub(crate) async fn among(db: impl SqliteExecutor<'_>, cluster: ClusterId, owners: &[String]) -> Result<Vec<String>, StoreError> {
+pub(crate) async fn among(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    owners: &[String],
+) -> Result<Vec<String>, StoreError> {
     if owners.is_empty() {
         return Ok(Vec::new());
     }
@@ -24,17 +28,27 @@ pub(crate) async fn page(
     after: &str,
     limit: u32,
 ) -> Result<Page<(String, i64)>, StoreError> {
-    let sql = "SELECT owner, since_ms FROM lockouts WHERE cluster_id = ? AND owner > ? ORDER BY owner LIMIT ?";
-    let rows: Vec<(String, i64)> = sqlx::query_as(sql).bind(cluster.0).bind(after).bind(limit + 1).fetch_all(db).await?;
+    let sql =
+        "SELECT owner, since_ms FROM lockouts WHERE cluster_id = ? AND owner > ? ORDER BY owner LIMIT ?";
+    let rows: Vec<(String, i64)> =
+        sqlx::query_as(sql).bind(cluster.0).bind(after).bind(limit + 1).fetch_all(db).await?;
     Ok(Page::of(rows, limit, |(owner, _)| owner.clone()))
 }
 
 pub(crate) async fn count(db: &mut SqliteConnection, cluster: ClusterId) -> Result<i64, StoreError> {
-    Ok(sqlx::query_scalar("SELECT count(*) FROM lockouts WHERE cluster_id = ?").bind(cluster.0).fetch_one(db).await?)
+    Ok(sqlx::query_scalar("SELECT count(*) FROM lockouts WHERE cluster_id = ?")
+        .bind(cluster.0)
+        .fetch_one(db)
+        .await?)
 }
 
 /// Locks an owner out. False if the owner was locked out already.
-pub(crate) async fn insert(tx: &mut Tx, cluster: ClusterId, owner: &str, now_ms: i64) -> Result<bool, StoreError> {
+pub(crate) async fn insert(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    owner: &str,
+    now_ms: i64,
+) -> Result<bool, StoreError> {
     let sql = "INSERT INTO lockouts (cluster_id, owner, since_ms) VALUES (?, ?, ?) ON CONFLICT DO NOTHING";
     let done = sqlx::query(sql).bind(cluster.0).bind(owner).bind(now_ms).execute(&mut **tx).await?;
     for node in attestations::nodes_of(tx, cluster, owner).await? {
@@ -45,7 +59,11 @@ pub(crate) async fn insert(tx: &mut Tx, cluster: ClusterId, owner: &str, now_ms:
 }
 
 /// Lifts a lock-out. False if there is none.
-pub(crate) async fn delete(db: &mut SqliteConnection, cluster: ClusterId, owner: &str) -> Result<bool, StoreError> {
+pub(crate) async fn delete(
+    db: &mut SqliteConnection,
+    cluster: ClusterId,
+    owner: &str,
+) -> Result<bool, StoreError> {
     let sql = "DELETE FROM lockouts WHERE cluster_id = ? AND owner = ?";
     Ok(sqlx::query(sql).bind(cluster.0).bind(owner).execute(db).await?.rows_affected() > 0)
 }

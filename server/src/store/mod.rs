@@ -21,9 +21,12 @@ pub(crate) mod nodes;
 pub(crate) mod older_schema;
 pub(crate) mod pending;
 pub(crate) mod relay;
+pub(crate) mod relay_limits;
+pub(crate) mod relay_usage;
 pub(crate) mod replica;
 pub(crate) mod revocations;
 pub(crate) mod rules;
+pub(crate) mod scoped_tokens;
 pub(crate) mod seeds;
 mod space;
 #[cfg(test)]

@@ -62,7 +62,12 @@ pub(crate) async fn page_quotas(
 }
 
 /// Sets or removes a quota, and compares it with the bytes of the day.
-pub(crate) async fn set_quota(tx: &mut Tx, now_s: i64, user: &str, bytes: Option<i64>) -> Result<(), StoreError> {
+pub(crate) async fn set_quota(
+    tx: &mut Tx,
+    now_s: i64,
+    user: &str,
+    bytes: Option<i64>,
+) -> Result<(), StoreError> {
     sqlx::query("DELETE FROM relay_quotas WHERE user = ?").bind(user).execute(&mut **tx).await?;
     if let Some(bytes) = bytes {
         let sql = "INSERT INTO relay_quotas (user, bytes_per_day) VALUES (?, ?)";
@@ -97,14 +102,16 @@ pub(crate) async fn revoke(tx: &mut Tx, user: &str, now_ms: i64) -> Result<(), S
 
 /// Deletes a user's revocation, if there is one.
 pub(crate) async fn restore(tx: &mut Tx, user: &str) -> Result<(), StoreError> {
-    let done = sqlx::query("DELETE FROM relay_revocations WHERE user = ?").bind(user).execute(&mut **tx).await?;
+    let done =
+        sqlx::query("DELETE FROM relay_revocations WHERE user = ?").bind(user).execute(&mut **tx).await?;
     mark(tx, &done);
     Ok(())
 }
 
 /// Deletes the exhaustions that have ended, and the revocations from before `revoked_ms`.
 pub(crate) async fn delete_ended(tx: &mut Tx, now_s: i64, revoked_ms: i64) -> Result<(), StoreError> {
-    let done = sqlx::query("DELETE FROM relay_exhausted WHERE until_s <= ?").bind(now_s).execute(&mut **tx).await?;
+    let done =
+        sqlx::query("DELETE FROM relay_exhausted WHERE until_s <= ?").bind(now_s).execute(&mut **tx).await?;
     mark(tx, &done);
     let sql = "DELETE FROM relay_revocations WHERE revoked_ms < ?";
     let done = sqlx::query(sql).bind(revoked_ms).execute(&mut **tx).await?;

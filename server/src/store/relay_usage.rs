@@ -44,7 +44,11 @@ pub(crate) async fn page(
 }
 
 /// The day of `since_s`, or the day that the newest `rows` rows reach back to, whichever is later.
-pub(crate) async fn first_day(db: impl SqliteExecutor<'_>, since_s: i64, rows: u32) -> Result<String, StoreError> {
+pub(crate) async fn first_day(
+    db: impl SqliteExecutor<'_>,
+    since_s: i64,
+    rows: u32,
+) -> Result<String, StoreError> {
     let sql = "SELECT max(date(?, 'unixepoch'), coalesce((SELECT day FROM relayed_bytes ORDER BY day DESC LIMIT 1 OFFSET ?), ''))";
     Ok(sqlx::query_scalar(sql).bind(since_s).bind(rows).fetch_one(db).await?)
 }

@@ -40,7 +40,8 @@ impl TryFrom<Raw> for ScopedTokenRow {
 
 /// All tokens, also expired ones.
 pub(crate) async fn all(db: &mut SqliteConnection) -> Result<Vec<ScopedTokenRow>, StoreError> {
-    let sql = "SELECT name, digest, scopes, cluster_id, created_ms, expires_ms, last_used_ms FROM scoped_tokens";
+    let sql =
+        "SELECT name, digest, scopes, cluster_id, created_ms, expires_ms, last_used_ms FROM scoped_tokens";
     let rows: Vec<Raw> = sqlx::query_as(sql).fetch_all(db).await?;
     Ok(parse_rows(rows, |raw: &Raw| with_name("name", &raw.0)))
 }

@@ -11,14 +11,18 @@ use std::ops::{Deref, DerefMut};
 use meetpoint_broker::LeaseHolder;
 use meetpoint_proto::access::Attributes;
 use meetpoint_proto::{LeaseName, NodeId, NodeName};
+use meetpoint_turn::Restrictions;
 use sqlx::SqliteConnection;
 
 use super::clusters::{ClusterId, ClusterRow};
 use super::foreign::ForeignRow;
 use super::issuers::{self, IssuerRow};
 use super::relay::{SecretRow, UserRow};
+use super::scoped_tokens::{self, ScopedTokenRow};
 use super::seeds::SeedRow;
-use super::{StoreError, attestations, clusters, foreign, leases, relay, revocations, rules, seeds};
+use super::{
+    StoreError, attestations, clusters, foreign, leases, relay, relay_limits, revocations, rules, seeds,
+};
 
 /// The maximum number of revocations that are read at once: as many as the broker keeps.
 const MAX_REVOCATIONS: u32 = 10_000;
@@ -42,6 +46,8 @@ pub(crate) enum Change {
     RelayUser(String),
     /// The secrets of time-limited credentials.
     RelaySecrets,
+    /// The relay's revoked credentials and exhausted quotas.
+    RelayRestrictions,
     /// All revocations that end after this time, in seconds since 1970.
     Revocations(i64),
     /// The revocation of one node.
@@ -52,6 +58,8 @@ pub(crate) enum Change {
     Node(ClusterId, NodeId, NodeChange),
     /// A node has lost its row, its name or its session; `None`: any node may have.
     Registration(Option<NodeId>),
+    /// The scoped tokens of the REST interface.
+    ScopedTokens,
     /// All leases that are held.
     Leases,
     /// The holder of one lease.
@@ -89,6 +97,8 @@ pub(crate) enum Rows {
     RelayUser(String, Option<UserRow>),
     /// All secrets of time-limited credentials, the current one first.
     RelaySecrets(Vec<SecretRow>),
+    /// All revoked credentials and exhausted quotas of the relay.
+    RelayRestrictions(Restrictions),
     /// Until when the certificates of removed nodes may hold, in seconds since 1970; `None`: the node may come back.
     Revocations(Vec<(ClusterId, NodeId, Option<i64>)>),
     /// The session that this node could come back to has ended.
@@ -97,6 +107,8 @@ pub(crate) enum Rows {
     Node(ClusterId, NodeId, NodeChange),
     /// See [`Change::Registration`].
     Registration(Option<NodeId>),
+    /// All scoped tokens.
+    ScopedTokens(Vec<ScopedTokenRow>),
     /// The holders of these leases; `None` for a free lease.
     Leases(Vec<(ClusterId, LeaseName, Option<LeaseHolder>)>),
     /// The access rules of these clusters, as JSON.
@@ -170,6 +182,7 @@ async fn read(conn: &mut SqliteConnection, change: Change) -> Result<Rows, Store
             let row = relay::user(conn, &name).await?;
             Rows::RelayUser(name, row)
         }
+        Change::RelayRestrictions => Rows::RelayRestrictions(relay_limits::restrictions(conn).await?),
         Change::RelaySecrets => Rows::RelaySecrets(relay::secrets(conn).await?),
         Change::Revocations(now_s) => {
             let in_force = revocations::in_force(conn, now_s, MAX_REVOCATIONS).await?;
@@ -185,11 +198,14 @@ async fn read(conn: &mut SqliteConnection, change: Change) -> Result<Rows, Store
         Change::Registration(node) => Rows::Registration(node),
         Change::Rules(cluster) => Rows::Rules(rules::read(conn, cluster).await?),
         Change::Issuers => Rows::Issuers(issuers::all(conn).await?),
-        Change::Attributes(cluster, node) => {
-            Rows::Attributes(cluster, node, attestations::find(conn, cluster, node.as_bytes()).await?.attributes)
-        }
+        Change::Attributes(cluster, node) => Rows::Attributes(
+            cluster,
+            node,
+            attestations::find(conn, cluster, node.as_bytes()).await?.attributes,
+        ),
         Change::LockOut(cluster, owner) => Rows::LockOut(cluster, owner),
         Change::PassEnd(cluster, node) => Rows::PassEnd(cluster, node),
+        Change::ScopedTokens => Rows::ScopedTokens(scoped_tokens::all(conn).await?),
         Change::Leases => {
             let held = leases::held(conn).await?;
             Rows::Leases(held.into_iter().map(|row| (row.cluster, row.name, row.holder)).collect())

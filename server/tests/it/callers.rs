@@ -69,7 +69,9 @@ async fn token_of(server: &Running, caller: &str) -> Option<String> {
         "viewer token" => server.viewer_token(),
         "admin token" => server.admin_token(),
         "relay pass" => pass(server, "relay", true.into()).await,
-        "node pass" => pass(server, "node", Node::new(1, "a", &server.join_token()).id().to_string().into()).await,
+        "node pass" => {
+            pass(server, "node", Node::new(1, "a", &server.join_token()).id().to_string().into()).await
+        }
         _ => {
             let scope = caller.strip_prefix("scope ").unwrap();
             create(server, &json!({ "name": scope, "scopes": [scope] })).await

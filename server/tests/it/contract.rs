@@ -78,12 +78,12 @@ async fn documentation_is_gzipped_only_if_accepted() {
 }
 
 /// The contract as a tree.
-fn contract() -> Value {
+pub(crate) fn contract() -> Value {
     yaml_serde::from_str(&meetpoint_server::openapi_yaml()).expect("YAML")
 }
 
 /// All operations of the contract, each with its method and path.
-fn operations(contract: &Value) -> Vec<(String, &Value)> {
+pub(crate) fn operations(contract: &Value) -> Vec<(String, &Value)> {
     let paths = contract["paths"].as_object().expect("paths").iter();
     let all = paths.flat_map(|(path, item)| {
         item.as_object()

@@ -4,6 +4,7 @@
 
 mod api_tokens;
 mod audit;
+mod callers;
 mod certificate;
 mod client;
 mod clusters;
@@ -23,6 +24,7 @@ mod names;
 mod node;
 mod offline;
 mod ops;
+mod passes;
 mod paths;
 mod relay;
 mod relay_keys;
@@ -32,6 +34,7 @@ mod rotation;
 mod running;
 mod saved;
 mod schema;
+mod scoped_tokens;
 mod seeds;
 mod servers;
 mod small_disk;

@@ -8,7 +8,7 @@ use futures_util::{SinkExt, StreamExt};
 use meetpoint_proto::id::{InstanceId, Nonce, ResumeToken};
 use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::wire::{
-    CertificateText, Challenge, ClientMessage, FrameDigest, Hello, PROTOCOL_VERSION, Profile, Proof,
+    CertificateText, Challenge, ClientMessage, FrameDigest, Hello, PROTOCOL_VERSION, Pass, Profile, Proof,
     REVISION, Refusal, ServerMessage, Welcome, decode_server, encode,
 };
 use meetpoint_proto::{ClusterSecret, Code, JoinToken, NodeId};
@@ -152,6 +152,7 @@ pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) cluster: String,
     pub(crate) token: Option<JoinToken>,
+    pub(crate) pass: Option<Pass>,
     pub(crate) ephemeral: bool,
     pub(crate) renamable: bool,
     pub(crate) secrets: Vec<ClusterSecret>,
@@ -169,6 +170,7 @@ impl Node {
             name: name.to_owned(),
             cluster: "default".to_owned(),
             token: Some(token.clone()),
+            pass: None,
             ephemeral: false,
             renamable: false,
             secrets: Vec::new(),
@@ -210,6 +212,7 @@ impl Node {
             revision: REVISION,
             instance: Some(self.instance),
             renamable: self.renamable,
+            pass: self.pass.clone(),
             digest: FrameDigest::default(),
         }
     }

@@ -29,7 +29,7 @@ async fn delete(server: &Running, path: &str) -> Reply {
     call(Method::DELETE, &format!("{CLUSTER}/{path}")).admin(server).await
 }
 
-fn jwks(signer: u8) -> Value {
+pub(crate) fn jwks(signer: u8) -> Value {
     let x = BASE64URL_NOPAD.encode(SigningKey::from_bytes(&[signer; 32]).verifying_key().as_bytes());
     json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "kid": signer.to_string(), "x": x }] })
 }
@@ -51,9 +51,17 @@ fn user(seed: u8, owner: &str, signer: u8) -> Node {
 async fn lock_out_and_removal_of_the_issuer_disconnect_nodes() {
     let (server, _dir) = Running::fresh(&[]).await;
     let http = server.info.http;
-    assert_eq!(put(&server, "issuers/app", &json!({ "jwks": jwks(8) })).await.json()["audience"], "meetpoint:default");
-    let token = call(Method::POST, &format!("{CLUSTER}/join-tokens")).json(&json!({ "owner": "ann" })).admin(&server).await.json();
-    let nodes = [user(1, "ann", 8), Node::new(2, "laptop", &token["secret"].as_str().unwrap().parse().unwrap())];
+    assert_eq!(
+        put(&server, "issuers/app", &json!({ "jwks": jwks(8) })).await.json()["audience"],
+        "meetpoint:default"
+    );
+    let token = call(Method::POST, &format!("{CLUSTER}/join-tokens"))
+        .json(&json!({ "owner": "ann" }))
+        .admin(&server)
+        .await
+        .json();
+    let nodes =
+        [user(1, "ann", 8), Node::new(2, "laptop", &token["secret"].as_str().unwrap().parse().unwrap())];
     let controls = [nodes[0].joins(http).await, nodes[1].joins(http).await];
     let mut bob = user(3, "bob", 8).joins(http).await;
 
@@ -107,7 +115,8 @@ async fn fetched_keys_follow_a_rotation_and_outlast_an_outage_and_a_restart() {
     };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/keys", listener.local_addr().unwrap());
-    let backend = tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(answer)).await });
+    let backend =
+        tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(answer)).await });
     let (server, dir) = Running::fresh(&[]).await;
     put(&server, "issuers/app", &json!({ "jwks_url": url })).await;
     for (seed, signer) in [(1, 8), (2, 8), (3, 9)] {
@@ -145,8 +154,14 @@ async fn rules_are_checked_explained_and_kept() {
     assert_eq!(read(&server, explain).await.json()["allowed"], json!([]));
     let tags = json!({ "tags": ["db"] });
     put(&server, &format!("nodes/{}/attributes", phone.id()), &tags).await.assert_problem(422, "invalid");
-    assert_eq!(put(&server, &format!("nodes/{}/attributes", database.id()), &tags).await.json()["tags"], tags["tags"]);
-    assert_eq!(read(&server, explain).await.json()["rules"], json!([{ "index": 7, "name": "r7", "allow": ["connect"] }]));
+    assert_eq!(
+        put(&server, &format!("nodes/{}/attributes", database.id()), &tags).await.json()["tags"],
+        tags["tags"]
+    );
+    assert_eq!(
+        read(&server, explain).await.json()["rules"],
+        json!([{ "index": 7, "name": "r7", "allow": ["connect"] }])
+    );
     drop(controls);
     let admin = server.admin_token();
     server.stop().await.unwrap();

@@ -2,6 +2,7 @@
 
 mod across;
 mod over_streams;
+pub(crate) mod usage;
 
 use std::net::SocketAddr;
 

@@ -47,7 +47,9 @@ const BY_NODE: [Route; 3] = [
     ("addons/logs/http/session.rs", "/v1/clusters/default/log-session", Opened::Polling),
 ];
 /// The other files with long-lived connections.
-const OTHERS: [&str; 11] = [
+const OTHERS: [&str; 12] = [
+    // The export is limited as a backup is.
+    "http/relay/usage.rs",
     // `a_backup_breaks_off_with_its_token`
     "http/backup.rs",
     // The relay ends these as any stream: `relay_streams_end_with_their_node_or_secret`.

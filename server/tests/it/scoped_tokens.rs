@@ -64,7 +64,9 @@ async fn a_stream_ends_when_its_token_expires_is_revoked_or_loses_its_cluster() 
         if let Some(path) = deleted {
             assert_eq!(call(Method::DELETE, path).admin(&server).await.status, 204);
         }
-        let end = async { while events.next().await.is_some_and(|frame| frame.is_ok_and(|frame| !frame.is_close())) {} };
+        let end = async {
+            while events.next().await.is_some_and(|frame| frame.is_ok_and(|frame| !frame.is_close())) {}
+        };
         assert!(timeout(STEP_TIMEOUT, end).await.is_ok(), "{body}");
         get(TOKENS).bearer(&token).send(server.info.http).await.assert_problem(401, "unauthorized");
     }
@@ -110,7 +112,9 @@ async fn events_tickets_and_relay_users_are_confined_to_the_cluster() {
         let url = format!("{path}ticket={}", ticket["ticket"].as_str().unwrap());
         assert_eq!(socket(addr, &url, &[]).await.is_ok(), may, "{path}");
     }
-    for (user, status) in [("fleet/alice", 200), ("default/alice", 403), ("fleet2/alice", 403), ("alice", 403)] {
+    for (user, status) in
+        [("fleet/alice", 200), ("default/alice", 403), ("fleet2/alice", 403), ("alice", 403)]
+    {
         let reply = post(CREDENTIALS, &json!({ "user": user })).bearer(&token).send(addr).await;
         assert_eq!(reply.status.as_u16(), status, "{user}");
     }

@@ -1,5 +1,6 @@
 //! Tests of two servers with one registry, each of which reports its own health and metrics.
 
+mod relay_usage;
 #[cfg(unix)]
 mod troubles;
 
@@ -40,8 +41,13 @@ impl Member {
 
     /// Runs the server in a thread, until it is stopped.
     fn start(&self, seeds: &str, join: &[&Self]) -> JoinHandle<()> {
+        self.start_with(seeds, join, &[])
+    }
+
+    fn start_with(&self, seeds: &str, join: &[&Self], more: &[&str]) -> JoinHandle<()> {
         let (http, metrics) = (self.http.to_string(), self.metrics.to_string());
-        let mut config = config(&self.data, &["--http", &http, "--metrics", &metrics, "--seed", seeds]);
+        let flags = ["--http", &http, "--metrics", &metrics, "--seed", seeds];
+        let mut config = config(&self.data, &[&flags[..], more].concat());
         let short = Duration::from_millis(50);
         config.seed_timing =
             SeedTiming { settle: short, interval: short, timeout: short * 20, per_target: short };

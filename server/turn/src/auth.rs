@@ -159,7 +159,8 @@ impl Credential {
 
     /// True for a time-limited credential with an earlier issue time, or with none.
     pub(crate) fn is_issued_before(&self, unix_ms: u64) -> bool {
-        self.secret.is_some() && TimeLimited::parse(&self.username).is_some_and(|name| name.issued_unix_ms < unix_ms)
+        self.secret.is_some()
+            && TimeLimited::parse(&self.username).is_some_and(|name| name.issued_unix_ms < unix_ms)
     }
 
     /// The secret of a time-limited credential; `None` for a static user.

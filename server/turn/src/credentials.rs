@@ -182,7 +182,9 @@ impl<'a> TimeLimited<'a> {
         let is_number = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
         let (head, tail) = username.split_once(':').unwrap_or((username, ""));
         let (expiry, issued_unix_ms, user) = match head.split_once('.') {
-            Some((expiry, issued)) if is_number(expiry) && is_number(issued) && issued.len() == ISSUE_TIME_LEN => {
+            Some((expiry, issued))
+                if is_number(expiry) && is_number(issued) && issued.len() == ISSUE_TIME_LEN =>
+            {
                 (expiry, issued.parse::<u64>().ok()?, tail)
             }
             _ if is_number(head) => (head, 0, tail),
@@ -214,7 +216,11 @@ mod tests {
     #[test]
     fn a_username_has_its_expiry_before_or_after_its_first_colon() {
         let check = |username: &str, expected: Option<(u64, Option<&str>)>| {
-            let expected = expected.map(|(expires_unix_s, user)| TimeLimited { expires_unix_s, issued_unix_ms: 0, user });
+            let expected = expected.map(|(expires_unix_s, user)| TimeLimited {
+                expires_unix_s,
+                issued_unix_ms: 0,
+                user,
+            });
             assert_eq!(TimeLimited::parse(username), expected, "{username:?}");
         };
         check("1700000000:alice", Some((1_700_000_000, Some("alice"))));

@@ -95,6 +95,7 @@ impl World {
                 Output::TraceRoute { number, to, .. } => self.trace_route(index, number, to),
                 // The model's routers map no ports.
                 Output::Membership(_) | Output::MapPort { .. } | Output::Lease { .. } => {}
+                Output::FetchPass | Output::Permit { .. } | Output::Rules(_) | Output::Room { .. } => {}
                 Output::Event(event) => self.event(index, &event),
                 Output::Ended(ended) => self.nodes[index].over = Some(ended),
             }
@@ -209,6 +210,8 @@ impl World {
                     let input = meetpoint_turn::Input::Parted { node: session };
                     self.stun.handle(self.start + self.now, input);
                 }
+                // The model has neither passes nor rules.
+                Out::RenewPass { .. } | Out::Unpair { .. } | Out::EndAllocations { .. } => {}
                 // The model's applications take no leases.
                 Out::Awaited { .. } | Out::Forget { .. } | Out::Lease(_) | Out::Event(_) => {}
             }

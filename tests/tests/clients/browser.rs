@@ -105,7 +105,8 @@ fn check(name: &str, path: RelayPath) {
     let Some(mut rig) = Rig::start(name, path, &[], &[]) else { return };
     let (host, _) = rig.public_host();
     let addr = SERVER_ADDRS[0].to_string();
-    let (_, minted) = rig.server.operate(rig.lab.server(), "POST", "/v1/relay/credentials", r#"{"user":"page"}"#);
+    let (_, minted) =
+        rig.server.operate(rig.lab.server(), "POST", "/v1/relay/credentials", r#"{"user":"page"}"#);
     let servers: Value = TRANSPORTS
         .iter()
         .map(|(url, protocol)| {

@@ -5,6 +5,7 @@
 //! (`screens.txt`) and compared with some tolerance, since fonts differ between machines. `MEETPOINT_UPDATE=1` rewrites the file;
 //! review the screenshots then.
 
+mod access;
 mod actions;
 mod cdp;
 mod docs;

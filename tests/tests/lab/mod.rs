@@ -4,6 +4,7 @@
 
 mod addresses;
 mod admission;
+mod applications;
 mod cluster;
 mod direct;
 mod discover;

@@ -1,6 +1,7 @@
 //! The block directory: nodes announce their blocks, and fetch missing ones from each other.
 
 mod members;
+mod peer_rules;
 mod peers;
 mod sync;
 

@@ -1,5 +1,6 @@
 //! The real binary and the SDK on loopback: on any Linux machine, without privileges.
 
+mod addon_rules;
 mod blocks;
 mod cluster_commands;
 mod command;
@@ -12,6 +13,7 @@ mod invite;
 mod leases;
 mod lifetimes;
 mod notifications;
+pub(crate) mod passes;
 pub(crate) mod polling;
 mod protocols;
 mod proxy;

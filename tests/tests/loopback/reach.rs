@@ -15,6 +15,7 @@ mod files;
 mod inbox;
 mod install;
 mod localhost;
+mod offer_rules;
 mod operated;
 mod order;
 mod own_offers;

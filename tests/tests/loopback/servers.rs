@@ -19,10 +19,13 @@ mod history;
 mod ingresses;
 mod joining;
 mod log_reads;
+mod log_rules;
 mod logs;
 mod membership;
 mod notifications;
 mod rights;
+mod rooms;
+mod scoped_tokens;
 
 /// Numbers the fixtures, to give each its own loopback address.
 static COUNT: AtomicU8 = AtomicU8::new(1);

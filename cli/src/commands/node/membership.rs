@@ -25,7 +25,13 @@ pub(super) fn read(file: &Path) -> Result<Option<String>, Failure> {
 
 /// Writes the node's current certificate to the file.
 pub(super) fn save(node: &Node, file: &Path) -> Result<(), Failure> {
-    let Some(newest) = node.membership() else { return Ok(()) };
+    let Some(newest) = node.membership() else {
+        // The cluster has access rules, which a foreign server would not enforce.
+        return match std::fs::remove_file(file) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(failed(file, &error)),
+            _ => Ok(()),
+        };
+    };
     let line = format!("{newest}\n");
     meetpoint_io::file::write(file, "next", Mode::Default, line.as_bytes())
         .map_err(|error| failed(file, &error))
@@ -33,7 +39,8 @@ pub(super) fn save(node: &Node, file: &Path) -> Result<(), Failure> {
 
 /// Writes each renewed certificate of the node to the file.
 pub(super) async fn keep(node: Arc<Node>, file: PathBuf) -> Result<(), Failure> {
-    let mut saved = None;
+    // No certificate is empty, so the first check always writes or removes the file.
+    let mut saved = Some(String::new());
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let newest = node.membership();

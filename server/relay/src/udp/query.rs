@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_turn::{
-    AllocationId, AllocationInfo, Counters, FailedLogin, Input, QuotaRefusal, StunServer, Traffic, Transport, Usage,
+    AllocationId, AllocationInfo, Counters, FailedLogin, Input, QuotaRefusal, StunServer, Traffic, Transport,
+    Usage,
 };
 use tokio::sync::oneshot;
 

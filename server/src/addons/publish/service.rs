@@ -30,7 +30,7 @@ impl Service {
         word: &str,
         grant: Grant,
     ) -> Result<PublisherRow, ServiceError> {
-        let subject = self.subject(cluster, word).await?;
+        let subject = self.grant_subject(cluster, word).await?;
         let name = match subject {
             Subject::Node(id) => self.node(cluster, &id).await?.name.to_string(),
             Subject::Token(id) => self.token(cluster, &id).await?.label,
@@ -66,7 +66,7 @@ impl Service {
         cluster: &str,
         word: &str,
     ) -> Result<(), ServiceError> {
-        let subject = self.subject(cluster, word).await?;
+        let subject = self.grant_subject(cluster, word).await?;
         let (target, cluster) = (format!("{cluster}/{subject}"), self.cluster(cluster)?.id);
         let work = self.store().write(move |tx| {
             Box::pin(async move {
@@ -85,7 +85,7 @@ impl Service {
         work.await
     }
 
-    async fn subject(&self, cluster: &str, word: &str) -> Result<Subject, ServiceError> {
+    async fn grant_subject(&self, cluster: &str, word: &str) -> Result<Subject, ServiceError> {
         match word.strip_prefix(Subject::TOKEN_PREFIX) {
             Some(id) => id.parse().map(Subject::Token).map_err(|_| ServiceError::UnknownToken),
             None => Ok(Subject::Node(self.node_named(cluster, word).await?.id)),

@@ -35,6 +35,9 @@ const PARAMETERS: [(&str, &str); 11] = [
 const NODE: &str = "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa";
 const IDS: &[(&str, &str)] = &[
     ("/nodes/{id}", NODE),
+    ("/issuers/{name}", "app"),
+    ("/lockouts/{owner}", "user-42"),
+    ("/nodes/{id}/attributes", NODE),
     ("/nodes/{id}/replace", NODE),
     ("/nodes/{id}/session", NODE),
     ("/revocations/{id}", NODE),
@@ -115,6 +118,10 @@ fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCo
     let writes = is_change && id != "create_event_ticket" && !path.starts_with("/v1/control/");
     add(writes, &[P::Storage, P::DiskFull]);
     add(writes || is_registry(path), &[P::NotLeading]);
+    add(
+        operation.tags.iter().flatten().any(|tag| tag == "blocks"),
+        &[P::AccessDenied, P::LockedOut, P::BadPass],
+    );
     add(true, of_operation(id));
     codes
 }
@@ -161,7 +168,13 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
         ],
         "remove_cluster" => &[P::OwnCluster, P::ClusterInUse],
         "change_cluster" => &[P::ForeignCluster],
-        "create_scoped_token" => &[P::KnownScopedToken, P::OlderServers, P::TooManyScopedTokens, P::UnknownCluster, P::ForeignCluster],
+        "create_scoped_token" => &[
+            P::KnownScopedToken,
+            P::OlderServers,
+            P::TooManyScopedTokens,
+            P::UnknownCluster,
+            P::ForeignCluster,
+        ],
         "revoke_scoped_token" => &[P::UnknownScopedToken],
         "replace_api_token" => &[P::GivenToken],
         "drop_replaced_api_token" => &[P::NoTokenBefore],
@@ -235,15 +248,34 @@ fn of_publishing(id: &str) -> &'static [ProblemCode] {
 fn of_admission(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
-        "create_invitation" => &[P::ClusterFull, P::ForeignCluster],
+        "create_invitation" => &[P::OlderServers, P::ClusterFull, P::ForeignCluster],
         "get_invitation" => &[P::BadTokenId, P::UnknownToken, P::ForeignCluster],
         "log_in" => &[P::ApprovalPending, P::BadToken, P::NodeRemoved, P::ClusterFull, P::ForeignCluster],
         "list_pending" => &[P::ForeignCluster],
         "approve_pending" => &[P::BadNodeId, P::UnknownPending, P::ForeignCluster],
         "deny_pending" => &[P::BadNodeId, P::UnknownPending, P::ClusterFull, P::ForeignCluster],
-        "create_join_token" => &[P::BadQuery, P::BadTokenId, P::ForeignCluster],
+        "create_join_token" => &[P::OlderServers, P::BadQuery, P::BadTokenId, P::ForeignCluster],
         "replace_node" => &[P::BadNodeId, P::UnknownNode, P::NoSuccessor, P::ClusterFull, P::ForeignCluster],
         "rename_node" => &[P::BadNodeId, P::UnknownNode, P::NameTaken, P::NotRenamable, P::ForeignCluster],
+        _ => of_access(id),
+    }
+}
+
+/// The specific problems of the operations on issuers, rules, attributes and lock-outs.
+fn of_access(id: &str) -> &'static [ProblemCode] {
+    use ProblemCode as P;
+    match id {
+        "list_issuers" | "list_lockouts" => &[P::ForeignCluster],
+        "put_issuer" => &[P::KnownIssuer, P::ClusterFull, P::OlderServers, P::ForeignCluster],
+        "remove_issuer" => &[P::UnknownIssuer, P::ForeignCluster],
+        "get_rules" | "remove_rules" => &[P::NoRules, P::ForeignCluster],
+        "put_rules" => &[P::BadQuery, P::OlderServers, P::ForeignCluster],
+        "explain_rules" => &[P::BadQuery, P::UnknownNode, P::ForeignCluster],
+        "set_node_attributes" => {
+            &[P::BadNodeId, P::UnknownNode, P::LockedOut, P::OlderServers, P::ForeignCluster]
+        }
+        "put_lockout" => &[P::Invalid, P::ClusterFull, P::OlderServers, P::ForeignCluster],
+        "remove_lockout" => &[P::UnknownLockout, P::ForeignCluster],
         _ => of_logs(id),
     }
 }
@@ -274,6 +306,10 @@ fn of_logs(id: &str) -> &'static [ProblemCode] {
 fn of_relay(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
+        "create_relay_credentials" => &[P::BadPass, P::LockedOut],
+        "export_relay_usage" => &[P::BadQuery],
+        "put_relay_quota" | "revoke_relay_credentials" => &[P::Invalid, P::RelayFull, P::OlderServers],
+        "remove_relay_quota" | "restore_relay_credentials" => &[P::Invalid],
         "put_relay_user" => &[P::RelayFull],
         "remove_relay_user" => &[P::UnknownRelayUser],
         "add_relay_secret" => &[P::KnownRelaySecret, P::RelayFull],

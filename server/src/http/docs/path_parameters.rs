@@ -40,6 +40,11 @@ fn common(collection: &str, name: &str) -> Option<Parameter> {
         ("invitations" | "join-tokens", "id") => {
             ("The token's id", text.pattern(<TokenId as Cursor>::PATTERN))
         }
+        ("issuers", "name") => ("The issuer's name", text.pattern(Some(NAME_PATTERN))),
+        ("lockouts", "owner") => (
+            "The user, with `/` as `%2F`: 255 bytes of UTF-8 at most",
+            text.min_length(Some(1)).max_length(Some(255)).pattern(Some(r"^[^\x00-\x1f\x7f-\x9f]+$")),
+        ),
         ("logs", "log") => ("The log's name", text.pattern(Some(NAME_PATTERN))),
         ("groups", "group") => ("The group's name", text.pattern(Some(NAME_PATTERN))),
         ("mailboxes", "member") => ("The member's name", text.pattern(Some(NAME_PATTERN))),

@@ -15,9 +15,9 @@ use super::relay;
 use crate::api_tokens::VerifiedToken;
 use crate::broker_channel::Via;
 use crate::clock::UnixMs;
-use crate::http::{App, scopes};
 use crate::http::extract::{Admin, Body, Caller, Denied, bearer, whole};
 use crate::http::problem::{Problem, ProblemCode};
+use crate::http::{App, scopes};
 use crate::service::{Actor, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
 
 /// A request for credentials.
@@ -27,7 +27,13 @@ pub(in crate::http) struct NewCredentials {
     /// The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`. With a pass it is ignored and may be
     /// left out: the user is `CLUSTER/OWNER`.
     #[serde(default)]
-    #[schema(required = true, min_length = 1, max_length = 128, pattern = "^(?!node:)[!-~]+$", example = "alice")]
+    #[schema(
+        required = true,
+        min_length = 1,
+        max_length = 128,
+        pattern = "^(?!node:)[!-~]+$",
+        example = "alice"
+    )]
     user: String,
     /// The credentials' lifetime in seconds; half a day if absent.
     #[serde(default, deserialize_with = "whole")]
@@ -114,7 +120,8 @@ pub(in crate::http) async fn allow_pages(request: Request, next: Next) -> Respon
         return next.run(request).await;
     }
     let mut response = if request.method() == Method::OPTIONS {
-        (StatusCode::NO_CONTENT, [(ACCESS_CONTROL_ALLOW_HEADERS, "authorization, content-type")]).into_response()
+        (StatusCode::NO_CONTENT, [(ACCESS_CONTROL_ALLOW_HEADERS, "authorization, content-type")])
+            .into_response()
     } else {
         next.run(request).await
     };
@@ -127,7 +134,10 @@ fn check_user(user: &str) -> Result<(), Problem> {
         return Err(Problem::new(ProblemCode::Invalid, "user: 1 to 128 visible ASCII characters"));
     }
     if meetpoint_turn::is_node_user(user) {
-        return Err(Problem::new(ProblemCode::Invalid, "user: names that begin with `node:` are the nodes' own"));
+        return Err(Problem::new(
+            ProblemCode::Invalid,
+            "user: names that begin with `node:` are the nodes' own",
+        ));
     }
     Ok(())
 }

@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn listeners_on_all_addresses_are_named_by_the_relays() {
-        let server = |addr: &str| StunServer { primary: addr.parse().unwrap(), alternate: None, alternate_port: None };
+        let server =
+            |addr: &str| StunServer { primary: addr.parse().unwrap(), alternate: None, alternate_port: None };
         let site = Site {
             stun: vec![server("0.0.0.0:3478"), server("[::]:3478")],
             relay: RelayAccess { ips: vec!["2001:db8::1".parse().unwrap()], tcp: Some(80), tls: Some(5349) },

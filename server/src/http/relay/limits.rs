@@ -103,7 +103,10 @@ pub(in crate::http) async fn put_quota(
 ) -> Result<StatusCode, Problem> {
     relay(&app)?;
     let Some(bytes @ 1..=MAX_BYTES_PER_DAY) = body.bytes_per_day else {
-        return Err(Problem::new(ProblemCode::Invalid, format!("bytes_per_day: from 1 to {MAX_BYTES_PER_DAY}")));
+        return Err(Problem::new(
+            ProblemCode::Invalid,
+            format!("bytes_per_day: from 1 to {MAX_BYTES_PER_DAY}"),
+        ));
     };
     app.service.set_relay_quota(UnixMs::now(), &actor, path.checked()?, Some(bytes.cast_signed())).await?;
     Ok(StatusCode::NO_CONTENT)

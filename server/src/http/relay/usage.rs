@@ -120,7 +120,9 @@ pub(in crate::http) async fn export(
     relay(&app)?;
     let filter = Arc::new(UsageFilter::from(query));
     let service = Arc::clone(&app.service);
-    let pages = try_unfold(Some(String::new()), move |after| csv_page(Arc::clone(&service), Arc::clone(&filter), after));
+    let pages = try_unfold(Some(String::new()), move |after| {
+        csv_page(Arc::clone(&service), Arc::clone(&filter), after)
+    });
     let body = Right::Token(token).limit_body(app, Body::from_stream(pages));
     Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8")], body).into_response())
 }
@@ -134,7 +136,11 @@ async fn csv_page(
     let Some(after) = after else { return Ok(None) };
     let Page { items, next } = service.relay_usage(&filter, &after, MAX_LIMIT).await?;
     let mut text = String::from(if after.is_empty() { CSV_HEADER } else { "" });
-    text.extend(items.iter().map(|(day, user, to_peer, to_client)| format!("{day},{},{to_peer},{to_client}\r\n", cell(user))));
+    text.extend(
+        items
+            .iter()
+            .map(|(day, user, to_peer, to_client)| format!("{day},{},{to_peer},{to_client}\r\n", cell(user))),
+    );
     Ok(Some((text, next)))
 }
 

@@ -1,6 +1,5 @@
 //! The queries of the routes about rules.
 
-
 use serde::Deserialize;
 use utoipa::IntoParams;
 

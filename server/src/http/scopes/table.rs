@@ -57,10 +57,7 @@ const GROUPS: &[Group] = &[
     Group {
         scopes: &[Read],
         reach: Reach::Confined,
-        routes: &[
-            ("GET", "/v1/events"),
-            ("POST", "/v1/events/tickets"),
-        ],
+        routes: &[("GET", "/v1/events"), ("POST", "/v1/events/tickets")],
     },
     Group {
         scopes: &[Read],
@@ -80,6 +77,9 @@ const GROUPS: &[Group] = &[
             ("GET", "/v1/clusters"),
             ("GET", "/v1/relay/secrets"),
             ("GET", "/v1/relay/sessions"),
+            ("GET", "/v1/relay/quotas"),
+            ("GET", "/v1/relay/usage"),
+            ("GET", "/v1/relay/usage.csv"),
             ("GET", "/v1/relay/users"),
             ("GET", "/v1/scoped-tokens"),
             ("GET", "/v1/servers"),
@@ -88,43 +88,27 @@ const GROUPS: &[Group] = &[
     Group {
         scopes: &[RelayCredentials],
         reach: Reach::Confined,
-        routes: &[
-            ("POST", "/v1/relay/credentials"),
-        ],
+        routes: &[("POST", "/v1/relay/credentials")],
     },
     Group {
         scopes: &[Read, Invite],
         reach: Reach::Cluster,
-        routes: &[
-            ("GET", "/invitations/{id}"),
-            ("GET", "/join-tokens"),
-            ("GET", "/join-tokens/{id}"),
-        ],
+        routes: &[("GET", "/invitations/{id}"), ("GET", "/join-tokens"), ("GET", "/join-tokens/{id}")],
     },
     Group {
         scopes: &[Invite],
         reach: Reach::Cluster,
-        routes: &[
-            ("POST", "/invitations"),
-            ("POST", "/join-tokens"),
-            ("DELETE", "/join-tokens/{id}"),
-        ],
+        routes: &[("POST", "/invitations"), ("POST", "/join-tokens"), ("DELETE", "/join-tokens/{id}")],
     },
     Group {
         scopes: &[Read, Seeds],
         reach: Reach::Cluster,
-        routes: &[
-            ("GET", "/seeds"),
-            ("GET", "/seeds/{name}"),
-        ],
+        routes: &[("GET", "/seeds"), ("GET", "/seeds/{name}")],
     },
     Group {
         scopes: &[Seeds],
         reach: Reach::Cluster,
-        routes: &[
-            ("POST", "/seeds/invitations"),
-            ("PUT PATCH DELETE", "/seeds/{name}"),
-        ],
+        routes: &[("POST", "/seeds/invitations"), ("PUT PATCH DELETE", "/seeds/{name}")],
     },
     Group {
         scopes: &[Read, Nodes],
@@ -156,11 +140,7 @@ const GROUPS: &[Group] = &[
     Group {
         scopes: &[Read, Logs],
         reach: Reach::Cluster,
-        routes: &[
-            ("GET", "/logs"),
-            ("GET", "/logs/{log}"),
-            ("GET", "/mailboxes"),
-        ],
+        routes: &[("GET", "/logs"), ("GET", "/logs/{log}"), ("GET", "/mailboxes")],
     },
     Group {
         scopes: &[Logs],
@@ -215,6 +195,8 @@ const GROUPS: &[Group] = &[
             ("POST", "/v1/relay/secrets"),
             ("DELETE", "/v1/relay/secrets/{id}"),
             ("DELETE", "/v1/relay/sessions/{id}"),
+            ("PUT DELETE", "/v1/relay/quotas/{user}"),
+            ("PUT DELETE", "/v1/relay/revocations/{user}"),
             ("PUT DELETE", "/v1/relay/users/{name}"),
             ("POST", "/v1/reload"),
             ("POST", "/v1/scoped-tokens"),

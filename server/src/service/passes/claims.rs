@@ -57,8 +57,14 @@ impl<'a> Unverified<'a> {
     }
 
     /// The issuer that the pass names, in one cluster or in any.
-    pub(super) fn issuer<'i>(&self, known: &'i [Issuer], cluster: Option<ClusterId>) -> Result<&'i Issuer, ServiceError> {
-        let is_named = |known: &&Issuer| known.row.issuer == self.claims.iss && cluster.is_none_or(|id| id == known.row.cluster);
+    pub(super) fn issuer<'i>(
+        &self,
+        known: &'i [Issuer],
+        cluster: Option<ClusterId>,
+    ) -> Result<&'i Issuer, ServiceError> {
+        let is_named = |known: &&Issuer| {
+            known.row.issuer == self.claims.iss && cluster.is_none_or(|id| id == known.row.cluster)
+        };
         let mut named = known.iter().filter(is_named).peekable();
         if named.peek().is_none() {
             return Err(bad("`iss` names no registered issuer; see `meetpoint issuers list`"));
@@ -108,7 +114,9 @@ impl Claims {
         for (name, time) in [("nbf", self.nbf), ("iat", self.iat)] {
             let ahead_s = (time.unwrap_or_default() as u64).saturating_sub(now.unsigned() / 1000);
             if ahead_s > LEEWAY_S {
-                return Err(bad(format!("`{name}` is {ahead_s} s in the future; compare the clocks of backend and server")));
+                return Err(bad(format!(
+                    "`{name}` is {ahead_s} s in the future; compare the clocks of backend and server"
+                )));
             }
         }
         check_end(now, self.until_unix_s())
@@ -125,9 +133,12 @@ impl Claims {
             return Err(bad(format!("`node` must be this node's id, {node}")));
         }
         let rooms = self.rooms.clone().unwrap_or_default();
-        let is_room = |room: &String| room == "*" || room.strip_suffix('*').unwrap_or(room).parse::<NodeName>().is_ok();
+        let is_room =
+            |room: &String| room == "*" || room.strip_suffix('*').unwrap_or(room).parse::<NodeName>().is_ok();
         if rooms.len() > MAX_PASS_ROOMS || !rooms.iter().all(is_room) {
-            return Err(bad(format!("`rooms` must be at most {MAX_PASS_ROOMS} names of letters, digits, '.', '_' or '-', which may end with *")));
+            return Err(bad(format!(
+                "`rooms` must be at most {MAX_PASS_ROOMS} names of letters, digits, '.', '_' or '-', which may end with *"
+            )));
         }
         let terms = PassTerms { rooms, until_unix_s: self.until_unix_s() };
         Ok(Attestation { attributes: self.attributes()?, pass: Some(PassRecord { issuer, terms }) })
@@ -139,7 +150,8 @@ impl Claims {
         if name.to_ascii_lowercase().parse::<NodeId>().is_ok() {
             return Err(bad("`name` must not have the form of a node's id"));
         }
-        name.parse().map_err(|_| bad("`name` must be a node's name: up to 63 letters, digits, '.', '_' or '-'"))
+        name.parse()
+            .map_err(|_| bad("`name` must be a node's name: up to 63 letters, digits, '.', '_' or '-'"))
     }
 }
 
@@ -149,7 +161,9 @@ fn claim<T: DeserializeOwned>(claims: &Value, name: &str, expected: &str) -> Res
 
 /// Refuses a pass that has ended.
 pub(in crate::service) fn check_end(now: UnixMs, until_unix_s: u64) -> Result<(), ServiceError> {
-    (now.unsigned() / 1000).checked_sub(until_unix_s).map_or(Ok(()), |ago_s| Err(ServiceError::PassExpired { ago_s }))
+    (now.unsigned() / 1000)
+        .checked_sub(until_unix_s)
+        .map_or(Ok(()), |ago_s| Err(ServiceError::PassExpired { ago_s }))
 }
 
 pub(in crate::service) fn bad(reason: impl Into<String>) -> ServiceError {

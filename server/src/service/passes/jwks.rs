@@ -42,7 +42,12 @@ pub(crate) struct Jwks {
 
 impl Jwks {
     pub(crate) fn new(url: &str) -> Self {
-        Self { url: url.to_owned(), waiting: Semaphore::new(MAX_WAITING), last: Mutex::default(), error: parking_lot::Mutex::default() }
+        Self {
+            url: url.to_owned(),
+            waiting: Semaphore::new(MAX_WAITING),
+            last: Mutex::default(),
+            error: parking_lot::Mutex::default(),
+        }
     }
 
     /// Why the last request has failed.
@@ -66,7 +71,13 @@ impl Service {
         let known = self.issuers();
         let mut requests = Vec::new();
         for issuer in known.iter() {
-            requests.extend(issuer.jwks.as_ref().filter(|_| !issuer.row.keys.is_empty()).map(|jwks| self.refresh_keys(jwks)));
+            requests.extend(
+                issuer
+                    .jwks
+                    .as_ref()
+                    .filter(|_| !issuer.row.keys.is_empty())
+                    .map(|jwks| self.refresh_keys(jwks)),
+            );
         }
         join_all(requests).await;
     }
@@ -77,7 +88,9 @@ impl Service {
         let _waiting = jwks.waiting.try_acquire().map_err(|_| ServiceError::KeysUnavailable)?;
         let mut last = jwks.last.lock().await;
         match *last {
-            Some((begun, has_succeeded)) if begun > asked => return has_succeeded.then_some(()).ok_or(ServiceError::KeysUnavailable),
+            Some((begun, has_succeeded)) if begun > asked => {
+                return has_succeeded.then_some(()).ok_or(ServiceError::KeysUnavailable);
+            }
             Some((begun, _)) => sleep_until(begun + FETCH_INTERVAL).await,
             None => {}
         }
@@ -90,12 +103,19 @@ impl Service {
     }
 
     async fn update_keys(&self, url: String) -> Result<(), String> {
-        let fetched = timeout(FETCH_TIMEOUT, fetch(&url)).await.map_err(|_| format!("no answer within {FETCH_TIMEOUT:?}"))?;
+        let fetched = timeout(FETCH_TIMEOUT, fetch(&url))
+            .await
+            .map_err(|_| format!("no answer within {FETCH_TIMEOUT:?}"))?;
         let keys = fetched.map_err(|error| error.to_string())?;
-        if self.issuers().iter().all(|known| known.row.jwks_url.as_ref() != Some(&url) || known.row.keys == keys) {
+        if self
+            .issuers()
+            .iter()
+            .all(|known| known.row.jwks_url.as_ref() != Some(&url) || known.row.keys == keys)
+        {
             return Ok(());
         }
-        let work = self.store.write(move |tx| Box::pin(async move { issuers::set_fetched(tx, &url, &keys).await }));
+        let work =
+            self.store.write(move |tx| Box::pin(async move { issuers::set_fetched(tx, &url, &keys).await }));
         work.await.map_err(|error| error.to_string())
     }
 }
@@ -111,20 +131,29 @@ pub(crate) fn parse_url(text: &str) -> Result<Url, &'static str> {
         let is_protected = url.scheme() == "https" || (url.scheme() == "http" && is_local);
         is_protected && url.username().is_empty() && url.password().is_none() && text.len() <= MAX_URL_BYTES
     };
-    Url::parse(text).ok().filter(is_allowed).ok_or("expected an https:// URL without a user or password; http:// only on the server's own machine")
+    Url::parse(text).ok().filter(is_allowed).ok_or(
+        "expected an https:// URL without a user or password; http:// only on the server's own machine",
+    )
 }
 
 async fn fetch(url: &str) -> Result<Vec<IssuerKey>, Box<dyn Error + Send + Sync>> {
     let url = parse_url(url)?;
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     let port = url.port_or_known_default().unwrap_or_default();
-    let request = Request::new(Method::GET, &url[Position::BeforeHost..Position::AfterPort], &url[Position::BeforePath..Position::AfterQuery])
-        .header("User-Agent", concat!("meetpoint/", env!("CARGO_PKG_VERSION")))
-        .close();
+    let request = Request::new(
+        Method::GET,
+        &url[Position::BeforeHost..Position::AfterPort],
+        &url[Position::BeforePath..Position::AfterQuery],
+    )
+    .header("User-Agent", concat!("meetpoint/", env!("CARGO_PKG_VERSION")))
+    .close();
     let response = if url.scheme() == "https" {
         let config = tokio::task::spawn_blocking(|| client_config_trusting(Vec::new())).await??;
         let name = ServerName::try_from(host.to_owned())?;
-        let tcp = proxy::connect(host, port, true, |host: String, port: u16| async move { dial::connect(&host, port).await }).await?;
+        let tcp = proxy::connect(host, port, true, |host: String, port: u16| async move {
+            dial::connect(&host, port).await
+        })
+        .await?;
         let tls = TlsConnector::from(Arc::new(config)).connect(name, tcp).await?;
         http::exchange(tls, &request, MAX_BODY_BYTES).await?
     } else {
@@ -132,7 +161,11 @@ async fn fetch(url: &str) -> Result<Vec<IssuerKey>, Box<dyn Error + Send + Sync>
         http::exchange(tcp, &request, MAX_BODY_BYTES).await?
     };
     if !response.status.is_success() {
-        return Err(format!("the backend answered {}; check the URL, which must not redirect", response.status).into());
+        return Err(format!(
+            "the backend answered {}; check the URL, which must not redirect",
+            response.status
+        )
+        .into());
     }
     Ok(keys::from_jwks(&serde_json::from_slice(&response.body).unwrap_or_default())?)
 }

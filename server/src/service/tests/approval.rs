@@ -88,8 +88,10 @@ async fn the_list_has_those_who_still_ask_and_is_bounded_for_each_token() {
 async fn an_invited_machine_takes_only_its_own_names() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     for (machine, name) in [(1, "child"), (2, "Laptop"), (3, "proxy-frontend")] {
-        let (_, invitation) =
-            service.invite(NOW, &Actor::SERVER, CLUSTER, MINUTE, Attributes::default(), FINGERPRINT).await.unwrap();
+        let (_, invitation) = service
+            .invite(NOW, &Actor::SERVER, CLUSTER, MINUTE, Attributes::default(), FINGERPRINT)
+            .await
+            .unwrap();
         let login = LoginRequest::new(name.parse().unwrap(), &invitation, &own_token(machine));
         service.log_in(NOW, [10, 0, 0, 1].into(), CLUSTER, login).await.unwrap();
     }
@@ -117,7 +119,13 @@ async fn an_invited_machine_takes_only_its_own_names() {
 #[tokio::test]
 async fn an_invitation_gives_one_machine_a_token_and_admits_no_node() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
-    let invite = async || service.invite(NOW, &Actor::SERVER, CLUSTER, MINUTE, Attributes::default(), FINGERPRINT).await.unwrap().1;
+    let invite = async || {
+        service
+            .invite(NOW, &Actor::SERVER, CLUSTER, MINUTE, Attributes::default(), FINGERPRINT)
+            .await
+            .unwrap()
+            .1
+    };
     let invitation = invite().await;
     assert_eq!(outcome(&service, NOW, request(1, "a", &invitation)).await, Err(Code::TokenScope));
     let both = tokio::join!(log_in(&service, NOW, &invitation, 1), log_in(&service, NOW, &invitation, 2));

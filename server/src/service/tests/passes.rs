@@ -16,14 +16,23 @@ const BACKEND: [u8; 32] = [8; 32];
 
 async fn register_issuer(service: &Service, keys: Vec<IssuerKey>) -> Result<(), ServiceError> {
     let cluster = service.cluster(CLUSTER).unwrap();
-    let row = IssuerRow { cluster: cluster.id, name: "app".into(), issuer: "app".into(), audience: "meetpoint:default".into(), jwks_url: None, keys };
+    let row = IssuerRow {
+        cluster: cluster.id,
+        name: "app".into(),
+        issuer: "app".into(),
+        audience: "meetpoint:default".into(),
+        jwks_url: None,
+        keys,
+    };
     service.put_issuer(NOW, Actor::SERVER, &cluster, row).await
 }
 
 async fn with_issuer() -> (Service, TempDir) {
     let (service, dir) = service(EffectiveNetwork::Private).await;
     let bytes = SigningKey::from_bytes(&BACKEND).verifying_key().to_bytes().to_vec();
-    register_issuer(&service, vec![IssuerKey { kid: None, algorithm: Algorithm::EdDSA, bytes }]).await.unwrap();
+    register_issuer(&service, vec![IssuerKey { kid: None, algorithm: Algorithm::EdDSA, bytes }])
+        .await
+        .unwrap();
     (service, dir)
 }
 
@@ -51,7 +60,10 @@ async fn each_algorithm_verifies_with_its_key_as_pem_or_jwk() {
     for case in serde_json::from_str::<Vec<Value>>(include_str!("passes.json")).unwrap() {
         let pass = case["pass"].as_str().unwrap();
         let given = keys::from_pem(case["pem"].as_str().unwrap()).unwrap();
-        assert_eq!(keys::from_jwks(&json!({ "keys": [{ "kty": "oct", "k": "AA" }, case["jwk"]] })).unwrap(), given);
+        assert_eq!(
+            keys::from_jwks(&json!({ "keys": [{ "kty": "oct", "k": "AA" }, case["jwk"]] })).unwrap(),
+            given
+        );
         register_issuer(&service, given).await.unwrap();
         assert_eq!(service.verify_relay_pass(NOW, pass).await.unwrap().owner, "ann");
         let (message, signature) = pass.rsplit_once('.').unwrap();
@@ -82,8 +94,17 @@ async fn refusal_names_the_wrong_claim() {
         let (found, detail) = code(&service, NOW, showing(pass(&json!({ claim: value })))).await.unwrap_err();
         assert!(found == Code::BadPass && detail.contains(&format!("`{claim}`")), "{claim}: {detail}");
     }
-    for header in [json!({ "alg": "none" }), json!({ "alg": "HS256" }), json!({ "alg": "ES256" }), json!({ "alg": "EdDSA", "crit": ["x"] })] {
-        assert_eq!(code(&service, NOW, showing(signed(&header, &json!({})))).await.unwrap_err().0, Code::BadPass, "{header}");
+    for header in [
+        json!({ "alg": "none" }),
+        json!({ "alg": "HS256" }),
+        json!({ "alg": "ES256" }),
+        json!({ "alg": "EdDSA", "crit": ["x"] }),
+    ] {
+        assert_eq!(
+            code(&service, NOW, showing(signed(&header, &json!({})))).await.unwrap_err().0,
+            Code::BadPass,
+            "{header}"
+        );
     }
     for changes in [json!({ "relay": true }), json!({ "node": null })] {
         assert!(service.verify_relay_pass(NOW, &pass(&changes).0).await.is_err(), "{changes}");
@@ -107,7 +128,9 @@ async fn node_stays_only_while_it_has_a_pass_and_leaves_nothing_behind() {
     let resumed = || AdmitRequest { is_resumed: true, ..bare(1, &name) };
     assert_eq!(service.admit(NOW, resumed()).await.unwrap().attestation, first.attestation);
     assert_eq!(code(&service, END, resumed()).await.unwrap_err().0, Code::PassExpired);
-    assert!(service.renew_pass(NOW, &cluster, node, presence, &pass(&json!({ "sub": "bob" }))).await.is_err());
+    assert!(
+        service.renew_pass(NOW, &cluster, node, presence, &pass(&json!({ "sub": "bob" }))).await.is_err()
+    );
     let next = pass(&json!({ "exp": NOW_S + 120, "tags": ["paid"] }));
     service.renew_pass(NOW, &cluster, node, presence, &next).await.unwrap();
     assert_eq!(service.admit(END, resumed()).await.unwrap().attestation.attributes.tags, ["paid"]);
@@ -123,13 +146,19 @@ async fn own_token_of_a_machine_inherits_and_follows_its_attributes() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let of = |owner: &str| Attributes::new(Some(owner.to_owned()), Vec::new()).unwrap();
     let fingerprint = Fingerprint::from_bytes([3; 32]);
-    let (invitation, _) = service.invite(NOW, &Actor::SERVER, CLUSTER, Duration::from_secs(60), of("ann"), fingerprint).await.unwrap();
+    let (invitation, _) = service
+        .invite(NOW, &Actor::SERVER, CLUSTER, Duration::from_secs(60), of("ann"), fingerprint)
+        .await
+        .unwrap();
     let own = NewToken { came_by: Some(invitation.token.id), ..NewToken::unlimited("home") };
     let (_, own) = service.create_token(NOW, &Actor::SERVER, CLUSTER, own, fingerprint).await.unwrap();
     assert_eq!(service.admit(NOW, request(1, "home", &own)).await.unwrap().attestation.attributes, of("ann"));
     let node = bare(1, "home").node;
     service.set_attributes(NOW, Actor::SERVER, CLUSTER, node, of("bob")).await.unwrap();
-    assert_eq!(service.admit(NOW, request(2, "ping-abcdefgh", &own)).await.unwrap().attestation.attributes, of("bob"));
+    assert_eq!(
+        service.admit(NOW, request(2, "ping-abcdefgh", &own)).await.unwrap().attestation.attributes,
+        of("bob")
+    );
     service.lock_out(NOW, Actor::SERVER, CLUSTER, "bob".to_owned()).await.unwrap();
     assert_eq!(code(&service, NOW, bare(1, "home")).await.unwrap_err().0, Code::LockedOut);
     assert!(service.registered(CLUSTER, node).await.is_err());
@@ -140,5 +169,8 @@ async fn restrictions_wait_for_the_upgrade_of_all_servers() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     older_schema::set_common_schema(&service.store, 16).await.unwrap();
     assert!(matches!(register_issuer(&service, Vec::new()).await, Err(ServiceError::OlderServers)));
-    assert!(matches!(service.lock_out(NOW, Actor::SERVER, CLUSTER, "ann".to_owned()).await, Err(ServiceError::OlderServers)));
+    assert!(matches!(
+        service.lock_out(NOW, Actor::SERVER, CLUSTER, "ann".to_owned()).await,
+        Err(ServiceError::OlderServers)
+    ));
 }

@@ -66,7 +66,12 @@ async fn bytes_outlive_allocations_and_restarts_and_count_towards_quotas() {
     assert_eq!(read("/v1/relay/usage?period=1999").await.json()["items"], json!([]));
     assert_eq!(read("/v1/relay/quotas").await.json()["items"][0], json!({ "user": "*", "bytes_per_day": 5 }));
     let csv = read(&format!("/v1/relay/usage.csv?period={day}")).await.text;
-    assert_eq!(csv, format!("day,user,bytes_to_peer,bytes_to_client\r\n{day},\"'=alice\",5,0\r\n{day},\"app/bob\",0,5\r\n"));
+    assert_eq!(
+        csv,
+        format!(
+            "day,user,bytes_to_peer,bytes_to_client\r\n{day},\"'=alice\",5,0\r\n{day},\"app/bob\",0,5\r\n"
+        )
+    );
 
     let stun = server.info.stun[0].primary;
     Client::new(stun, dir.path(), "app/bob").await.allocate().await;

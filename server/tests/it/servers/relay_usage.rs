@@ -19,7 +19,8 @@ async fn quotas_and_revocations_hold_at_a_follower() {
     let token = std::fs::read_to_string(first.data.join("admin-token")).unwrap();
     let admin = |method, path: &str| call(method, path).bearer(token.trim());
     let client = async |user: &str| {
-        let made = admin(Method::POST, CREDENTIALS).json(&json!({ "user": user })).send(second.http).await.json();
+        let made =
+            admin(Method::POST, CREDENTIALS).json(&json!({ "user": user })).send(second.http).await.json();
         let stun = made["iceServers"][0]["urls"][0].as_str().unwrap().strip_prefix("stun:").unwrap();
         let [username, password] = ["username", "password"].map(|field| made[field].as_str().unwrap());
         Client::with(stun.parse().unwrap(), username, password).await
@@ -30,7 +31,10 @@ async fn quotas_and_revocations_hold_at_a_follower() {
     refused(&mut alice, 437).await;
     say_hello(&mut alice, &mut bob).await;
     assert_eq!(admin(Method::GET, "/v1/relay/sessions").send(first.http).await.json()["items"], json!([]));
-    until(first.http, "/v1/relay/usage", token.trim(), |reply| reply.json()["items"][0]["bytes_to_peer"] == 5).await;
+    until(first.http, "/v1/relay/usage", token.trim(), |reply| {
+        reply.json()["items"][0]["bytes_to_peer"] == 5
+    })
+    .await;
 
     let quota = admin(Method::PUT, "/v1/relay/quotas/alice").json(&json!({ "bytes_per_day": 5 }));
     assert_eq!(quota.send(first.http).await.status, 204);

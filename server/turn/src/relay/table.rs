@@ -24,7 +24,8 @@ use crate::relay::rate::{Meters, Prepaid};
 use crate::relay::shard_messages::ShardMessage;
 use crate::relay::slab::{Key, Slab};
 use crate::relay::{
-    Addresses, AllocationId, AllocationInfo, RelayConfig, RelayId, RelayLimits, RelayPolicy, SharedRelay, Usage,
+    Addresses, AllocationId, AllocationInfo, RelayConfig, RelayId, RelayLimits, RelayPolicy, SharedRelay,
+    Usage,
 };
 use crate::shared::{ShardId, Shared};
 

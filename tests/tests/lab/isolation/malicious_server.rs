@@ -144,6 +144,7 @@ impl MaliciousServer {
             hint: None,
             leases: false,
             leaderless: false,
+            has_rules: false,
             seeds: Vec::new(),
         };
         send(&mut socket, &ServerMessage::Welcome(Box::new(welcome)));
@@ -195,6 +196,7 @@ impl Session<'_> {
             window: None,
             peer_rtt_ms: None,
             probe: false,
+            permit: None,
             traceparent: None,
         };
         self.send(&ServerMessage::Introduction(Box::new(introduction)));

@@ -15,7 +15,7 @@ const REDACTED: &str = "(redacted)";
 /// Shorter secrets are not searched for, because ordinary text would match.
 const MIN_KNOWN_LEN: usize = 8;
 /// The prefixes of join tokens, admin and viewer tokens, and cluster secrets.
-const PREFIXES: [&str; 4] = ["mpj1", "mpa1", "mpv1", "mps1"];
+const PREFIXES: [&str; 5] = ["mpj1", "mpk1", "mpa1", "mpv1", "mps1"];
 /// A shorter word with such a prefix may be a name.
 const MIN_TOKEN_LEN: usize = 20;
 /// Secrets beside the admin token in a data directory.

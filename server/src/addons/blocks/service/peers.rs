@@ -168,6 +168,7 @@ impl Blocks {
             admission: None,
             visitor_until_unix_s: None,
             is_resumed: false,
+            pass: None,
             name_holder: holder.await?,
         };
         let by = origin.operator.map_or(Registrant::Node(voucher), Registrant::Operator);
