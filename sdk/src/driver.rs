@@ -144,6 +144,8 @@ pub(crate) struct Driver {
     idle: IdlePaths,
     leases: Leases,
     rooms: Vec<RoomWriter>,
+    /// The next check of dropped rooms that wait for connections.
+    rooms_due: Option<Instant>,
     passes: mpsc::Sender<Option<Pass>>,
     fetched: mpsc::Receiver<Option<Pass>>,
     /// `None` once the router's mapping is being removed.
@@ -189,6 +191,7 @@ impl Driver {
             idle: IdlePaths::new(),
             leases: Leases::new(),
             rooms: Vec::new(),
+            rooms_due: None,
             passes,
             fetched,
             portmap: Some(portmap),
@@ -286,6 +289,7 @@ impl Driver {
             self.meet.poll_timeout(),
             self.idle.poll_timeout(),
             self.connects.poll_timeout(),
+            self.rooms_due,
         ];
         due.into_iter().flatten().min()
     }
@@ -293,6 +297,9 @@ impl Driver {
     fn handle_timeout(&mut self, now: Instant) {
         self.parts.agent.handle_timeout(now);
         self.meet.handle_timeout(now);
+        if self.rooms_due.is_some_and(|due| due <= now) {
+            self.leave_dropped_rooms();
+        }
         self.collect_idle_paths(now);
         while let Some(idle) = self.idle.pop_due(now) {
             self.release(idle);

@@ -434,7 +434,7 @@ impl Agent {
                 self.watch_all_permits();
             }
             ServerMessage::Permit { peer, permit } if self.is_at_home() => {
-                self.set_permit(now, peer, *permit)
+                self.set_permit(now, peer, *permit);
             }
             ServerMessage::Room { room, update } => {
                 self.rooms.update(&mut self.env, now, &room, update, |env| self.control.fetch_pass(env));

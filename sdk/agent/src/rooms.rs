@@ -78,6 +78,8 @@ impl Room {
 #[derive(Default)]
 pub(crate) struct Rooms {
     rooms: Vec<Room>,
+    /// A room for each leave that the server has not confirmed. Its updates concern the earlier stay.
+    leaving: Vec<String>,
     /// Whether the home server has rooms; `None` while the node is not there.
     is_supported: Option<bool>,
 }
@@ -103,6 +105,7 @@ impl Rooms {
     pub(crate) fn leave(&mut self, env: &mut Env, name: String) {
         self.rooms.retain(|room| room.name != name);
         if self.is_supported == Some(true) {
+            self.leaving.push(name.clone());
             env.send(ClientMessage::LeaveRoom { room: name });
         }
     }
@@ -110,6 +113,7 @@ impl Rooms {
     /// A presence at the home server has begun, or with `None` ended.
     pub(crate) fn set_server(&mut self, env: &mut Env, is_supported: Option<bool>) {
         self.is_supported = is_supported;
+        self.leaving.clear();
         for room in &mut self.rooms {
             room.state = State::NoServer;
             room.has_fresh_pass = false;
@@ -125,7 +129,7 @@ impl Rooms {
     fn enter_all(&mut self, env: &mut Env, state: State) {
         match self.is_supported {
             Some(true) => {
-                self.rooms.iter_mut().filter(|room| room.state == state).for_each(|room| room.enter(env))
+                self.rooms.iter_mut().filter(|room| room.state == state).for_each(|room| room.enter(env));
             }
             // During an upgrade the next leader may have rooms again.
             Some(false) => {
@@ -150,11 +154,18 @@ impl Rooms {
         update: RoomUpdate,
         fetch_pass: impl FnOnce(&mut Env) -> bool,
     ) {
+        if let Some(at) = self.leaving.iter().position(|room| room == name) {
+            if matches!(update, RoomUpdate::Exited) {
+                self.leaving.swap_remove(at);
+            }
+            return;
+        }
         let is_meant = |room: &&mut Room| room.name == name && room.state != State::NoServer;
         let Some(room) = self.rooms.iter_mut().find(is_meant) else { return };
         match update {
             RoomUpdate::Joined(members) => members.into_iter().for_each(|member| room.add(env, member)),
             RoomUpdate::Left(id) => room.remove(env, id),
+            RoomUpdate::Exited => env.counters.control_refused += 1,
             RoomUpdate::Entered => {
                 room.state = State::Inside((!room.missing.is_empty()).then(|| now + RETURN_TIMEOUT));
                 room.has_fresh_pass = false;

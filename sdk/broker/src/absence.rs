@@ -13,9 +13,18 @@ use crate::Broker;
 use crate::api::ConnId;
 use crate::state::{AbsentNode, GRACE, Presence, Timer};
 
+/// The grace period at a leaderless server: the life of a certificate.
+const LEADERLESS_GRACE: Duration = Duration::from_secs(24 * 60 * 60);
+
 impl Broker {
+    /// Says whether the server is one of several and serves alone. Absent nodes then keep their permits, since they may be at the others.
+    #[must_use]
+    pub fn with_leaderless(self, is_leaderless: bool) -> Self {
+        Self { is_leaderless, ..self }
+    }
+
     /// Gives a presence that begins its standing.
-    pub(crate) fn begin_standing(&mut self, conn: ConnId, presence: &mut Presence) {
+    pub(crate) fn begin_standing(&mut self, now: Instant, conn: ConnId, presence: &mut Presence) {
         let attestation = self.conns.get_mut(&conn).and_then(|state| state.attestation.take());
         let attestation = attestation.map(|boxed| *boxed).unwrap_or_default();
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
@@ -28,6 +37,10 @@ impl Broker {
         standing.pass = attestation.pass;
         if let Some(before) = before.and_then(|absent| absent.standing) {
             standing.former_rooms = before.former_rooms;
+            // A node that is back has only the usual time to enter its rooms.
+            let timer = Timer::Grace(presence.cluster.clone(), presence.node);
+            let until = self.timers.get(&timer).map(|until| until.min(now + GRACE));
+            self.timers.set(timer, until);
         }
         standing.refresh(cluster.access.rules.as_deref());
         cluster.access.add_owned(standing, conn);
@@ -55,7 +68,8 @@ impl Broker {
         let timer = Timer::Grace(name.clone(), node);
         let pass_end_ms =
             standing.pass.as_ref().map_or(u64::MAX, |pass| pass.until_unix_s.saturating_mul(1000));
-        let until = now + GRACE.min(Duration::from_millis(pass_end_ms.saturating_sub(self.unix_ms(now))));
+        let grace = if self.is_leaderless { LEADERLESS_GRACE } else { GRACE };
+        let until = now + grace.min(Duration::from_millis(pass_end_ms.saturating_sub(self.unix_ms(now))));
         // Repeated joins must not keep a node in a room unseen.
         let running = self.timers.get(&timer).filter(|_| !standing.former_rooms.is_empty());
         self.timers.set(timer, Some(running.map_or(until, |running| running.min(until))));

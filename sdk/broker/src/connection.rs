@@ -89,7 +89,7 @@ impl Broker {
             ClientMessage::Pass { pass } => self.next_pass(now, conn, pass),
             ClientMessage::WatchPermits { peers } => self.watch_permits(now, conn, peers),
             ClientMessage::EnterRoom { room, metadata } => self.enter_room(now, conn, &room, metadata),
-            ClientMessage::LeaveRoom { room } => self.leave_room(now, conn, &room),
+            ClientMessage::LeaveRoom { room } => self.exit_room(now, conn, &room),
             ClientMessage::BlackHole { peer, drops } => self.note_black_hole(conn, peer, drops),
             ClientMessage::Ping { seq } => self.send(conn, ServerMessage::Pong { seq }),
             ClientMessage::Pong { seq } => self.pong(now, conn, seq),

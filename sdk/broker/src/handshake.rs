@@ -316,7 +316,7 @@ impl Broker {
 
     /// Begins the presence.
     pub(crate) fn enter(&mut self, now: Instant, conn: ConnId, mut presence: Presence, ruling: &Ruling) {
-        self.begin_standing(conn, &mut presence);
+        self.begin_standing(now, conn, &mut presence);
         let name = presence.cluster.clone();
         let node = presence.node;
         self.end_announced_presence(&presence.cluster, &presence.node, true);

@@ -97,6 +97,7 @@ use state::{Cluster, Conn, Phase, Presence, Ticket, Timer};
 pub struct Broker {
     limits: Limits,
     private_networks: Vec<RangeInclusive<IpAddr>>,
+    is_leaderless: bool,
     rng: ChaCha20Rng,
     /// An instant, and the wall clock's time then.
     wall: Option<(Instant, u64)>,
@@ -131,6 +132,7 @@ impl Broker {
         Self {
             limits,
             private_networks: Vec::new(),
+            is_leaderless: false,
             rng: ChaCha20Rng::from_seed(seed),
             wall: None,
             renewed_at: None,

@@ -143,8 +143,10 @@ impl Broker {
     fn review_permit(&mut self, now: Instant, conn: ConnId, peer: NodeId, is_strict: bool) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         let Some(watch) = presence.access.watched.get(&peer) else { return };
-        let may_wait = !is_strict && watch.sent.is_none() && cluster.access.is_recovering(now);
+        let awaits_peers = self.is_leaderless || cluster.access.is_recovering(now);
+        let may_wait = !is_strict && watch.sent.is_none() && awaits_peers;
         match self.current_permit(cluster, presence, &peer, may_wait) {
+            None if self.is_leaderless => {}
             None => {
                 let until = cluster.access.recovery_until.filter(|_| cluster.access.rules.is_some());
                 let timer = Timer::Recovery(presence.cluster.clone());

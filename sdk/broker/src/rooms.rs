@@ -121,7 +121,15 @@ impl Broker {
         }
     }
 
-    pub(crate) fn leave_room(&mut self, now: Instant, conn: ConnId, room: &str) {
+    /// Takes a member out of a room at its request, and confirms that.
+    pub(crate) fn exit_room(&mut self, now: Instant, conn: ConnId, room: &str) {
+        if room.parse::<NodeName>().is_ok() {
+            self.leave_room(now, conn, room);
+            self.send_update(now, conn, frame(room, RoomUpdate::Exited));
+        }
+    }
+
+    fn leave_room(&mut self, now: Instant, conn: ConnId, room: &str) {
         if self.take_room(now, conn, room) {
             self.rooms_changed(now, conn, true);
         }

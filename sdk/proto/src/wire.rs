@@ -220,7 +220,7 @@ pub enum ClientMessage {
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         metadata: BTreeMap<String, String>,
     },
-    /// Leaves a room.
+    /// Leaves a room. The server answers [`RoomUpdate::Exited`].
     LeaveRoom {
         /// The room.
         room: String,

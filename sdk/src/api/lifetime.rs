@@ -18,8 +18,8 @@
 //! handles are left.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use meetpoint_proto::NodeId;
@@ -66,6 +66,7 @@ impl Default for Settings {
 pub(crate) struct Connections {
     pub(crate) settings: Settings,
     supervisors: TaskTracker,
+    states: Mutex<Vec<Weak<State>>>,
     /// Cancelled when the node begins to end.
     pub(crate) ending: CancellationToken,
     end_reason: OnceLock<String>,
@@ -92,6 +93,20 @@ impl Connections {
     /// Waits until all connections are closed, after [`Connections::end`].
     pub(crate) async fn closed(&self) {
         self.supervisors.wait().await;
+    }
+
+    /// The connections that have not ended.
+    pub(crate) fn open(&self) -> Vec<Arc<State>> {
+        let states = self.states.lock();
+        states.iter().filter_map(Weak::upgrade).filter(|state| !state.ended.is_cancelled()).collect()
+    }
+
+    fn add(&self, state: &Arc<State>) {
+        let mut states = self.states.lock();
+        if states.len() == states.capacity() {
+            states.retain(|state| state.strong_count() > 0);
+        }
+        states.push(Arc::downgrade(state));
     }
 
     pub(crate) fn undelivered(&self) -> Vec<Undelivered> {
@@ -131,6 +146,7 @@ pub(crate) struct State {
     /// The code of a close after lingering.
     pub(crate) close_code: AtomicU64,
     close_reason: OnceLock<String>,
+    is_lingering: AtomicBool,
     node: Arc<Connections>,
 }
 
@@ -160,6 +176,7 @@ impl State {
             ended: CancellationToken::new(),
             close_code: AtomicU64::new(0),
             close_reason: OnceLock::new(),
+            is_lingering: AtomicBool::new(false),
             node,
         }
     }
@@ -170,6 +187,11 @@ impl State {
             self.close_reason.get_or_init(|| reason.to_owned());
             quic::close(&self.quic, code, reason);
         }
+    }
+
+    /// Whether the connection only delivers its last data.
+    pub(crate) fn is_lingering(&self) -> bool {
+        self.is_lingering.load(Relaxed)
     }
 
     pub(crate) fn regular_close_code(&self) -> VarInt {
@@ -208,6 +230,7 @@ impl Supervisor {
     /// Runs until the connection has ended. `lost` completes when the peer is lost.
     pub(super) fn run(self, lost: impl Future<Output = &'static str>) -> impl Future<Output = ()> {
         let running = self.state.node.supervisors.token();
+        self.state.node.add(&self.state);
         async move {
             let is_allowed = |permit: &Permit| allows(permit, self.direction, &self.state.protocol);
             let end = tokio::select! {
@@ -242,6 +265,7 @@ impl Supervisor {
 
     async fn linger<'a>(&self, stall_timeout: Duration, reason: &'a str) -> End<'a> {
         let State { quic, streams, outgoing, node, .. } = &*self.state;
+        self.state.is_lingering.store(true, Relaxed);
         let flushed = async {
             outgoing.drain_to(0).await;
             linger::flush(quic, streams, stall_timeout).await

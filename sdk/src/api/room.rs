@@ -4,6 +4,7 @@ mod roster;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use meetpoint_agent::RoomNews;
 use meetpoint_proto::name::NameError;
@@ -74,6 +75,8 @@ pub enum RoomError {
 /// A room that this node is in, from [`Node::room`](crate::Node::room). Dropping it leaves the room, which closes connections that only a
 /// `same-room` rule allows. It does not keep the node running.
 ///
+/// Under rules the node stays until its connections to members have delivered their last data, but only for 1 s if it still holds one.
+///
 /// Without a server the members stay as they were. Afterwards the node enters again, and a member that is not back within 40 s has left.
 #[derive(Debug)]
 #[must_use = "dropping it leaves the room"]
@@ -94,7 +97,8 @@ impl Room {
         profile.check().map_err(RoomError::Metadata)?;
         let (changed, changes) = mpsc::channel(1);
         let mut room = Self { roster: Arc::default(), changes, shared: Arc::clone(&dialer.shared) };
-        let writer = RoomWriter { name: name.to_owned(), roster: Arc::clone(&room.roster), changed };
+        let writer =
+            RoomWriter { name: name.to_owned(), roster: Arc::clone(&room.roster), changed, dropped_at: None };
         let command = Command::EnterRoom { writer, metadata: profile.metadata };
         dialer.commands.send(command).await.map_err(|_| RoomError::NodeEnded)?;
         room.wait(|roster| roster.is_entered.then_some(())).await?;
@@ -150,11 +154,16 @@ pub(crate) struct RoomWriter {
     pub(crate) name: String,
     roster: Arc<Mutex<Roster>>,
     changed: mpsc::Sender<()>,
+    pub(crate) dropped_at: Option<Instant>,
 }
 
 impl RoomWriter {
     pub(crate) fn is_abandoned(&self) -> bool {
         self.changed.is_closed()
+    }
+
+    pub(crate) fn has_member(&self, id: &NodeId) -> bool {
+        self.roster.lock().members.contains_key(id)
     }
 
     pub(crate) fn write(&self, news: RoomNews) {

@@ -1,14 +1,19 @@
 //! The driver's part of passes, rules and rooms.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use meetpoint_agent::{Input, RoomNews};
 use meetpoint_proto::MembershipCertificate;
+use meetpoint_proto::wire::MAX_ROOMS_PER_NODE;
 
 use super::Driver;
 use crate::api::pass;
 use crate::api::room::{RoomError, RoomWriter};
+
+/// How long a held connection keeps the node in a dropped room. A program that ends lets go of it meanwhile.
+const HELD_TIMEOUT: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Driver {
     /// Calls the backend in a task of its own, so that a slow one delays nothing else.
@@ -38,6 +43,8 @@ impl Driver {
 
     pub(super) fn enter_room(&mut self, writer: RoomWriter, metadata: BTreeMap<String, String>) {
         self.leave_dropped_rooms();
+        let is_full = self.rooms.len() >= MAX_ROOMS_PER_NODE;
+        self.leave_rooms(&|_, room| room.is_abandoned() && (is_full || room.name == writer.name));
         if self.rooms.iter().any(|room| room.name == writer.name) {
             writer.fail(RoomError::InUse);
         } else if !writer.is_abandoned() {
@@ -47,7 +54,25 @@ impl Driver {
     }
 
     pub(super) fn leave_dropped_rooms(&mut self) {
-        while let Some(at) = self.rooms.iter().position(RoomWriter::is_abandoned) {
+        let now = Instant::now();
+        for room in self.rooms.iter_mut().filter(|room| room.is_abandoned()) {
+            room.dropped_at.get_or_insert(now);
+        }
+        self.leave_rooms(&|driver, room| driver.may_leave(now, room));
+        self.rooms_due = self.rooms.iter().any(RoomWriter::is_abandoned).then(|| now + CHECK_INTERVAL);
+    }
+
+    /// Leaving may end the permits for the members, so their connections first deliver their last data.
+    fn may_leave(&self, now: Instant, room: &RoomWriter) -> bool {
+        let Some(dropped_at) = room.dropped_at else { return false };
+        let mut open = self.parts.connections.open();
+        open.retain(|state| room.has_member(&state.peer));
+        let is_held = open.iter().any(|state| !state.is_lingering());
+        !self.parts.agent.has_rules() || open.is_empty() || (is_held && dropped_at + HELD_TIMEOUT <= now)
+    }
+
+    fn leave_rooms(&mut self, is_due: &dyn Fn(&Self, &RoomWriter) -> bool) {
+        while let Some(at) = self.rooms.iter().position(|room| is_due(self, room)) {
             let room = self.rooms.swap_remove(at);
             self.feed(Input::LeaveRoom(room.name.clone()));
         }

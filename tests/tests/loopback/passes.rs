@@ -121,9 +121,9 @@ impl Game {
         echo(&self.ends[0], &self.ends[1], b"still here").await;
 
         drop(self.bob.room);
+        expect_closed(&self.ends).await;
         let event = soon("the leave", self.alice.room.next()).await.expect("it is in the room");
         assert!(matches!(&event, RoomEvent::Left(member) if member.id == self.bob.node.id()), "{event:?}");
-        expect_closed(&self.ends).await;
     }
 }
 
@@ -199,4 +199,25 @@ async fn rooms_and_connections_outlast_a_restart() {
     echo(&game.ends[0], &game.ends[1], b"without a server").await;
     let server = Server::on_loopback_at(server.http.port(), data.path(), &[]);
     game.expect_recovery(user(&server, "carol")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_drops_its_room_and_leaves_delivers_its_last_bytes() {
+    const LEN: usize = 4 << 20;
+    let (_data, server) = serve();
+    let game = Game::start(&server, user(&server, "alice"), user(&server, "bob")).await;
+    let Player { node, room, .. } = game.alice;
+    let [outbound, inbound] = game.ends;
+    let write = async {
+        let mut send = outbound.open_uni().await.expect("a stream");
+        send.write_all(&vec![7; LEN]).await.expect("it goes");
+        send.finish().expect("it ends");
+        drop(outbound);
+        drop(room);
+        node.leave().await;
+    };
+    let read = async { inbound.accept_uni().await.expect("a stream").read_to_end(LEN).await };
+    let ((), bytes) = soon("the transfer", async { tokio::join!(write, read) }).await;
+    assert_eq!(bytes.expect("all arrives").len(), LEN);
+    assert!(node.undelivered().is_empty());
 }

@@ -23,6 +23,12 @@ impl Agent {
         self.env.needs_home()
     }
 
+    /// Whether the cluster has access rules, as its home server has last said.
+    #[must_use]
+    pub fn has_rules(&self) -> bool {
+        self.env.has_rules
+    }
+
     fn permit_or_default(&self, permit: Option<&Permit>) -> Permit {
         match permit {
             Some(permit) => permit.clone(),

@@ -178,3 +178,18 @@ fn under_rules_a_path_needs_a_permit_and_ends_with_it() {
     a.tell(ServerMessage::Permit { peer: b.id(), permit: Box::default() });
     assert_eq!(a.paths().last(), Some(&None));
 }
+
+#[test]
+fn updates_of_an_earlier_stay_are_ignored() {
+    let mut rig = Rig::new(1);
+    rig.join();
+    enter(&mut rig);
+    rig.input(Input::LeaveRoom("game".to_owned()));
+    enter(&mut rig);
+    update(&mut rig, RoomUpdate::Joined(vec![member(2)]));
+    update(&mut rig, RoomUpdate::Entered);
+    update(&mut rig, RoomUpdate::Exited);
+    update(&mut rig, RoomUpdate::Joined(vec![member(3)]));
+    update(&mut rig, RoomUpdate::Entered);
+    assert_eq!(news(&mut rig), [RoomNews::Joined(Box::new(member(3))), RoomNews::Entered]);
+}

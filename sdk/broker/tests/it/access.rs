@@ -199,3 +199,17 @@ fn each_name_in_a_decision_needs_a_rule() {
         assert_eq!(heard(&rig, ann).contains("access_denied"), names.contains(&"x"));
     }
 }
+
+#[test]
+fn a_leaderless_server_keeps_the_permits_of_peers_elsewhere() {
+    let mut rig = with_rule("*", "same-room");
+    rig.broker = rig.broker.with_leaderless(true);
+    let (mut rig, ann, bob) = introduced(rig);
+    rig.say(ann, ClientMessage::WatchPermits { peers: vec![id(3)] });
+    rig.feed(Input::Closed { conn: bob });
+    rig.live(Duration::from_secs(99));
+    assert!(permits(&rig, ann, 2).is_empty());
+    rig.live(Duration::from_secs(2));
+    assert_eq!(permits(&rig, ann, 2), [false], "the pass has ended");
+    assert!(permits(&rig, ann, 3).is_empty());
+}

@@ -16,6 +16,7 @@ fn updates(rig: &Rig, conn: ConnId) -> Vec<&str> {
         match update {
             RoomUpdate::Joined(members) => words.extend(members.iter().map(|member| member.name.as_str())),
             RoomUpdate::Entered => words.push("entered"),
+            RoomUpdate::Exited => words.push("exited"),
             RoomUpdate::Left(_) => words.push("left"),
             RoomUpdate::Refused(refusal) => words.push(refusal.code.as_str()),
         }
@@ -33,6 +34,8 @@ fn members_come_first_and_then_the_changes() {
     rig.feed(Input::Closed { conn: ann });
     assert_eq!(updates(&rig, bob), ["node-1", "entered", "node-3", "left"]);
     assert_eq!(Vec::from_iter(rig.broker.room_mates(&cluster(), &id(2))), [id(3)]);
+    rig.say(bob, ClientMessage::LeaveRoom { room: "game".into() });
+    assert_eq!(updates(&rig, bob).last(), Some(&"exited"));
 }
 
 #[test]

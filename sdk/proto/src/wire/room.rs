@@ -36,6 +36,8 @@ pub enum RoomUpdate {
     Joined(Vec<RoomMember>),
     /// The node has entered the room, and has been sent all members.
     Entered,
+    /// Confirms the node's own leave. Later updates concern its next stay.
+    Exited,
     /// Another node has left.
     Left(NodeId),
     /// The node may not enter the room, or not stay.
