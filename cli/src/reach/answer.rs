@@ -53,7 +53,7 @@ async fn answer(
     match timeout(ANSWER_TIMEOUT, wire::read(&mut stream.recv)).await?? {
         Ask::List => {
             wire::write(&mut stream.send, &Answer::Offers(table.offers_for(user, node.is_restricted())))
-                .await?
+                .await?;
         }
         Ask::Open(asked) if asked.starts_with(EXIT_PREFIX) => {
             return exit::serve(table, node, user, &asked[EXIT_PREFIX.len()..], stream).await;

@@ -39,7 +39,7 @@ type Watched = Arc<OnceLock<WatchReceiverOf<Types, Metrics>>>;
 pub(crate) struct Network {
     tls: TlsConnector,
     pub(crate) credentials: Credentials,
-    registry: Arc<dyn Registry>,
+    pub(crate) registry: Arc<dyn Registry>,
     /// The store whose group this is. `None` for the registry's.
     pub(crate) store: Option<(&'static str, Generation)>,
     idle: Arc<Mutex<HashMap<u64, Vec<Channel>>>>,

@@ -31,6 +31,9 @@ pub trait Registry: Send + Sync {
     /// The number of the newest migration that this release knows.
     fn schema(&self) -> i64;
 
+    /// Fails with the reason if a server that knows migrations only up to `schema` may not join.
+    fn check_joiner(&self, schema: i64) -> BoxFuture<'_, io::Result<()>>;
+
     /// Makes the converter for servers that know migrations only up to `schema`.
     fn downgrade(&self, schema: i64) -> BoxFuture<'_, io::Result<Arc<dyn Downgrade>>>;
 }

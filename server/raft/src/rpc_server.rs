@@ -112,7 +112,10 @@ impl RpcServer {
                     self.suspect_second_service();
                     Err(failed("another server has this address now"))
                 }
-                Request::Join { id, address } => self.join(id, address).await,
+                Request::Join { id, address } => {
+                    let schema = channel.release().schema;
+                    self.join(id, address, schema).await
+                }
                 Request::Clients { via, site } => {
                     return self.handler.serve_clients(channel, via, site).await;
                 }
@@ -179,11 +182,12 @@ impl RpcServer {
     }
 
     /// Adds a new server, or updates the entry of a known one.
-    async fn join(&self, id: u64, address: Address) -> io::Result<Response> {
+    async fn join(&self, id: u64, address: Address, schema: i64) -> io::Result<Response> {
         let now = state(&self.consensus.raft);
         if now.current_leader != Some(now.id) {
             return Ok(Response::NotLeading(leader(&now)));
         }
+        self.consensus.network.registry.check_joiner(schema).await?;
         self.ensure_snapshot().await?;
         info!(name = address.name, addr = address.raft, "a server joins");
         membership::add_or_update(&self.consensus.raft, id, address).await.map_err(failed)?;

@@ -100,6 +100,10 @@ impl Registry for IntegerSet {
         FIRST_SCHEMA
     }
 
+    fn check_joiner(&self, _: i64) -> BoxFuture<'_, io::Result<()>> {
+        ready(Ok(())).boxed()
+    }
+
     fn downgrade(&self, _: i64) -> BoxFuture<'_, io::Result<Arc<dyn Downgrade>>> {
         ready(Err(failed("there is no older schema"))).boxed()
     }

@@ -190,7 +190,7 @@ impl BrokerTask {
         let Join { conn, who: (cluster, node), name, source, ephemeral, has_pass, result } = join;
         let mut repeated = self.joining.remove(&(cluster.clone(), node, conn)).unwrap_or_default();
         let own = result.as_ref().ok().and_then(|admission| admission.attestation.attributes.owner.as_ref());
-        repeated.retain(|input| !matches!(input, Input::LockOut { owner, .. } if Some(owner) != own));
+        keep_own_lockouts(&mut repeated, own.cloned());
         let input = match result {
             Ok(Admission { not_after_unix_s, credential, session_token, given_name, attestation }) => {
                 self.attest(conn, attestation);
@@ -265,4 +265,33 @@ async fn join(
         }
     }
     service.admit(UnixMs::now(), request).await.map_err(NotAdmitted::Refused)
+}
+
+/// Drops the lock-outs of other owners from the inputs that arrived during a join. One of the inputs may change the node's owner.
+fn keep_own_lockouts(inputs: &mut Vec<Input>, mut own: Option<String>) {
+    inputs.retain(|input| {
+        if let Input::Attributes { attributes, .. } = input {
+            own.clone_from(&attributes.owner);
+        }
+        !matches!(input, Input::LockOut { owner, .. } if Some(owner) != own.as_ref())
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use meetpoint_proto::access::Attributes;
+
+    use super::*;
+
+    #[test]
+    fn lockout_reaches_a_node_that_gets_its_owner_during_its_join() {
+        let cluster: ClusterName = "default".parse().unwrap();
+        let lock = |owner: &str| Input::LockOut { cluster: cluster.clone(), owner: owner.to_owned() };
+        let attributes = Attributes::new(Some("bob".to_owned()), Vec::new()).unwrap();
+        let node = NodeId::from_bytes([1; NodeId::LEN]);
+        let set = Input::Attributes { cluster: cluster.clone(), node, attributes };
+        let mut inputs = vec![set, lock("ann"), lock("bob")];
+        keep_own_lockouts(&mut inputs, None);
+        assert!(matches!(inputs.as_slice(), [_, Input::LockOut { owner, .. }] if owner == "bob"));
+    }
 }

@@ -45,13 +45,8 @@ pub(super) struct NewInvitation {
     #[serde(default)]
     #[schema(max_items = 16)]
     offers: Vec<String>,
-    /// The owner of the machine: at most 255 bytes.
-    #[schema(
-        min_length = 1,
-        max_length = 255,
-        pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$",
-        example = "user-42"
-    )]
+    /// The owner of the machine: at most 255 ASCII characters, or 63 of any kind.
+    #[schema(pattern = r"^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$", example = "user-42")]
     owner: Option<String>,
     /// The tags of the machine.
     #[serde(default)]

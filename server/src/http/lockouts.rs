@@ -3,12 +3,13 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use meetpoint_proto::access::Attributes;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::App;
 use super::extract::{Admin, PageQuery, Path, Query, Reader};
-use super::problem::Problem;
-use super::{App, attributes};
+use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::util::page::Page;
 
@@ -65,7 +66,8 @@ pub(super) async fn put(
     State(app): State<App>,
     Path((cluster, owner)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    attributes::parse(Some(&owner), &[])?;
+    Attributes::new(Some(owner.clone()), Vec::new())
+        .map_err(|error| Problem::new(ProblemCode::Invalid, error.to_string()))?;
     app.service.lock_out(UnixMs::now(), actor, &cluster, owner).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -364,13 +364,8 @@ pub(super) async fn rename(
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeAttributes {
-    /// The owner of the node: at most 255 bytes.
-    #[schema(
-        min_length = 1,
-        max_length = 255,
-        pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$",
-        example = "user-42"
-    )]
+    /// The owner of the node: at most 255 ASCII characters, or 63 of any kind.
+    #[schema(pattern = r"^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$", example = "user-42")]
     owner: Option<String>,
     /// The tags of the node.
     #[serde(default)]

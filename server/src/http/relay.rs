@@ -3,6 +3,7 @@
 pub(super) mod credentials;
 mod ice;
 pub(super) mod limits;
+mod query;
 pub(super) mod secrets;
 pub(super) mod usage;
 pub(super) mod users;

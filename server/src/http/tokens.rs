@@ -59,13 +59,8 @@ pub(super) struct NewTokenBody {
     max_uses: Option<u32>,
     /// A new machine with this token waits until the operator approves it. Only for the scope `node`.
     approval: Option<bool>,
-    /// The owner of new nodes: at most 255 bytes.
-    #[schema(
-        min_length = 1,
-        max_length = 255,
-        pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$",
-        example = "user-42"
-    )]
+    /// The owner of new nodes: at most 255 ASCII characters, or 63 of any kind.
+    #[schema(pattern = r"^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$", example = "user-42")]
     owner: Option<String>,
     /// The tags of new nodes.
     #[serde(default)]

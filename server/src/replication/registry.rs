@@ -111,6 +111,18 @@ impl Registry for RegistryFile {
         newest_schema()
     }
 
+    fn check_joiner(&self, schema: i64) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let is_older = schema < replica::ENFORCING_SCHEMA;
+            if is_older && replica::has_restrictions(&self.path()).await.map_err(io::Error::other)? {
+                return Err(io::Error::other(
+                    "the service has access rules, issuers, lock-outs or relay limits, which the joining server's release ignores: upgrade it first",
+                ));
+            }
+            Ok(())
+        })
+    }
+
     fn downgrade(&self, schema: i64) -> BoxFuture<'_, io::Result<Arc<dyn Downgrade>>> {
         Box::pin(async move {
             let schema: Arc<dyn Downgrade> =
@@ -328,6 +340,17 @@ mod tests {
         assert_eq!(refused.kind(), io::ErrorKind::InvalidData);
         assert_eq!(writer.position().await.expect("a position"), Some(b"1".to_vec()));
         assert_eq!(changeset::audited(&second), ["second default"]);
+    }
+
+    #[tokio::test]
+    async fn older_server_joins_only_without_restrictions() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let registry = RegistryFile::new(dir.path());
+        let mut conn = replica::open(&registry.path()).await.expect("the file");
+        registry.check_joiner(16).await.expect("nothing is restricted");
+        sqlx::query("INSERT INTO lockouts VALUES (1, 'ann', 0)").execute(&mut conn).await.expect("a row");
+        registry.check_joiner(16).await.expect_err("it would admit ann");
+        registry.check_joiner(newest_schema()).await.expect("it enforces the lock-out");
     }
 
     #[tokio::test]

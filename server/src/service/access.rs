@@ -12,10 +12,8 @@ use super::lockouts::check_owner;
 use super::{Service, ServiceError, machines};
 use crate::clock::UnixMs;
 use crate::store::attestations::{self, Attestation, Attestations};
+use crate::store::replica::ENFORCING_SCHEMA;
 use crate::store::{Change, nodes, older_schema, rules};
-
-/// The first data format whose servers enforce rules, passes, scopes and the relay's limits.
-const ENFORCING_SCHEMA: i64 = 19;
 
 impl Service {
     /// A cluster's access rules, from memory.
@@ -104,7 +102,7 @@ impl Service {
         work.await
     }
 
-    /// Sets a node's owner and tags. A machine's own join token gets them too, because its commands join with new keys.
+    /// Sets a node's owner and tags. A machine's own join token and its other nodes get them too, because its commands have their own keys.
     pub(crate) async fn set_attributes(
         &self,
         now: UnixMs,
@@ -122,14 +120,18 @@ impl Service {
                     return Err(ServiceError::AttributesOfPass);
                 }
                 check_owner(&mut **tx, cluster.id, &attributes).await?;
+                let mut keys = vec![id];
                 if let Some(token) = machines::own_token(tx, cluster.id, &id).await? {
                     attestations::put_token(tx, cluster.id, &token, attributes.clone()).await?;
+                    keys = nodes::by_token(&mut **tx, cluster.id, &token).await?;
                 }
                 let detail =
                     json!({ "name": node.name.as_str(), "owner": attributes.owner, "tags": attributes.tags });
-                attestations::put_nodes(tx, cluster.id, &[(id, &Attestation { attributes, pass: None })])
-                    .await?;
-                tx.mark_changed(Change::Attributes(cluster.id, id));
+                let attestation = Attestation { attributes, pass: None };
+                for key in keys {
+                    attestations::put_nodes(tx, cluster.id, &[(key, &attestation)]).await?;
+                    tx.mark_changed(Change::Attributes(cluster.id, key));
+                }
                 record(tx, now, &actor, Action::NodeSetAttributes, &format!("{}/{id}", cluster.name), detail)
                     .await
             })

@@ -101,10 +101,10 @@ impl Publisher {
                 self.access_changed(id, |cluster| Input::Attributes { cluster, node, attributes }).await;
             }
             Rows::LockOut(id, owner) => {
-                self.access_changed(id, |cluster| Input::LockOut { cluster, owner }).await
+                self.access_changed(id, |cluster| Input::LockOut { cluster, owner }).await;
             }
             Rows::PassEnd(id, node) => {
-                self.access_changed(id, |cluster| Input::EndPass { cluster, node }).await
+                self.access_changed(id, |cluster| Input::EndPass { cluster, node }).await;
             }
             Rows::ScopedTokens(rows) => self.cache.scoped_tokens.set(rows),
             Rows::Leases(rows) => {

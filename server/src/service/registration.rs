@@ -88,7 +88,7 @@ impl Service {
             let changed = changes.notified();
             match self.machine_until(node.cluster, node.id).await {
                 Ok(Some((now, left))) if now.name == node.name => {
-                    tokio::time::timeout(left, changed).await.unwrap_or_default()
+                    tokio::time::timeout(left, changed).await.unwrap_or_default();
                 }
                 Ok(_) => return,
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,

@@ -13,6 +13,9 @@ use super::{BUSY_TIMEOUT, MIGRATIONS, OpenError, StoreError, changeset, space};
 /// anything is acknowledged. [`sync`] is called before that log is shortened or records a later position.
 pub(crate) const SYNC: SqliteSynchronous = SqliteSynchronous::Normal;
 
+/// The first data format whose servers enforce rules, passes, scopes and the relay's limits.
+pub(crate) const ENFORCING_SCHEMA: i64 = 19;
+
 /// Opens a registry to apply changesets to it, and creates it if it is missing. Foreign keys are off, because rows that a cascade has removed
 /// are in the changeset too.
 pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
@@ -62,6 +65,14 @@ pub(crate) async fn snapshot(registry: &Path, copy: &Path) -> Result<Option<Vec<
 /// The position of the last change in a copy.
 pub(crate) async fn applied(copy: &Path) -> Result<Option<Vec<u8>>, StoreError> {
     changeset::applied(&mut read(copy).await?).await
+}
+
+/// Whether a registry has restrictions that servers before [`ENFORCING_SCHEMA`] ignore.
+pub(crate) async fn has_restrictions(registry: &Path) -> sqlx::Result<bool> {
+    let sql = "SELECT EXISTS (SELECT 1 FROM access_rules UNION ALL SELECT 1 FROM issuers UNION ALL SELECT 1 FROM lockouts
+               UNION ALL SELECT 1 FROM relay_quotas UNION ALL SELECT 1 FROM relay_revocations)";
+    let mut conn = read(registry).await?;
+    sqlx::query_scalar(sql).fetch_one(&mut conn).await
 }
 
 async fn read(registry: &Path) -> sqlx::Result<SqliteConnection> {

@@ -4,8 +4,9 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 
+use super::query::UserPath;
 use super::relay;
 use crate::clock::UnixMs;
 use crate::http::App;
@@ -17,15 +18,6 @@ use crate::util::page::Page;
 const MAX_USER_LEN: usize = 508;
 /// A petabyte, which every JSON parser reads exactly.
 const MAX_BYTES_PER_DAY: u64 = 1_000_000_000_000_000;
-
-/// A user of the relay.
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
-pub(in crate::http) struct UserPath {
-    /// The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
-    #[param(min_length = 1, max_length = 508, example = "alice")]
-    user: String,
-}
 
 /// A new daily quota.
 #[derive(Deserialize, ToSchema)]

@@ -9,8 +9,9 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::try_unfold;
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 
+use super::query::UsageQuery;
 use super::relay;
 use crate::api_tokens::VerifiedToken;
 use crate::http::App;
@@ -22,17 +23,6 @@ use crate::store::relay_usage::{UsageFilter, UsageRow};
 use crate::util::page::{MAX_LIMIT, Page};
 
 const CSV_HEADER: &str = "day,user,bytes_to_peer,bytes_to_client\r\n";
-
-/// Selects days and users.
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
-pub(in crate::http) struct UsageQuery {
-    /// Only the days that begin with this: `2026-11` or `2026-11-22`.
-    period: Option<String>,
-    /// Only this user.
-    user: Option<String>,
-}
 
 /// [`UsageQuery`] and [`PageQuery`].
 #[derive(Deserialize)]

@@ -1,5 +1,6 @@
 //! Reads a pass, and checks its claims as RFC 8725 asks. Messages quote no value, because they reach the audit log.
 
+use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::dangerous::insecure_decode;
 use jsonwebtoken::{Header, TokenData};
 use meetpoint_proto::access::{Attributes, MAX_PASS_BYTES, MAX_PASS_ROOMS, PassTerms};
@@ -49,10 +50,11 @@ impl<'a> Unverified<'a> {
         }
         // The body of a backend's response often ends with a line break.
         let text = text.trim();
-        let decoded = insecure_decode::<Value>(text).ok();
-        let TokenData { header, claims } = decoded
+        let TokenData { header, claims } = decode(text)
             .filter(|jwt| signature::scheme(jwt.header.alg).is_some() && jwt.header.crit.is_none())
-            .ok_or_else(|| bad("expected a JWT that is signed with EdDSA, ES256 or RS256, without extensions in its header"))?;
+            .ok_or_else(|| {
+                bad("expected a JWT that is signed with EdDSA, ES256 or RS256, without `crit` in its header")
+            })?;
         Ok(Self { text, header, claims: Claims::parse(&claims)? })
     }
 
@@ -153,6 +155,14 @@ impl Claims {
         name.parse()
             .map_err(|_| bad("`name` must be a node's name: up to 63 letters, digits, '.', '_' or '-'"))
     }
+}
+
+/// Decodes a JWT without its unused header parameters: RFC 7515 ignores them, but the library refuses those that are no strings.
+fn decode(text: &str) -> Option<TokenData<Value>> {
+    let (header, rest) = text.split_once('.')?;
+    let mut header: Value = serde_json::from_slice(&BASE64URL_NOPAD.decode(header.as_bytes()).ok()?).ok()?;
+    header.as_object_mut()?.retain(|name, _| matches!(name.as_str(), "alg" | "kid" | "crit"));
+    insecure_decode(format!("{}.{rest}", BASE64URL_NOPAD.encode(header.to_string().as_bytes()))).ok()
 }
 
 fn claim<T: DeserializeOwned>(claims: &Value, name: &str, expected: &str) -> Result<T, ServiceError> {

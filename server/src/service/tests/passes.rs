@@ -3,6 +3,8 @@
 use data_encoding::BASE64URL_NOPAD;
 use ed25519_dalek::Signer as _;
 use jsonwebtoken::Algorithm;
+use jsonwebtoken::crypto::{CryptoProvider, JwkUtils};
+use jsonwebtoken::errors::ErrorKind;
 use meetpoint_proto::wire::Pass;
 use serde_json::{Value, json};
 
@@ -70,6 +72,26 @@ async fn each_algorithm_verifies_with_its_key_as_pem_or_jwk() {
         let altered = format!("{message}.AAAA{}", &signature[4..]);
         assert_eq!(service.verify_relay_pass(NOW, &altered).await.unwrap_err().code(), Code::BadPass);
     }
+}
+
+#[tokio::test]
+async fn custom_header_parameters_are_ignored() {
+    let (service, _dir) = with_issuer().await;
+    let header = json!({ "alg": "EdDSA", "ver": 2, "app": { "beta": true } });
+    code(&service, NOW, showing(signed(&header, &json!({})))).await.unwrap();
+}
+
+#[tokio::test]
+async fn embedding_program_keeps_its_own_jwt_provider() {
+    static REFUSING: CryptoProvider = CryptoProvider {
+        signer_factory: |_, _| Err(ErrorKind::InvalidAlgorithm.into()),
+        verifier_factory: |_, _| Err(ErrorKind::InvalidAlgorithm.into()),
+        jwk_utils: JwkUtils::new_unimplemented(),
+    };
+    let (service, _dir) = with_issuer().await;
+    code(&service, NOW, showing(pass(&json!({})))).await.unwrap();
+    assert!(REFUSING.install_default().is_ok());
+    code(&service, NOW, showing(pass(&json!({})))).await.unwrap();
 }
 
 #[tokio::test]
@@ -154,6 +176,9 @@ async fn own_token_of_a_machine_inherits_and_follows_its_attributes() {
     let (_, own) = service.create_token(NOW, &Actor::SERVER, CLUSTER, own, fingerprint).await.unwrap();
     assert_eq!(service.admit(NOW, request(1, "home", &own)).await.unwrap().attestation.attributes, of("ann"));
     let node = bare(1, "home").node;
+    let command = request(3, "forward-abcdefgh", &own);
+    let running = command.node;
+    service.admit(NOW, command).await.unwrap();
     service.set_attributes(NOW, Actor::SERVER, CLUSTER, node, of("bob")).await.unwrap();
     assert_eq!(
         service.admit(NOW, request(2, "ping-abcdefgh", &own)).await.unwrap().attestation.attributes,
@@ -162,6 +187,7 @@ async fn own_token_of_a_machine_inherits_and_follows_its_attributes() {
     service.lock_out(NOW, Actor::SERVER, CLUSTER, "bob".to_owned()).await.unwrap();
     assert_eq!(code(&service, NOW, bare(1, "home")).await.unwrap_err().0, Code::LockedOut);
     assert!(service.registered(CLUSTER, node).await.is_err());
+    assert!(service.registered(CLUSTER, running).await.is_err());
 }
 
 #[tokio::test]
