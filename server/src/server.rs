@@ -296,7 +296,8 @@ fn broker(
     let private_networks = config.private_networks.iter().map(|network| network.range()).collect();
     let mut broker = BrokerTask::new(
         meetpoint_broker::Broker::new(config.limits, random::bytes()?)
-            .with_private_networks(private_networks),
+            .with_private_networks(private_networks)
+            .with_leaderless(service.is_leaderless()),
         &config.access_limits,
         Arc::clone(service),
         requests,
