@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 /// The shortest delay.
 const MIN_DELAY: Duration = Duration::from_secs(1);
-/// The time between two nodes' retries: a little faster than the 1,100 joins a second measured on two cores (docs/performance.md),
+/// The time between two nodes' retries: a little faster than the 1,100 joins a second that two cores take with TLS,
 /// because some nodes don't return.
 const RETRY_SPACING: Duration = Duration::from_micros(800);
 /// The longest delay.
