@@ -12,7 +12,7 @@ use super::{Cluster, serve};
 fn rules_limit_offers_their_list_and_the_inbox_and_end_open_tunnels() {
     let cluster = Cluster::start();
     let allow = |offers: &[&str]| {
-        cluster.server.set_rules(&json!([{"from": ["*"], "to": ["name:home"], "allow": offers}]))
+        cluster.server.set_rules(&json!([{"from": ["*"], "to": ["name:home"], "allow": offers}]));
     };
     allow(&["offer:echo", "offer:web"]);
     let port = serve(|stream| drop(std::io::copy(&mut &stream, &mut &stream)));
