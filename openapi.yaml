@@ -70,7 +70,9 @@ paths:
                   size: 300000
                 temperature: 2.5
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_node'
         '408':
@@ -90,6 +92,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /blocks/{block}/location:
     post:
       tags:
@@ -124,9 +128,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-forbidden'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -152,6 +156,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /blocks/{block}/metadata:
     get:
       tags:
@@ -187,7 +193,9 @@ paths:
                 redundancy: 2
                 size: 300000
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_node'
         '408':
@@ -207,6 +215,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /blocks/{block}/temperature:
     post:
       tags:
@@ -241,9 +251,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-forbidden'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -269,6 +279,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /healthz:
     get:
       tags:
@@ -322,7 +334,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -342,6 +356,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /metrics:
     get:
       tags:
@@ -373,6 +389,8 @@ paths:
                 # EOF
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -396,6 +414,8 @@ paths:
       - {}
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /node/info:
     get:
       tags:
@@ -427,7 +447,9 @@ paths:
                 uptimeMs: 1189622
                 version: 0.1.0
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -445,6 +467,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /node/peers:
     get:
       tags:
@@ -502,7 +526,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -520,6 +546,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /node/status:
     get:
       tags:
@@ -541,7 +569,9 @@ paths:
                 status: running
                 uptimeMs: 1189622
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -559,6 +589,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /peers/announce:
     post:
       tags:
@@ -596,9 +628,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-bad_token-or-forbidden-or-node_removed'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -624,6 +656,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /peers/disconnect:
     post:
       tags:
@@ -646,9 +680,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-forbidden'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -674,6 +708,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /readyz:
     get:
       tags:
@@ -758,7 +794,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -784,6 +822,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /sync/request:
     post:
       tags:
@@ -816,9 +856,9 @@ paths:
                 withdraw:
                 - films/1
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -870,7 +910,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -896,11 +938,13 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/api-tokens:
     get:
       tags:
       - api-tokens
-      summary: Lists the API tokens, without their values.
+      summary: Lists the admin token and the viewer token, without their values.
       operationId: list_api_tokens
       responses:
         '200':
@@ -920,6 +964,8 @@ paths:
                   source: data
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -933,6 +979,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/api-tokens/{role}:
     post:
       tags:
@@ -1004,6 +1052,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/api-tokens/{role}/before:
     delete:
       tags:
@@ -1048,6 +1098,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/audit:
     get:
       tags:
@@ -1097,6 +1149,13 @@ paths:
           - node.replace
           - node.forget
           - node.restore
+          - node.set_attributes
+          - issuer.put
+          - issuer.remove
+          - rules.put
+          - rules.remove
+          - user.lock
+          - user.unlock
           - node_session.end
           - cluster.add
           - cluster.change
@@ -1109,9 +1168,14 @@ paths:
           - join_token.revoke
           - cluster_secret.add
           - cluster_secret.drop
+          - api_token.create
+          - api_token.revoke
           - api_token.replace
           - api_token.drop
           - relay_credentials.create
+          - relay_credentials.revoke
+          - relay_credentials.restore
+          - relay_quota.set
           - relay_user.put
           - relay_user.remove
           - relay_secret.add
@@ -1175,6 +1239,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -1188,6 +1254,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/backup:
     post:
       tags:
@@ -1238,6 +1306,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters:
     get:
       tags:
@@ -1266,6 +1336,8 @@ paths:
                   type: DYNAMIC
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -1279,6 +1351,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
     post:
       tags:
       - clusters
@@ -1387,6 +1461,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}:
     get:
       tags:
@@ -1422,6 +1498,8 @@ paths:
                 type: DYNAMIC
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -1437,6 +1515,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
     delete:
       tags:
       - clusters
@@ -1487,6 +1567,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
     patch:
       tags:
       - clusters
@@ -1559,6 +1641,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/blocks:
     get:
       tags:
@@ -1625,7 +1709,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -1643,6 +1729,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
     post:
       tags:
       - blocks
@@ -1684,8 +1772,17 @@ paths:
                 repeated: false
         '400':
           $ref: '#/components/responses/bad_json'
+        '401':
+          description: Unauthorized
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                bad_pass:
+                  $ref: '#/components/examples/bad_pass'
         '403':
-          $ref: '#/components/responses/bad_signature'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -1763,7 +1860,9 @@ paths:
                   size: 300000
                 temperature: 2.5
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_cluster-or-unknown_node'
         '408':
@@ -1783,6 +1882,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/blocks/{block}/location:
     post:
       tags:
@@ -1824,9 +1925,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-forbidden'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -1852,6 +1953,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/blocks/{block}/metadata:
     get:
       tags:
@@ -1894,7 +1997,9 @@ paths:
                 redundancy: 2
                 size: 300000
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_cluster-or-unknown_node'
         '408':
@@ -1914,6 +2019,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/blocks/{block}/temperature:
     post:
       tags:
@@ -1955,9 +2062,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-forbidden'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -1983,6 +2090,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/invitations:
     post:
       tags:
@@ -2037,6 +2146,7 @@ paths:
                 login:
                   line: meetpoint login https://meet.example.org r4hprq2iswmqliiptqtychuyrilajarw
                   qr: null
+                secret: mpj1r4hprq2iswmqliiptqtychuyrilajarwpdxxrskodh4fld2jv2yepdvzxa2am2xzbx7kskm5gmap26ceam
                 url: https://meet.example.org
         '400':
           $ref: '#/components/responses/bad_json'
@@ -2049,7 +2159,7 @@ paths:
         '408':
           $ref: '#/components/responses/timeout'
         '409':
-          $ref: '#/components/responses/cluster_full-or-foreign_cluster'
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster-or-older_servers'
         '413':
           $ref: '#/components/responses/body_too_large'
         '415':
@@ -2068,6 +2178,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - invite
   /v1/clusters/{cluster}/invitations/{id}:
     get:
       tags:
@@ -2108,6 +2220,8 @@ paths:
           $ref: '#/components/responses/bad_token_id'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_token'
         '408':
@@ -2125,6 +2239,216 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - invite
+  /v1/clusters/{cluster}/issuers:
+    get:
+      tags:
+      - access
+      summary: Lists the issuers of passes.
+      operationId: list_issuers
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      responses:
+        '200':
+          description: The issuers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/IssuerList'
+              example:
+                items:
+                - audience: meetpoint:default
+                  issuer: app
+                  jwks_error: null
+                  jwks_url: null
+                  keys:
+                  - algorithm: EdDSA
+                    kid: null
+                  name: app
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+  /v1/clusters/{cluster}/issuers/{name}:
+    put:
+      tags:
+      - access
+      summary: Adds or replaces an issuer of passes.
+      description: Nodes that have joined stay until their passes end. To rotate a key, give the old and the new one for that long.
+      operationId: put_issuer
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: name
+        in: path
+        description: The issuer's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: app
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NewIssuer'
+            example:
+              public_key: |
+                -----BEGIN PUBLIC KEY-----
+                MCowBQYDK2VwAyEA0WLqf0R5dt7evEVfEJ4ANWq91wlL0TbxltV9TrJYi/0=
+                -----END PUBLIC KEY-----
+        required: true
+      responses:
+        '200':
+          description: The issuer
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/IssuerView'
+              example:
+                audience: meetpoint:default
+                issuer: app
+                jwks_error: null
+                jwks_url: null
+                keys:
+                - algorithm: EdDSA
+                  kid: null
+                name: app
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                cluster_full:
+                  $ref: '#/components/examples/cluster_full'
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                known_issuer:
+                  $ref: '#/components/examples/known_issuer'
+                older_servers:
+                  $ref: '#/components/examples/older_servers'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
+    delete:
+      tags:
+      - access
+      summary: Removes an issuer, and disconnects the nodes that have its passes.
+      operationId: remove_issuer
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: name
+        in: path
+        description: The issuer's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: app
+      responses:
+        '204':
+          description: Removed
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          description: Not Found
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                unknown_cluster:
+                  $ref: '#/components/examples/unknown_cluster'
+                unknown_issuer:
+                  $ref: '#/components/examples/unknown_issuer'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/join-tokens:
     get:
       tags:
@@ -2173,15 +2497,19 @@ paths:
                   machine: false
                   max_uses: 10
                   name_pattern: web-*
+                  owner: null
                   revoked_unix_ms: null
                   scope: node
                   state: active
+                  tags: []
                   uses: 0
                 next: null
         '400':
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2199,6 +2527,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - invite
     post:
       tags:
       - join-tokens
@@ -2255,9 +2587,11 @@ paths:
                   machine: false
                   max_uses: 10
                   name_pattern: web-*
+                  owner: null
                   revoked_unix_ms: null
                   scope: node
                   state: active
+                  tags: []
                   uses: 0
         '400':
           description: Bad Request
@@ -2281,7 +2615,7 @@ paths:
         '408':
           $ref: '#/components/responses/timeout'
         '409':
-          $ref: '#/components/responses/foreign_cluster'
+          $ref: '#/components/responses/foreign_cluster-or-older_servers'
         '413':
           $ref: '#/components/responses/body_too_large'
         '415':
@@ -2300,6 +2634,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - invite
   /v1/clusters/{cluster}/join-tokens/{id}:
     get:
       tags:
@@ -2338,14 +2674,18 @@ paths:
                 machine: false
                 max_uses: 10
                 name_pattern: web-*
+                owner: null
                 revoked_unix_ms: null
                 scope: node
                 state: active
+                tags: []
                 uses: 0
         '400':
           $ref: '#/components/responses/bad_token_id'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_token'
         '408':
@@ -2363,6 +2703,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - invite
     delete:
       tags:
       - join-tokens
@@ -2412,6 +2756,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - invite
   /v1/clusters/{cluster}/join-tokens/{id}/nodes:
     delete:
       tags:
@@ -2470,6 +2816,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/leases:
     get:
       tags:
@@ -2521,6 +2869,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2538,6 +2888,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/leases/{name}:
     delete:
       tags:
@@ -2594,6 +2946,190 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
+  /v1/clusters/{cluster}/lockouts:
+    get:
+      tags:
+      - access
+      summary: Lists the users who are locked out.
+      operationId: list_lockouts
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: A page of lock-outs
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LockoutPage'
+              example:
+                items:
+                - owner: user-42
+                  since_unix_ms: 1795321568536
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
+  /v1/clusters/{cluster}/lockouts/{owner}:
+    put:
+      tags:
+      - access
+      summary: Locks a user out.
+      description: All nodes with this owner lose their connections at once, and can't join. The user's relay credentials end too.
+      operationId: put_lockout
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: owner
+        in: path
+        description: 'The user, with `/` as `%2F`: 255 bytes of UTF-8 at most'
+        required: true
+        schema:
+          type: string
+          maxLength: 255
+          minLength: 1
+          pattern: ^[^\x00-\x1f\x7f-\x9f]+$
+        example: user-42
+      responses:
+        '204':
+          description: Locked out
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster-or-older_servers'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - nodes
+    delete:
+      tags:
+      - access
+      summary: Lets a user in again.
+      operationId: remove_lockout
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: owner
+        in: path
+        description: 'The user, with `/` as `%2F`: 255 bytes of UTF-8 at most'
+        required: true
+        schema:
+          type: string
+          maxLength: 255
+          minLength: 1
+          pattern: ^[^\x00-\x1f\x7f-\x9f]+$
+        example: user-42
+      responses:
+        '204':
+          description: Lifted
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          description: Not Found
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                unknown_cluster:
+                  $ref: '#/components/examples/unknown_cluster'
+                unknown_lockout:
+                  $ref: '#/components/examples/unknown_lockout'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/logins:
     post:
       tags:
@@ -2739,6 +3275,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2756,6 +3294,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}:
     get:
       tags:
@@ -2813,6 +3355,8 @@ paths:
                   until_read: false
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_log'
         '408':
@@ -2830,6 +3374,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - logs
     put:
       tags:
       - logs
@@ -2928,6 +3476,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
     delete:
       tags:
       - logs
@@ -2978,6 +3528,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}/entries:
     get:
       tags:
@@ -3073,6 +3625,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
     post:
       tags:
       - logs
@@ -3157,6 +3711,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
     delete:
       tags:
       - logs
@@ -3218,6 +3774,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}/groups/{group}:
     delete:
       tags:
@@ -3276,6 +3834,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside:
     get:
       tags:
@@ -3362,6 +3922,8 @@ paths:
       deprecated: true
       security:
       - admin: []
+      - scoped:
+        - logs
     delete:
       tags:
       - logs
@@ -3431,6 +3993,8 @@ paths:
       deprecated: true
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside/retry:
     post:
       tags:
@@ -3501,6 +4065,8 @@ paths:
       deprecated: true
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters:
     get:
       tags:
@@ -3585,6 +4151,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
     delete:
       tags:
       - logs
@@ -3652,6 +4220,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters/retry:
     post:
       tags:
@@ -3721,6 +4291,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/logs/{log}/socket:
     get:
       tags:
@@ -3802,6 +4374,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/mailboxes:
     get:
       tags:
@@ -3853,6 +4427,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -3870,6 +4446,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/mailboxes/{member}:
     delete:
       tags:
@@ -3920,6 +4500,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - logs
   /v1/clusters/{cluster}/members:
     get:
       tags:
@@ -3991,6 +4573,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4006,6 +4590,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/messages:
     get:
       tags:
@@ -4042,7 +4628,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -4062,6 +4650,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/nodes:
     get:
       tags:
@@ -4111,12 +4701,15 @@ paths:
                   evidence: observed
                   first_seen_unix_ms: 1795235168536
                   id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                  issuer: null
                   join_token: q3syxllr4vydoq5c
                   last_seen_unix_ms: 1795321508536
                   metadata:
                     role: db
                   name: alice
                   observed: 20.0.0.7:40001
+                  owner: null
+                  pass_expires_unix_ms: null
                   presence:
                     double_nat: false
                     filtering: address-dependent
@@ -4143,12 +4736,15 @@ paths:
                   refused: null
                   renamable: true
                   session_expires_unix_ms: 1795407968536
+                  tags: []
                   version: 0.1.0
                 next: null
         '400':
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4166,6 +4762,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
     delete:
       tags:
       - nodes
@@ -4223,6 +4823,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/nodes/{id}:
     get:
       tags:
@@ -4262,12 +4864,15 @@ paths:
                 evidence: observed
                 first_seen_unix_ms: 1795235168536
                 id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                issuer: null
                 join_token: q3syxllr4vydoq5c
                 last_seen_unix_ms: 1795321508536
                 metadata:
                   role: db
                 name: alice
                 observed: 20.0.0.7:40001
+                owner: null
+                pass_expires_unix_ms: null
                 presence:
                   double_nat: false
                   filtering: address-dependent
@@ -4294,11 +4899,14 @@ paths:
                 refused: null
                 renamable: true
                 session_expires_unix_ms: 1795407968536
+                tags: []
                 version: 0.1.0
         '400':
           $ref: '#/components/responses/bad_node_id'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -4316,6 +4924,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
     delete:
       tags:
       - nodes
@@ -4365,6 +4977,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
     patch:
       tags:
       - nodes
@@ -4412,12 +5026,15 @@ paths:
                 evidence: observed
                 first_seen_unix_ms: 1795235168536
                 id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                issuer: null
                 join_token: q3syxllr4vydoq5c
                 last_seen_unix_ms: 1795321508536
                 metadata:
                   role: db
                 name: alice
                 observed: 20.0.0.7:40001
+                owner: null
+                pass_expires_unix_ms: null
                 presence:
                   double_nat: false
                   filtering: address-dependent
@@ -4444,6 +5061,7 @@ paths:
                 refused: null
                 renamable: true
                 session_expires_unix_ms: 1795407968536
+                tags: []
                 version: 0.1.0
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
@@ -4486,6 +5104,127 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
+  /v1/clusters/{cluster}/nodes/{id}/attributes:
+    put:
+      tags:
+      - nodes
+      summary: Sets a node's owner and tags.
+      description: They apply at once, and to the later commands of an invited machine. Those of a node with a pass can't be set.
+      operationId: set_node_attributes
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: id
+        in: path
+        description: The node's id
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+        example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NodeAttributes'
+            example:
+              owner: user-42
+              tags:
+              - db
+        required: true
+      responses:
+        '200':
+          description: The node
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/NodeView'
+              example:
+                announced_unix_ms: null
+                capabilities: []
+                class: Private
+                datacenter: fra1
+                declared: null
+                ephemeral: false
+                evidence: observed
+                first_seen_unix_ms: 1795235168536
+                id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                issuer: null
+                join_token: q3syxllr4vydoq5c
+                last_seen_unix_ms: 1795321508536
+                metadata:
+                  role: db
+                name: alice
+                observed: 20.0.0.7:40001
+                owner: null
+                pass_expires_unix_ms: null
+                presence:
+                  double_nat: false
+                  filtering: address-dependent
+                  long_polling: false
+                  mapping: endpoint-independent
+                  nat_depth:
+                    at_most: 1
+                    proven: true
+                  nat_lifetime_s: 120
+                  observed:
+                  - 20.0.0.7:40001
+                  offers:
+                  - name: ssh
+                    used_by:
+                    - bob
+                  rtt_ms: 24.6
+                  session: vxirzgmpzfx362vgztetrola6i
+                  since_unix_ms: 1795321508536
+                  source: 20.0.0.7:51234
+                  udp_blocked: false
+                public_address: 20.0.0.7:40001
+                rack: null
+                reachability: hole_punching
+                refused: null
+                renamable: true
+                session_expires_unix_ms: 1795407968536
+                tags: []
+                version: 0.1.0
+        '400':
+          $ref: '#/components/responses/bad_json-or-bad_node_id'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden-or-locked_out'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_node'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster-or-older_servers'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/nodes/{id}/replace:
     post:
       tags:
@@ -4549,6 +5288,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/nodes/{id}/session:
     delete:
       tags:
@@ -4599,6 +5340,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/paths:
     get:
       tags:
@@ -4651,6 +5394,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4666,6 +5411,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/paths/{a}/{b}:
     get:
       tags:
@@ -4738,6 +5485,8 @@ paths:
                 text: 'alice: a port-restricted NAT; bob: a full-cone NAT; they met directly 90 s ago, after 84 ms'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -4753,6 +5502,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/peers:
     get:
       tags:
@@ -4817,7 +5568,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -4835,6 +5588,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/peers/announce:
     post:
       tags:
@@ -4880,9 +5635,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-bad_token-or-forbidden-or-node_removed'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -4908,6 +5663,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/peers/disconnect:
     post:
       tags:
@@ -4938,9 +5695,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature-or-forbidden'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -4966,6 +5723,8 @@ paths:
       security:
       - {}
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/pending:
     get:
       tags:
@@ -5020,6 +5779,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5037,6 +5798,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/pending/{id}/approve:
     post:
       tags:
@@ -5087,6 +5852,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/pending/{id}/deny:
     post:
       tags:
@@ -5137,6 +5904,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/publications:
     get:
       tags:
@@ -5179,6 +5948,8 @@ paths:
                 ports: 2222-2230
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5196,6 +5967,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/publications/{address}:
     delete:
       tags:
@@ -5261,6 +6034,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/publishers:
     get:
       tags:
@@ -5292,6 +6067,8 @@ paths:
                   publisher: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5309,6 +6086,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/publishers/{publisher}:
     put:
       tags:
@@ -5399,6 +6178,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
     delete:
       tags:
       - publishing
@@ -5458,6 +6239,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/refusals:
     get:
       tags:
@@ -5513,6 +6296,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5528,6 +6313,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/revocations:
     get:
       tags:
@@ -5577,6 +6364,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5594,6 +6383,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
     post:
       tags:
       - nodes
@@ -5721,6 +6514,284 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - nodes
+  /v1/clusters/{cluster}/rules:
+    get:
+      tags:
+      - access
+      summary: Shows a cluster's access rules.
+      operationId: get_rules
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      responses:
+        '200':
+          description: The rules
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/AccessRules'
+              example:
+                rules:
+                - allow:
+                  - connect
+                  from:
+                  - '*'
+                  name: own devices
+                  to:
+                  - same-owner
+                tests:
+                - deny:
+                  - '*'
+                  from:
+                    owner: ann
+                  to:
+                    owner: bob
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/no_rules-or-unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+    put:
+      tags:
+      - access
+      summary: Replaces a cluster's access rules.
+      description: A document with a mistake or a failing test is refused, and the detail names the place. Connections that the new rules forbid end.
+      operationId: put_rules
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: dry_run
+        in: query
+        description: Only checks the document, and runs its tests.
+        required: false
+        schema:
+          type: boolean
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/AccessRules'
+            example:
+              rules:
+              - allow:
+                - connect
+                from:
+                - '*'
+                name: own devices
+                to:
+                - same-owner
+              tests:
+              - deny:
+                - '*'
+                from:
+                  owner: ann
+                to:
+                  owner: bob
+        required: true
+      responses:
+        '200':
+          description: The rules
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/AccessRules'
+              example:
+                rules:
+                - allow:
+                  - connect
+                  from:
+                  - '*'
+                  name: own devices
+                  to:
+                  - same-owner
+                tests:
+                - deny:
+                  - '*'
+                  from:
+                    owner: ann
+                  to:
+                    owner: bob
+        '400':
+          description: Bad Request
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                bad_json:
+                  $ref: '#/components/examples/bad_json'
+                bad_query:
+                  $ref: '#/components/examples/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster-or-older_servers'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
+    delete:
+      tags:
+      - access
+      summary: Removes a cluster's access rules, so that its nodes may do everything.
+      operationId: remove_rules
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      responses:
+        '204':
+          description: Removed
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/no_rules-or-unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
+  /v1/clusters/{cluster}/rules/explain:
+    get:
+      tags:
+      - access
+      summary: Names the rules that let one node reach another.
+      operationId: explain_rules
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: from
+        in: query
+        description: The name or id of the node that connects.
+        required: true
+        schema:
+          type: string
+        example: alice
+      - name: to
+        in: query
+        description: The name or id of its peer.
+        required: true
+        schema:
+          type: string
+        example: bob
+      responses:
+        '200':
+          description: The rules that apply
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/AccessExplanation'
+              example:
+                allowed:
+                - connect
+                has_rules: true
+                rules:
+                - allow:
+                  - connect
+                  index: 0
+                  name: own devices
+                shared_rooms: []
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_node'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/secrets:
     get:
       tags:
@@ -5748,6 +6819,8 @@ paths:
                   id: hdtrfxtb456mki2m
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5765,6 +6838,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
     post:
       tags:
       - cluster-secrets
@@ -5840,6 +6915,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/secrets/{id}:
     delete:
       tags:
@@ -5896,6 +6973,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/clusters/{cluster}/seeds:
     get:
       tags:
@@ -5934,6 +7013,8 @@ paths:
                   verified_unix_ms: 1795321538536
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5951,6 +7032,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - seeds
     post:
       tags:
       - seeds
@@ -6170,6 +7255,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - seeds
   /v1/clusters/{cluster}/seeds/{name}:
     get:
       tags:
@@ -6214,6 +7301,8 @@ paths:
                 verified_unix_ms: 1795321538536
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
         '408':
@@ -6231,6 +7320,10 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - seeds
     put:
       tags:
       - seeds
@@ -6380,6 +7473,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - seeds
     delete:
       tags:
       - seeds
@@ -6472,6 +7567,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - seeds
     patch:
       tags:
       - seeds
@@ -6581,6 +7678,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - seeds
   /v1/clusters/{cluster}/sync/metadata:
     post:
       tags:
@@ -6633,7 +7732,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -6659,6 +7760,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/sync/request:
     post:
       tags:
@@ -6699,9 +7802,9 @@ paths:
                 withdraw:
                 - films/1
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/bad_signature'
+          $ref: '#/components/responses/access_denied-or-bad_signature-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -6761,7 +7864,9 @@ paths:
         '400':
           $ref: '#/components/responses/bad_json'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
+        '403':
+          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -6787,6 +7892,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/control/open:
     post:
       tags:
@@ -6980,6 +8087,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/events:
     get:
       tags:
@@ -6999,7 +8108,7 @@ paths:
         example: node:announce,node:leave
       - name: cluster
         in: query
-        description: Only events of this cluster.
+        description: Only events of this cluster. A token that is bound to a cluster gets no others.
         required: false
         schema:
           type: string
@@ -7070,6 +8179,8 @@ paths:
                   $ref: '#/components/examples/bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '406':
@@ -7096,6 +8207,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/events/tickets:
     post:
       tags:
@@ -7115,6 +8228,8 @@ paths:
                 ticket: sfbcoambf7yp67cpafef5ri57kb7xfp3c3e4emqwyfdflgrga2lq
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -7128,6 +8243,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/notifications:
     get:
       tags:
@@ -7172,6 +8289,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/notifications/test:
     post:
       tags:
@@ -7209,12 +8328,14 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/relay/credentials:
     post:
       tags:
       - relay
       summary: Makes time-limited credentials for STUN and TURN.
-      description: They can't be revoked one by one, only by dropping the secret that they were made with.
+      description: 'The bearer may also be a pass with `"relay": true` and without `node`. The credentials then expire with it at the latest.'
       operationId: create_relay_credentials
       requestBody:
         content:
@@ -7234,14 +8355,20 @@ paths:
                 $ref: '#/components/schemas/Credentials'
               example:
                 expires_unix_ms: 1795364768000
+                iceServers:
+                - credential: F2LbfkD2F8qjBxbsJdkSuW2dUDs=
+                  urls:
+                  - stun:203.0.113.10:3478
+                  - turn:203.0.113.10:3478?transport=udp
+                  username: 1795364768:alice
                 password: F2LbfkD2F8qjBxbsJdkSuW2dUDs=
                 username: 1795364768:alice
         '400':
           $ref: '#/components/responses/bad_json'
         '401':
-          $ref: '#/components/responses/unauthorized'
+          $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/forbidden-or-locked_out'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -7264,6 +8391,252 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - relay-credentials
+  /v1/relay/quotas:
+    get:
+      tags:
+      - relay
+      summary: Lists the daily quotas.
+      operationId: list_relay_quotas
+      parameters:
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: A page of quotas
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RelayQuotaPage'
+              example:
+                items:
+                - bytes_per_day: 5000000000
+                  user: '*'
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/relay_off'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+  /v1/relay/quotas/{user}:
+    put:
+      tags:
+      - relay
+      summary: Sets a user's daily quota.
+      description: The quota of `*` is the default for each user. A user who reaches the quota loses all allocations, and gets none until midnight in UTC.
+      operationId: put_relay_quota
+      parameters:
+      - name: user
+        in: path
+        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        required: true
+        schema:
+          type: string
+          maxLength: 508
+          minLength: 1
+        example: alice
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NewRelayQuota'
+            example:
+              bytes_per_day: 5000000000
+        required: true
+      responses:
+        '204':
+          description: Set
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/older_servers-or-relay_full-or-relay_off'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
+    delete:
+      tags:
+      - relay
+      summary: Removes a user's daily quota.
+      operationId: remove_relay_quota
+      parameters:
+      - name: user
+        in: path
+        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        required: true
+        schema:
+          type: string
+          maxLength: 508
+          minLength: 1
+        example: alice
+      responses:
+        '204':
+          description: The default applies, if there is one
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/relay_off'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
+  /v1/relay/revocations/{user}:
+    put:
+      tags:
+      - relay
+      summary: Revokes a user's time-limited credentials.
+      description: Their allocations end on all servers. Credentials that the server makes afterwards are valid.
+      operationId: revoke_relay_credentials
+      parameters:
+      - name: user
+        in: path
+        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        required: true
+        schema:
+          type: string
+          maxLength: 508
+          minLength: 1
+        example: alice
+      responses:
+        '204':
+          description: Revoked
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/older_servers-or-relay_full-or-relay_off'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
+    delete:
+      tags:
+      - relay
+      summary: Accepts a user's revoked credentials again.
+      operationId: restore_relay_credentials
+      parameters:
+      - name: user
+        in: path
+        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        required: true
+        schema:
+          type: string
+          maxLength: 508
+          minLength: 1
+        example: alice
+      responses:
+        '204':
+          description: No credentials of the user are revoked
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/relay_off'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
   /v1/relay/secrets:
     get:
       tags:
@@ -7285,6 +8658,8 @@ paths:
                   state: current
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -7300,6 +8675,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
     post:
       tags:
       - relay
@@ -7367,6 +8744,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/relay/secrets/{id}:
     delete:
       tags:
@@ -7425,6 +8804,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/relay/sessions:
     get:
       tags:
@@ -7476,6 +8857,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -7491,6 +8874,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/relay/sessions/{id}:
     delete:
       tags:
@@ -7538,6 +8923,132 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
+  /v1/relay/usage:
+    get:
+      tags:
+      - relay
+      summary: Lists the relayed bytes by day and user.
+      description: They are updated every 5 seconds, and kept for 100 days. The traffic of nodes is not included.
+      operationId: list_relay_usage
+      parameters:
+      - name: period
+        in: query
+        description: 'Only the days that begin with this: `2026-11` or `2026-11-22`.'
+        required: false
+        schema:
+          type: string
+      - name: user
+        in: query
+        description: Only this user.
+        required: false
+        schema:
+          type: string
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: A page of days and users
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RelayUsagePage'
+              example:
+                items:
+                - bytes_to_client: 3400
+                  bytes_to_peer: 1200
+                  day: 2026-11-22
+                  user: alice
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/relay_off'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+  /v1/relay/usage.csv:
+    get:
+      tags:
+      - relay
+      summary: Exports the relayed bytes as CSV.
+      description: An apostrophe precedes text that a spreadsheet could run as a formula.
+      operationId: export_relay_usage
+      parameters:
+      - name: period
+        in: query
+        description: 'Only the days that begin with this: `2026-11` or `2026-11-22`.'
+        required: false
+        schema:
+          type: string
+      - name: user
+        in: query
+        description: Only this user.
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: All selected days and users
+          content:
+            text/csv:
+              schema:
+                type: string
+              example: "day,user,bytes_to_peer,bytes_to_client\r\n2026-11-22,\"alice\",1200,3400\r\n"
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/relay_off'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
   /v1/relay/users:
     get:
       tags:
@@ -7578,6 +9089,8 @@ paths:
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -7593,6 +9106,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/relay/users/{name}:
     put:
       tags:
@@ -7679,6 +9194,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
     delete:
       tags:
       - relay
@@ -7725,6 +9242,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/reload:
     post:
       tags:
@@ -7778,6 +9297,176 @@ paths:
                 $ref: '#/components/schemas/Problem'
       security:
       - admin: []
+      - scoped:
+        - admin
+  /v1/scoped-tokens:
+    get:
+      tags:
+      - api-tokens
+      summary: Lists the scoped tokens, without their values.
+      operationId: list_scoped_tokens
+      responses:
+        '200':
+          description: The tokens
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/ScopedTokenList'
+              example:
+                items:
+                - cluster: default
+                  created_unix_ms: 1795321568536
+                  expires_unix_ms: 1795407968536
+                  last_used_unix_ms: null
+                  name: backend
+                  scopes:
+                  - relay-credentials
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+    post:
+      tags:
+      - api-tokens
+      summary: Creates a scoped token.
+      description: Its value is only in this answer.
+      operationId: create_scoped_token
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NewScopedToken'
+            example:
+              cluster: default
+              expires_in_s: 86400
+              name: backend
+              scopes:
+              - relay-credentials
+        required: true
+      responses:
+        '201':
+          description: The new token
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/CreatedScopedToken'
+              example:
+                token:
+                  cluster: default
+                  created_unix_ms: 1795321568536
+                  expires_unix_ms: 1795407968536
+                  last_used_unix_ms: null
+                  name: backend
+                  scopes:
+                  - relay-credentials
+                value: mpk1aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                known_scoped_token:
+                  $ref: '#/components/examples/known_scoped_token'
+                older_servers:
+                  $ref: '#/components/examples/older_servers'
+                too_many_scoped_tokens:
+                  $ref: '#/components/examples/too_many_scoped_tokens'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
+  /v1/scoped-tokens/{name}:
+    delete:
+      tags:
+      - api-tokens
+      summary: Revokes a scoped token.
+      description: Its open connections end. The tokens and credentials that it has created stay valid.
+      operationId: revoke_scoped_token
+      parameters:
+      - name: name
+        in: path
+        description: The token's name
+        required: true
+        schema:
+          type: string
+        example: backend
+      responses:
+        '204':
+          description: Revoked
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          description: Not Found
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                unknown_scoped_token:
+                  $ref: '#/components/examples/unknown_scoped_token'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - admin
   /v1/seed-proof:
     get:
       tags:
@@ -7862,6 +9551,8 @@ paths:
                   warnings: []
         '401':
           $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -7875,6 +9566,8 @@ paths:
       security:
       - viewer: []
       - admin: []
+      - scoped:
+        - read
   /v1/servers/{server}:
     delete:
       tags:
@@ -7922,6 +9615,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/servers/{server}/restart:
     post:
       tags:
@@ -7960,6 +9655,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - admin
   /v1/status:
     get:
       tags:
@@ -8025,6 +9722,138 @@ components:
         repeated:
           type: boolean
           description: The batch was known already, and nothing has changed.
+    AccessExplanation:
+      type: object
+      description: What the rules allow one node at another.
+      required:
+      - has_rules
+      - allowed
+      - rules
+      - shared_rooms
+      properties:
+        allowed:
+          type: array
+          items:
+            type: string
+          description: The patterns of the allowed actions. Empty if the node can't reach the other.
+        has_rules:
+          type: boolean
+          description: Whether the cluster has access rules.
+        rules:
+          type: array
+          items:
+            $ref: '#/components/schemas/MatchingRule'
+          description: The rules that allow them.
+        shared_rooms:
+          type: array
+          items:
+            type: string
+          description: The rooms that both nodes are in.
+    AccessRule:
+      type: object
+      description: Allows some nodes some actions.
+      required:
+      - from
+      - allow
+      properties:
+        allow:
+          type: array
+          items:
+            type: string
+          description: |-
+            At peers: `connect`, `protocol:NAME`, `offer:NAME`, `cluster:NAME`. At the server: `log-read:NAME`, `log-append:NAME`,
+            `log-manage:NAME`, `lease:NAME`, `room:NAME`, `blocks`. A final `*` stands for any rest.
+          maxItems: 64
+          minItems: 1
+        from:
+          type: array
+          items:
+            type: string
+          description: 'The callers: `*`, `tag:NAME`, `owner:USER` or `name:NAME`.'
+          maxItems: 64
+          minItems: 1
+        name:
+          type:
+          - string
+          - 'null'
+          description: Names the rule in explanations.
+        to:
+          type:
+          - array
+          - 'null'
+          items:
+            type: string
+          description: 'Their peers: as `from`, or `same-owner` or `same-room`. A rule without `to` allows actions at the server.'
+      additionalProperties: false
+    AccessRules:
+      type: object
+      description: A cluster's access rules. Whatever no rule allows is denied.
+      required:
+      - rules
+      properties:
+        rules:
+          type: array
+          items:
+            $ref: '#/components/schemas/AccessRule'
+          description: The rules, whose order has no meaning.
+          maxItems: 2000
+        tests:
+          type: array
+          items:
+            $ref: '#/components/schemas/AccessTest'
+          description: The document is refused unless all of these hold.
+          maxItems: 2000
+      additionalProperties: false
+    AccessTest:
+      type: object
+      description: States what an imagined node may and may not do.
+      required:
+      - from
+      properties:
+        allow:
+          type: array
+          items:
+            type: string
+          description: Actions that must be allowed.
+        deny:
+          type: array
+          items:
+            type: string
+          description: 'Actions that must be denied. `*`: all of them.'
+        from:
+          $ref: '#/components/schemas/AccessTestNode'
+          description: The caller.
+        to:
+          oneOf:
+          - $ref: '#/components/schemas/AccessTestNode'
+            description: Its peer, for actions at a peer.
+          - type: 'null'
+      additionalProperties: false
+    AccessTestNode:
+      type: object
+      description: A node of a test.
+      properties:
+        name:
+          type:
+          - string
+          - 'null'
+          description: The node's name.
+        owner:
+          type:
+          - string
+          - 'null'
+          description: Its owner.
+        rooms:
+          type: array
+          items:
+            type: string
+          description: The rooms that it is in.
+        tags:
+          type: array
+          items:
+            type: string
+          description: Its tags.
+      additionalProperties: false
     AnnouncedView:
       type: object
       description: The result of an announcement.
@@ -8037,6 +9866,17 @@ components:
           description: |-
             The time until which the node counts as present, in milliseconds since 1970. Announce it again before then; every 30 seconds is
             enough.
+    ApiScope:
+      type: string
+      description: A group of operations that a token may use. `admin` includes all others.
+      enum:
+      - read
+      - relay-credentials
+      - invite
+      - seeds
+      - nodes
+      - logs
+      - admin
     ApiTokenList:
       type: object
       description: The tokens of the REST interface.
@@ -8046,7 +9886,7 @@ components:
       properties:
         caller:
           type: string
-          description: 'The role of the token that this request has: `admin` or `viewer`.'
+          description: 'The role of the token that this request has: `admin` if it allows everything, else `viewer`.'
           example: admin
         items:
           type: array
@@ -8138,7 +9978,7 @@ components:
           example: join_token.create
         actor:
           type: string
-          description: 'The initiator: `admin`, `server`, `node:` with the node''s id, or `seed:` with the seed''s key.'
+          description: 'The initiator: `admin`, `server`, `token:` with a scoped token''s name, `node:` with the node''s id, or `seed:` with the seed''s key.'
           example: admin
         at_unix_ms:
           type: integer
@@ -8479,6 +10319,7 @@ components:
       description: An invitation that was just made. Its lines are shown here only.
       required:
       - invitation
+      - secret
       - url
       - login
       - install
@@ -8496,9 +10337,25 @@ components:
         login:
           $ref: '#/components/schemas/LineView'
           description: For a machine that has the program.
+        secret:
+          type: string
+          description: The invitation itself, for `meetpoint login --invitation`.
         url:
           type: string
           description: The server's URL in the lines.
+    CreatedScopedToken:
+      type: object
+      description: A scoped token that has just been created.
+      required:
+      - token
+      - value
+      properties:
+        token:
+          $ref: '#/components/schemas/ScopedTokenView'
+          description: The token as it is listed.
+        value:
+          type: string
+          description: The bearer token. It is shown only here, and is not stored.
     CreatedSecret:
       type: object
       description: A new secret.
@@ -8566,11 +10423,17 @@ components:
       - username
       - password
       - expires_unix_ms
+      - iceServers
       properties:
         expires_unix_ms:
           type: integer
           format: int64
           description: When the credentials expire.
+        iceServers:
+          type: array
+          items:
+            $ref: '#/components/schemas/IceServer'
+          description: The relay's addresses with these credentials, for `new RTCPeerConnection({iceServers})`.
         password:
           type: string
           description: The password. It is shown only here, and is not stored.
@@ -8900,6 +10763,25 @@ components:
           - 'null'
           description: The region that the node announces.
           example: eu-west
+    IceServer:
+      type: object
+      description: An `RTCIceServer`.
+      required:
+      - urls
+      - username
+      - credential
+      properties:
+        credential:
+          type: string
+          description: The password.
+        urls:
+          type: array
+          items:
+            type: string
+          description: The addresses for STUN, and for TURN over UDP, TCP and TLS.
+        username:
+          type: string
+          description: The username.
     InvitationView:
       type: object
       description: An invitation, without its secret.
@@ -8935,6 +10817,64 @@ components:
           type: string
           description: '`open`, `used`, `withdrawn` or `expired`.'
           example: open
+    IssuerKeyView:
+      type: object
+      description: A public key of an issuer.
+      required:
+      - algorithm
+      properties:
+        algorithm:
+          type: string
+          description: '`EdDSA`, `ES256` or `RS256`.'
+        kid:
+          type:
+          - string
+          - 'null'
+          description: The key's id in its JWK Set.
+    IssuerList:
+      type: object
+      description: A cluster's issuers.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/IssuerView'
+          description: At most 16, ordered by name.
+    IssuerView:
+      type: object
+      description: A backend whose passes admit nodes.
+      required:
+      - name
+      - issuer
+      - audience
+      - keys
+      properties:
+        audience:
+          type: string
+          description: The claim `aud` of its passes.
+        issuer:
+          type: string
+          description: The claim `iss` of its passes.
+        jwks_error:
+          type:
+          - string
+          - 'null'
+          description: Why the last request to that address has failed.
+        jwks_url:
+          type:
+          - string
+          - 'null'
+          description: The address from which the keys are fetched.
+        keys:
+          type: array
+          items:
+            $ref: '#/components/schemas/IssuerKeyView'
+          description: The keys that were given, or last fetched.
+        name:
+          type: string
+          description: The issuer's name.
     LeaseHolderView:
       type: object
       description: The node that holds a lease.
@@ -9014,6 +10954,36 @@ components:
           description: |-
             The text as a QR code without its quiet zone: a string for each row, in which `1` is a dark module and `0` a light one. `null` if
             the text is too long for a code.
+    LockoutPage:
+      type: object
+      description: A page of lock-outs.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/LockoutView'
+          description: Ordered by owner.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. Absent on the last one.
+    LockoutView:
+      type: object
+      description: A user who is locked out.
+      required:
+      - owner
+      - since_unix_ms
+      properties:
+        owner:
+          type: string
+          description: The owner of nodes, and the subject of passes.
+        since_unix_ms:
+          type: integer
+          format: int64
+          description: Since when the user is locked out.
     LogPage:
       type: object
       description: A page of logs.
@@ -9222,6 +11192,27 @@ components:
           format: int64
           description: When the oldest of them was sent, in milliseconds since 1970.
           minimum: 0
+    MatchingRule:
+      type: object
+      description: A rule that applies to two nodes.
+      required:
+      - index
+      - allow
+      properties:
+        allow:
+          type: array
+          items:
+            type: string
+          description: The patterns of the actions that it allows.
+        index:
+          type: integer
+          description: The rule's place in the document, from 0.
+          minimum: 0
+        name:
+          type:
+          - string
+          - 'null'
+          description: The rule's name.
     MemberPage:
       type: object
       description: A page of members.
@@ -9525,7 +11516,9 @@ components:
           minimum: 1
         user:
           type: string
-          description: The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`.
+          description: |-
+            The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`. With a pass it is ignored and may be
+            left out: the user is `CLUSTER/OWNER`.
           example: alice
           maxLength: 128
           minLength: 1
@@ -9601,6 +11594,19 @@ components:
             type: string
           description: Services that the machine offers once the program is installed, each `NAME=ADDRESS` as for `meetpoint up --offer`.
           maxItems: 16
+        owner:
+          type:
+          - string
+          - 'null'
+          description: 'The owner of the machine: at most 255 ASCII characters, or 63 of any kind.'
+          example: user-42
+          pattern: ^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$
+        tags:
+          type: array
+          items:
+            $ref: '#/components/schemas/Tag'
+          description: The tags of the machine.
+          maxItems: 16
         url:
           type:
           - string
@@ -9609,6 +11615,40 @@ components:
             The URL at which the other machine reaches the server: `https://HOST[:PORT]`. If absent: that of a seed that is this server, else
             the request's host, else an address of the server's machine; never a loopback address.
           example: https://203.0.113.10:8080
+      additionalProperties: false
+    NewIssuer:
+      type: object
+      description: An issuer, with exactly one of `public_key`, `jwks` and `jwks_url`. Keys are Ed25519, P-256 or RSA, and at most 16.
+      properties:
+        audience:
+          type:
+          - string
+          - 'null'
+          description: The claim `aud` of its passes; `meetpoint:CLUSTER` if absent.
+          maxLength: 255
+          minLength: 1
+        issuer:
+          type:
+          - string
+          - 'null'
+          description: The claim `iss` of its passes; the issuer's name if absent.
+          maxLength: 255
+          minLength: 1
+        jwks:
+          type:
+          - object
+          - 'null'
+          description: A JWK Set (RFC 7517).
+        jwks_url:
+          type:
+          - string
+          - 'null'
+          description: The `https` URL of a JWK Set. The server fetches it when a pass has an unknown key, and from then on every five minutes.
+        public_key:
+          type:
+          - string
+          - 'null'
+          description: One or more public keys in PEM.
       additionalProperties: false
     NewPublisher:
       type: object
@@ -9638,6 +11678,53 @@ components:
           description: 'The requests and connections that the visitors of each machine may have open at a time. Default: 4096.'
           maximum: 16384
           minimum: 1
+      additionalProperties: false
+    NewRelayQuota:
+      type: object
+      description: A new daily quota.
+      required:
+      - bytes_per_day
+      properties:
+        bytes_per_day:
+          type: integer
+          format: int64
+          description: Payload bytes of both directions, for each day in UTC.
+          maximum: 1000000000000000
+          minimum: 1
+      additionalProperties: false
+    NewScopedToken:
+      type: object
+      description: A new scoped token.
+      required:
+      - name
+      - scopes
+      properties:
+        cluster:
+          type:
+          - string
+          - 'null'
+          description: Binds the token to this cluster. If absent, it is valid for all clusters and for the server itself.
+          example: default
+        expires_in_s:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The token's lifetime in seconds; unlimited if absent.
+          example: 86400
+          maximum: 315360000
+          minimum: 1
+        name:
+          type: string
+          description: The token's name in lists and in the audit log.
+          example: backend
+          pattern: ^[a-z0-9][a-z0-9._-]{0,31}$
+        scopes:
+          type: array
+          items:
+            $ref: '#/components/schemas/ApiScope'
+          description: What the token may do.
+          minItems: 1
       additionalProperties: false
     NewSecret:
       type: object
@@ -9732,6 +11819,13 @@ components:
           maxLength: 63
           minLength: 1
           pattern: ^[A-Za-z0-9*][A-Za-z0-9._*-]*$
+        owner:
+          type:
+          - string
+          - 'null'
+          description: 'The owner of new nodes: at most 255 ASCII characters, or 63 of any kind.'
+          example: user-42
+          pattern: ^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$
         scope:
           type:
           - string
@@ -9739,6 +11833,30 @@ components:
           description: 'The kind of client that can join with the token: `node` (the default) or `seed`.'
           example: node
           pattern: ^(node|seed)$
+        tags:
+          type: array
+          items:
+            $ref: '#/components/schemas/Tag'
+          description: The tags of new nodes.
+          maxItems: 16
+      additionalProperties: false
+    NodeAttributes:
+      type: object
+      description: A node's owner and tags. What is absent is removed.
+      properties:
+        owner:
+          type:
+          - string
+          - 'null'
+          description: 'The owner of the node: at most 255 ASCII characters, or 63 of any kind.'
+          example: user-42
+          pattern: ^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$
+        tags:
+          type: array
+          items:
+            $ref: '#/components/schemas/Tag'
+          description: The tags of the node.
+          maxItems: 16
       additionalProperties: false
     NodeChange:
       type: object
@@ -9867,6 +11985,7 @@ components:
       required:
       - id
       - name
+      - tags
       - ephemeral
       - renamable
       - version
@@ -9918,6 +12037,11 @@ components:
         id:
           type: string
           description: The node's public key, in base32.
+        issuer:
+          type:
+          - string
+          - 'null'
+          description: The name of the issuer by whose pass the node has joined.
         join_token:
           type:
           - string
@@ -9946,6 +12070,18 @@ components:
           - 'null'
           description: The node's observed address at that time.
           example: 20.0.0.7:40001
+        owner:
+          type:
+          - string
+          - 'null'
+          description: The user to whom the node belongs, by its pass, its join token or the operator.
+        pass_expires_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When that pass ends.
+          minimum: 0
         presence:
           oneOf:
           - $ref: '#/components/schemas/Presence'
@@ -9986,6 +12122,11 @@ components:
           description: |-
             When the node's resume token expires, which only servers of earlier releases ask for. `null` if the operator has ended the
             node's session, so that it needs a join token or a cluster secret to come back.
+        tags:
+          type: array
+          items:
+            type: string
+          description: The node's tags, from the same source.
         version:
           type: string
           description: The node's software version.
@@ -10875,6 +13016,75 @@ components:
         reason:
           type: string
           description: The reason for the rejection.
+    RelayQuotaPage:
+      type: object
+      description: A page of daily quotas.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/RelayQuotaView'
+          description: Ordered by user.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. Absent on the last one.
+    RelayQuotaView:
+      type: object
+      description: A daily quota.
+      required:
+      - user
+      - bytes_per_day
+      properties:
+        bytes_per_day:
+          type: integer
+          format: int64
+          description: Payload bytes of both directions, for each day in UTC.
+        user:
+          type: string
+          description: The user, or `*` for the default.
+    RelayUsagePage:
+      type: object
+      description: A page of relayed bytes.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/RelayUsageView'
+          description: Ordered by day and user.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. Absent on the last one.
+    RelayUsageView:
+      type: object
+      description: The payload bytes that all servers have relayed for one user on one day.
+      required:
+      - day
+      - user
+      - bytes_to_peer
+      - bytes_to_client
+      properties:
+        bytes_to_client:
+          type: integer
+          format: int64
+          description: From peers to the user's clients.
+        bytes_to_peer:
+          type: integer
+          format: int64
+          description: From the user's clients to peers.
+        day:
+          type: string
+          description: The day, in UTC.
+        user:
+          type: string
+          description: The user.
     Reloaded:
       type: object
       description: The result of a reload.
@@ -10961,6 +13171,54 @@ components:
           description: |-
             When the node's last membership certificate expires, in seconds since 1970. Until then, members and other servers are notified
             of the removal.
+    ScopedTokenList:
+      type: object
+      description: The scoped tokens.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/ScopedTokenView'
+          description: Ordered by name. An expired token is listed until it is revoked.
+    ScopedTokenView:
+      type: object
+      description: A scoped token, without its value.
+      required:
+      - name
+      - scopes
+      - created_unix_ms
+      properties:
+        cluster:
+          type:
+          - string
+          - 'null'
+          description: The cluster to which the token is bound, if any.
+        created_unix_ms:
+          type: integer
+          format: int64
+          description: When the token was created.
+        expires_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When the token expires, if it does.
+        last_used_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When a request last had the token, to within a minute.
+        name:
+          type: string
+          description: The token's name.
+        scopes:
+          type: array
+          items:
+            $ref: '#/components/schemas/ApiScope'
+          description: What the token may do.
     SecretList:
       type: object
       description: The accepted secrets.
@@ -11548,6 +13806,10 @@ components:
           items:
             type: string
           description: The ids of blocks that the node no longer has.
+    Tag:
+      type: string
+      description: A tag, by which access rules select nodes.
+      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
     TemperatureSyncBody:
       type: object
       description: The state of a program's copy of the temperatures.
@@ -11644,6 +13906,7 @@ components:
       - scope
       - kind
       - machine
+      - tags
       - state
       - uses
       - created_unix_ms
@@ -11683,6 +13946,11 @@ components:
           - 'null'
           description: The names that the token allows; all if absent.
           example: web-*
+        owner:
+          type:
+          - string
+          - 'null'
+          description: The owner of new nodes.
         revoked_unix_ms:
           type:
           - integer
@@ -11697,6 +13965,11 @@ components:
           type: string
           description: '`active`, `revoked`, `expired` or `used_up`.'
           example: active
+        tags:
+          type: array
+          items:
+            type: string
+          description: The tags of new nodes.
         uses:
           type: integer
           format: int64
@@ -11792,6 +14065,66 @@ components:
           type: string
           description: A version that changes whenever the metadata does.
   responses:
+    access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed:
+      description: Forbidden
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            access_denied:
+              $ref: '#/components/examples/access_denied'
+            bad_signature:
+              $ref: '#/components/examples/bad_signature'
+            bad_token:
+              $ref: '#/components/examples/bad_token'
+            forbidden:
+              $ref: '#/components/examples/forbidden'
+            locked_out:
+              $ref: '#/components/examples/locked_out'
+            node_removed:
+              $ref: '#/components/examples/node_removed'
+    access_denied-or-bad_signature-or-forbidden-or-locked_out:
+      description: Forbidden
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            access_denied:
+              $ref: '#/components/examples/access_denied'
+            bad_signature:
+              $ref: '#/components/examples/bad_signature'
+            forbidden:
+              $ref: '#/components/examples/forbidden'
+            locked_out:
+              $ref: '#/components/examples/locked_out'
+    access_denied-or-bad_signature-or-locked_out:
+      description: Forbidden
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            access_denied:
+              $ref: '#/components/examples/access_denied'
+            bad_signature:
+              $ref: '#/components/examples/bad_signature'
+            locked_out:
+              $ref: '#/components/examples/locked_out'
+    access_denied-or-forbidden-or-locked_out:
+      description: Forbidden
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            access_denied:
+              $ref: '#/components/examples/access_denied'
+            forbidden:
+              $ref: '#/components/examples/forbidden'
+            locked_out:
+              $ref: '#/components/examples/locked_out'
     bad_cursor-or-bad_limit-or-bad_query:
       description: Bad Request
       content:
@@ -11845,6 +14178,17 @@ components:
           examples:
             bad_node_id:
               $ref: '#/components/examples/bad_node_id'
+    bad_pass-or-unauthorized:
+      description: Unauthorized
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            bad_pass:
+              $ref: '#/components/examples/bad_pass'
+            unauthorized:
+              $ref: '#/components/examples/unauthorized'
     bad_query:
       description: Bad Request
       content:
@@ -11854,41 +14198,6 @@ components:
           examples:
             bad_query:
               $ref: '#/components/examples/bad_query'
-    bad_signature:
-      description: Forbidden
-      content:
-        application/problem+json:
-          schema:
-            $ref: '#/components/schemas/Problem'
-          examples:
-            bad_signature:
-              $ref: '#/components/examples/bad_signature'
-    bad_signature-or-bad_token-or-forbidden-or-node_removed:
-      description: Forbidden
-      content:
-        application/problem+json:
-          schema:
-            $ref: '#/components/schemas/Problem'
-          examples:
-            bad_signature:
-              $ref: '#/components/examples/bad_signature'
-            bad_token:
-              $ref: '#/components/examples/bad_token'
-            forbidden:
-              $ref: '#/components/examples/forbidden'
-            node_removed:
-              $ref: '#/components/examples/node_removed'
-    bad_signature-or-forbidden:
-      description: Forbidden
-      content:
-        application/problem+json:
-          schema:
-            $ref: '#/components/schemas/Problem'
-          examples:
-            bad_signature:
-              $ref: '#/components/examples/bad_signature'
-            forbidden:
-              $ref: '#/components/examples/forbidden'
     bad_token_id:
       description: Bad Request
       content:
@@ -11942,6 +14251,19 @@ components:
               $ref: '#/components/examples/foreign_cluster'
             name_taken:
               $ref: '#/components/examples/name_taken'
+    cluster_full-or-foreign_cluster-or-older_servers:
+      description: Conflict
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            cluster_full:
+              $ref: '#/components/examples/cluster_full'
+            foreign_cluster:
+              $ref: '#/components/examples/foreign_cluster'
+            older_servers:
+              $ref: '#/components/examples/older_servers'
     cluster_full-or-foreign_cluster-or-seed_address_taken:
       description: Conflict
       content:
@@ -11973,6 +14295,17 @@ components:
           examples:
             forbidden:
               $ref: '#/components/examples/forbidden'
+    forbidden-or-locked_out:
+      description: Forbidden
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            forbidden:
+              $ref: '#/components/examples/forbidden'
+            locked_out:
+              $ref: '#/components/examples/locked_out'
     foreign_cluster:
       description: Conflict
       content:
@@ -11993,6 +14326,17 @@ components:
               $ref: '#/components/examples/foreign_cluster'
             log_full:
               $ref: '#/components/examples/log_full'
+    foreign_cluster-or-older_servers:
+      description: Conflict
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            foreign_cluster:
+              $ref: '#/components/examples/foreign_cluster'
+            older_servers:
+              $ref: '#/components/examples/older_servers'
     internal:
       description: Internal Server Error
       content:
@@ -12022,6 +14366,17 @@ components:
           examples:
             invalid:
               $ref: '#/components/examples/invalid'
+    no_rules-or-unknown_cluster:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            no_rules:
+              $ref: '#/components/examples/no_rules'
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
     not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log:
       description: Not Found
       content:
@@ -12048,6 +14403,19 @@ components:
               $ref: '#/components/examples/not_leading'
             overloaded:
               $ref: '#/components/examples/overloaded'
+    older_servers-or-relay_full-or-relay_off:
+      description: Conflict
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            older_servers:
+              $ref: '#/components/examples/older_servers'
+            relay_full:
+              $ref: '#/components/examples/relay_full'
+            relay_off:
+              $ref: '#/components/examples/relay_off'
     overloaded:
       description: Service Unavailable
       content:
@@ -12246,6 +14614,15 @@ components:
             upgrade_required:
               $ref: '#/components/examples/upgrade_required'
   examples:
+    access_denied:
+      summary: ask the operator for a rule that allows it; `meetpoint rules show` prints the rules
+      value:
+        code: access_denied
+        detail: the particulars of the case
+        hint: ask the operator for a rule that allows it; `meetpoint rules show` prints the rules
+        status: 403
+        title: Forbidden
+        type: /problems/access_denied
     approval_pending:
       summary: repeat the request every few seconds, until the operator has approved the node
       value:
@@ -12318,6 +14695,15 @@ components:
         status: 400
         title: Bad Request
         type: /problems/bad_node_id
+    bad_pass:
+      summary: get a new pass from the application's backend; the detail names what is wrong
+      value:
+        code: bad_pass
+        detail: the particulars of the case
+        hint: get a new pass from the application's backend; the detail names what is wrong
+        status: 401
+        title: Unauthorized
+        type: /problems/bad_pass
     bad_query:
       summary: compare the query parameters with /openapi.yaml
       value:
@@ -12391,11 +14777,11 @@ components:
         title: Bad Request
         type: /problems/bad_token_id
     body_too_large:
-      summary: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, the payload of a log's entry 1 MiB
+      summary: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, access rules and the payload of a log's entry 1 MiB
       value:
         code: body_too_large
         detail: the particulars of the case
-        hint: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, the payload of a log's entry 1 MiB
+        hint: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, access rules and the payload of a log's entry 1 MiB
         status: 413
         title: Payload Too Large
         type: /problems/body_too_large
@@ -12472,11 +14858,11 @@ components:
         title: Insufficient Storage
         type: /problems/disk_full
     forbidden:
-      summary: the viewer token allows reading only; send the admin token
+      summary: the viewer token allows reading only; send the admin token, or one with the scope and cluster of this request
       value:
         code: forbidden
         detail: the particulars of the case
-        hint: the viewer token allows reading only; send the admin token
+        hint: the viewer token allows reading only; send the admin token, or one with the scope and cluster of this request
         status: 403
         title: Forbidden
         type: /problems/forbidden
@@ -12543,6 +14929,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/known_cluster
+    known_issuer:
+      summary: give one issuer all keys of a backend, and each cluster its own audience
+      value:
+        code: known_issuer
+        detail: the particulars of the case
+        hint: give one issuer all keys of a backend, and each cluster its own audience
+        status: 409
+        title: Conflict
+        type: /problems/known_issuer
     known_relay_secret:
       summary: give another secret, or leave it out to have one made
       value:
@@ -12552,6 +14947,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/known_relay_secret
+    known_scoped_token:
+      summary: choose another name, or revoke the other token first
+      value:
+        code: known_scoped_token
+        detail: the particulars of the case
+        hint: choose another name, or revoke the other token first
+        status: 409
+        title: Conflict
+        type: /problems/known_scoped_token
     known_secret:
       summary: 'nothing to do: it is in use already; GET /v1/clusters/{cluster}/secrets lists all'
       value:
@@ -12561,6 +14965,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/known_secret
+    locked_out:
+      summary: the operator can lift that by `meetpoint users unlock`
+      value:
+        code: locked_out
+        detail: the particulars of the case
+        hint: the operator can lift that by `meetpoint users unlock`
+        status: 403
+        title: Forbidden
+        type: /problems/locked_out
     log_full:
       summary: set a retention, remove entries, or raise the limit that the detail names
       value:
@@ -12597,6 +15010,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/name_taken
+    no_rules:
+      summary: PUT /v1/clusters/{cluster}/rules sets them
+      value:
+        code: no_rules
+        detail: the particulars of the case
+        hint: PUT /v1/clusters/{cluster}/rules sets them
+        status: 404
+        title: Not Found
+        type: /problems/no_rules
     no_seed_in_public_cluster:
       summary: a PUBLIC cluster keeps at least one approved seed; put another one first
       value:
@@ -12696,6 +15118,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/not_renamable
+    older_servers:
+      summary: upgrade or remove the other servers, then try again; GET /v1/servers lists them
+      value:
+        code: older_servers
+        detail: the particulars of the case
+        hint: upgrade or remove the other servers, then try again; GET /v1/servers lists them
+        status: 409
+        title: Conflict
+        type: /problems/older_servers
     other_number:
       summary: read the log up to its end, and use the number that follows
       value:
@@ -12760,11 +15191,11 @@ components:
         title: Too Many Requests
         type: /problems/rate_limited
     relay_full:
-      summary: DELETE one of /v1/relay/users or /v1/relay/secrets that is no longer needed
+      summary: DELETE one of /v1/relay/users, secrets, quotas or revocations that is no longer needed
       value:
         code: relay_full
         detail: the particulars of the case
-        hint: DELETE one of /v1/relay/users or /v1/relay/secrets that is no longer needed
+        hint: DELETE one of /v1/relay/users, secrets, quotas or revocations that is no longer needed
         status: 409
         title: Conflict
         type: /problems/relay_full
@@ -12858,6 +15289,15 @@ components:
         status: 408
         title: Request Timeout
         type: /problems/timeout
+    too_many_scoped_tokens:
+      summary: revoke the tokens that are not needed; GET /v1/scoped-tokens shows their last use
+      value:
+        code: too_many_scoped_tokens
+        detail: the particulars of the case
+        hint: revoke the tokens that are not needed; GET /v1/scoped-tokens shows their last use
+        status: 409
+        title: Conflict
+        type: /problems/too_many_scoped_tokens
     unauthorized:
       summary: 'send `Authorization: Bearer TOKEN` with the admin token or, to read, the viewer token; the operator finds them in the server''s data directory'
       value:
@@ -12903,6 +15343,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_group
+    unknown_issuer:
+      summary: GET /v1/clusters/{cluster}/issuers lists the issuers
+      value:
+        code: unknown_issuer
+        detail: the particulars of the case
+        hint: GET /v1/clusters/{cluster}/issuers lists the issuers
+        status: 404
+        title: Not Found
+        type: /problems/unknown_issuer
     unknown_lease:
       summary: GET /v1/clusters/{cluster}/leases lists the leases with their holders
       value:
@@ -12912,6 +15361,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_lease
+    unknown_lockout:
+      summary: GET /v1/clusters/{cluster}/lockouts lists the users who are locked out
+      value:
+        code: unknown_lockout
+        detail: the particulars of the case
+        hint: GET /v1/clusters/{cluster}/lockouts lists the users who are locked out
+        status: 404
+        title: Not Found
+        type: /problems/unknown_lockout
     unknown_log:
       summary: GET /v1/clusters/{cluster}/logs lists the logs
       value:
@@ -12993,6 +15451,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_revocation
+    unknown_scoped_token:
+      summary: GET /v1/scoped-tokens lists the tokens
+      value:
+        code: unknown_scoped_token
+        detail: the particulars of the case
+        hint: GET /v1/scoped-tokens lists the tokens
+        status: 404
+        title: Not Found
+        type: /problems/unknown_scoped_token
     unknown_secret:
       summary: GET /v1/clusters/{cluster}/secrets lists the cluster secrets in use
       value:
@@ -13061,6 +15528,10 @@ components:
       type: http
       scheme: bearer
       description: 'The admin token, which allows everything: `admin-token` in the server''s data directory.'
+    scoped:
+      type: http
+      scheme: bearer
+      description: A token from `POST /v1/scoped-tokens`. It needs one of the scopes that an operation names, or `admin`.
     viewer:
       type: http
       scheme: bearer
@@ -13074,6 +15545,8 @@ tags:
   description: Clusters and their network types.
 - name: join-tokens
   description: Tokens with which nodes join a cluster.
+- name: access
+  description: 'An application''s users: issuers of passes, access rules and lock-outs.'
 - name: relay
   description: 'TURN: credentials and allocations. Needs a server with a relay.'
 - name: events
