@@ -70,6 +70,7 @@ const RETRIED: &[Code] = &[
     Code::CertificateExpired,
     Code::ApprovalPending,
     Code::Renamed,
+    Code::PassExpired,
     // Not a verdict on this node's membership: a server that sends one is confused.
     Code::PublicSeedInPrivateCluster,
     Code::BadSeedInPublicCluster,
@@ -91,6 +92,9 @@ const RETRIED: &[Code] = &[
     Code::LeaseLost,
     Code::TooManyLeases,
     Code::TooManyDecisions,
+    Code::AccessDenied,
+    Code::RoomFull,
+    Code::TooManyRooms,
     Code::BadCertificate,
     Code::NoPath,
     Code::Unknown,

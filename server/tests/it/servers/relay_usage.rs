@@ -15,13 +15,16 @@ async fn quotas_and_revocations_hold_at_a_follower() {
     let second = Member::new(dir.path(), "127.0.0.2");
     let seeds = format!("a@{},b@{}", first.http, second.http);
     let running = [first.start_with(&seeds, &[], &FLAGS), second.start_with(&seeds, &[&first], &FLAGS)];
-    until(second.http, "/readyz", "", |reply| reply.status == 200 && checks(reply) == ["stun", "disk"]).await;
+    until(second.http, "/v1/status", "", |reply| reply.status == 200).await;
     let token = std::fs::read_to_string(first.data.join("admin-token")).unwrap();
     let admin = |method, path: &str| call(method, path).bearer(token.trim());
     let client = async |user: &str| {
         let made =
             admin(Method::POST, CREDENTIALS).json(&json!({ "user": user })).send(second.http).await.json();
-        let stun = made["iceServers"][0]["urls"][0].as_str().unwrap().strip_prefix("stun:").unwrap();
+        let stun = made["iceServers"][0]["urls"][0]
+            .as_str()
+            .and_then(|url| url.strip_prefix("stun:"))
+            .unwrap_or_else(|| panic!("{made}"));
         let [username, password] = ["username", "password"].map(|field| made[field].as_str().unwrap());
         Client::with(stun.parse().unwrap(), username, password).await
     };
