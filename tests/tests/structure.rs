@@ -49,7 +49,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "server/raft/src",
         &[
-            "codec handover release tasks",
+            "coalesce codec handover release tasks",
             "accept channel restart types",
             "history registry survey",
             "rpc",
