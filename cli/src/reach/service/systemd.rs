@@ -150,6 +150,7 @@ fn quoted(word: &str) -> String {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use meetpoint_tests::lab::{is_installed, skip};
 
