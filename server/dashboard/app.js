@@ -5,7 +5,6 @@
 import { shareToken, token } from './api.js';
 import { closeDialog, notify } from './dialog.js';
 import { h, set, span, state } from './dom.js';
-import { access } from './pages/access.js';
 import { audit } from './pages/audit.js';
 import { events } from './pages/events.js';
 import { latency } from './pages/latency.js';
@@ -29,7 +28,7 @@ const THEMES = ['auto', 'light', 'dark'];
 const TABS = [
   ['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['members', 'Members', members], ['logs', 'Logs', logs], ['paths', 'Paths', paths],
   ['latency', 'Latency', latency], ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['published', 'Published', published], ['tokens', 'Tokens', tokens],
-  ['access', 'Access', access], ['events', 'Events', events], ['audit', 'Audit', audit],
+  ['access', 'Access', onDemand('access')], ['events', 'Events', events], ['audit', 'Audit', audit],
 ];
 
 const by = (id) => document.getElementById(id);
@@ -49,6 +48,22 @@ function page([first = '', ...rest]) {
   if (first === 'logs' && rest.length === 2) return deadLetters;
   if (first === 'paths' && rest.length === 2) return between;
   return rest.length === 0 ? TABS.find(([name]) => name === first)?.[2] : undefined;
+}
+
+/** A page whose module is loaded when it is first opened. */
+function onDemand(name) {
+  let loaded = null;
+  return (...args) => {
+    if (loaded) return loaded(...args);
+    const heading = h('h1', { class: 'loading' }, 'Loading…');
+    import(`./pages/${name}.js`).then((module) => {
+      loaded = module[name];
+      if (!heading.isConnected) return;
+      shown = null;
+      draw();
+    }, () => set(heading, 'This page could not be loaded. Reload it.'));
+    return { title: 'Loading', element: heading };
+  };
 }
 
 /** Shows the page of the address with the current state. */
