@@ -944,7 +944,7 @@ paths:
     get:
       tags:
       - api-tokens
-      summary: Lists the admin token and the viewer token, without their values.
+      summary: Lists the admin and viewer tokens, without their values.
       operationId: list_api_tokens
       responses:
         '200':
@@ -2395,7 +2395,7 @@ paths:
     delete:
       tags:
       - access
-      summary: Removes an issuer, and disconnects the nodes that have its passes.
+      summary: Removes an issuer, and disconnects its nodes.
       operationId: remove_issuer
       parameters:
       - name: cluster
@@ -6685,7 +6685,7 @@ paths:
     delete:
       tags:
       - access
-      summary: Removes a cluster's access rules, so that its nodes may do everything.
+      summary: Removes the access rules: all nodes may do everything.
       operationId: remove_rules
       parameters:
       - name: cluster

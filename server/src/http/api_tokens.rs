@@ -65,7 +65,7 @@ pub(super) struct CreatedApiToken {
     before_until_unix_ms: Option<i64>,
 }
 
-/// Lists the admin token and the viewer token, without their values.
+/// Lists the admin and viewer tokens, without their values.
 #[utoipa::path(
     get, path = "/v1/api-tokens", tag = "api-tokens", operation_id = "list_api_tokens", security(("viewer" = []), ("admin" = [])),
     responses(

@@ -170,7 +170,7 @@ pub(super) async fn put(
     ))
 }
 
-/// Removes an issuer, and disconnects the nodes that have its passes.
+/// Removes an issuer, and disconnects its nodes.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/issuers/{name}", tag = "access", operation_id = "remove_issuer", security(("admin" = [])),
     responses(

@@ -69,7 +69,7 @@ pub(super) async fn put(
     Ok(Json(document))
 }
 
-/// Removes a cluster's access rules, so that its nodes may do everything.
+/// Removes the access rules: all nodes may do everything.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "remove_rules", security(("admin" = [])),
     responses(
