@@ -70,7 +70,7 @@ export async function all(path, signal, most = Infinity) {
   const items = [];
   let next = '';
   do {
-    const page = await get(`${path}?limit=${PAGE}${next}`, signal);
+    const page = await get(`${path}${path.includes('?') ? '&' : '?'}limit=${PAGE}${next}`, signal);
     items.push(...page.items);
     next = page.next ? `&after=${encodeURIComponent(page.next)}` : '';
   } while (next && items.length < most);

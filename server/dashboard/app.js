@@ -4,35 +4,33 @@
 
 import { shareToken, token } from './api.js';
 import { closeDialog, notify } from './dialog.js';
-import { h, set, span, state } from './dom.js';
-import { audit } from './pages/audit.js';
+import { count, h, set, span, state } from './dom.js';
 import { events } from './pages/events.js';
-import { latency } from './pages/latency.js';
-import { logs, deadLetters } from './pages/logs.js';
 import { members } from './pages/members.js';
 import { node } from './pages/node.js';
 import { nodes } from './pages/nodes.js';
 import { overview } from './pages/overview.js';
 import { between, paths } from './pages/paths.js';
-import { published } from './pages/published.js';
-import { relay } from './pages/relay.js';
-import { seeds } from './pages/seeds.js';
-import { tokens } from './pages/tokens.js';
-import { Store } from './store.js';
+import { MAX_LISTED, Store } from './store.js';
 
 const THEMES = ['auto', 'light', 'dark'];
 /**
- * The route, the name and the page of each tab. A page is a function of the store and the parameters of its route. It returns its title,
+ * The route, the name and the page of each tab, by group. A page is a function of the store and the parameters of its route. It returns its title,
  * its element, and optionally `show` to update it, `theme`, called after a change of the theme, and `end`, called when it is left.
+ * `lists` names the store's lists that it shows, and `beyond` says what it has in spite of their limits.
  */
-const TABS = [
-  ['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['members', 'Members', members], ['logs', 'Logs', logs], ['paths', 'Paths', paths],
-  ['latency', 'Latency', latency], ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['published', 'Published', published], ['tokens', 'Tokens', tokens],
-  ['access', 'Access', onDemand('access')], ['events', 'Events', events], ['audit', 'Audit', audit],
-];
+const GROUPS = {
+  Network: [['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['paths', 'Paths', paths], ['latency', 'Latency', onDemand('latency')]],
+  Service: [['servers', 'Servers and seeds', onDemand('servers')], ['relay', 'Relay', onDemand('relay')], ['events', 'Events', events]],
+  Security: [['tokens', 'Tokens', onDemand('tokens')], ['access', 'Access', onDemand('access')], ['audit', 'Audit', onDemand('audit')]],
+  'Add-ons': [['members', 'Members', members], ['logs', 'Logs', onDemand('logs')], ['published', 'Published', onDemand('published')]],
+};
+const TABS = Object.values(GROUPS).flat();
+const deadLetters = onDemand('logs', 'deadLetters');
 
 const by = (id) => document.getElementById(id);
 const [main, tabs, link, leave, cluster, choice, theme] = ['main', 'tabs', 'link', 'leave', 'cluster', 'cluster-choice', 'theme'].map(by);
+const menu = by('menu');
 const store = new Store();
 let view = null;
 let shown = null;
@@ -40,7 +38,8 @@ let shown = null;
 // Routes.
 
 function route() {
-  return location.hash.replace(/^#\/?/, '').split('/').filter(Boolean).map((word) => { try { return decodeURIComponent(word); } catch { return word; } });
+  // Bookmarks may have the former route of the seeds.
+  return location.hash.replace(/^#\/?/, '').replace(/^seeds\/?$/, 'servers').split('/').filter(Boolean).map((word) => { try { return decodeURIComponent(word); } catch { return word; } });
 }
 
 function page([first = '', ...rest]) {
@@ -51,13 +50,13 @@ function page([first = '', ...rest]) {
 }
 
 /** A page whose module is loaded when it is first opened. */
-function onDemand(name) {
+function onDemand(name, exported = name) {
   let loaded = null;
   return (...args) => {
     if (loaded) return loaded(...args);
     const heading = h('h1', { class: 'loading' }, 'Loading…');
     import(`./pages/${name}.js`).then((module) => {
-      loaded = module[name];
+      loaded = module[exported];
       if (!heading.isConnected) return;
       shown = null;
       draw();
@@ -104,11 +103,13 @@ function frame(first) {
   document.title = `${title} · Meetpoint`;
   const inside = isSecureContext && token.get() !== null;
   tabs.hidden = leave.hidden = !inside;
-  if (!tabs.childElementCount) set(tabs, TABS.map(([name, words]) => h('a', { href: `#/${name}` }, words)));
-  for (const [at, tab] of [...tabs.children].entries()) {
+  for (const [at, tab] of tabs.querySelectorAll('a').entries()) {
     if (TABS[at][0] !== first) tab.removeAttribute('aria-current');
     else tab.setAttribute('aria-current', 'page');
   }
+  const cut = inside && store.loaded ? (view.lists ?? []).filter((list) => store.isCut(list)) : [];
+  by('cut').hidden = cut.length === 0;
+  by('cut').textContent = `This page lists and counts only the first ${cut.map((list) => `${count(MAX_LISTED[list])} ${list}`).join(' and ')}. ${view.beyond ?? ''}`;
   by('role').textContent = inside && store.loaded ? store.role ?? '' : '';
   const names = store.clusters.map((one) => one.name);
   cluster.hidden = !inside || names.length < 2;
@@ -196,6 +197,18 @@ choice.addEventListener('change', () => {
   location.hash = '#/';
   begin(choice.value);
 });
+
+// The tabs. On a phone they are behind a button.
+
+tabs.append(...Object.entries(GROUPS).map(([group, pages]) => h('div', { role: 'group', 'aria-label': group },
+  h('span', { 'aria-hidden': 'true' }, group), pages.map(([name, words]) => h('a', { href: `#/${name}`, onclick: closeMenu }, words)))));
+menu.addEventListener('click', () => { menu.ariaExpanded = String(menu.ariaExpanded !== 'true'); });
+tabs.addEventListener('keydown', ({ key }) => { if (key === 'Escape') closeMenu(); });
+
+function closeMenu() {
+  menu.ariaExpanded = 'false';
+  menu.focus();
+}
 
 // Light and dark.
 

@@ -160,3 +160,11 @@ function commandLine(store, words) {
   const { name } = store.cluster;
   return ['meetpoint', words, flag('cluster', name !== 'default' && name)].flat(2).map(quoted).join(' ');
 }
+
+/** Offers several changes, as pairs of words and a function. It serves a row that has no room for their buttons. */
+export function choose(title, changes) {
+  const dialog = open(title);
+  const button = ([words, ask]) => h('button', { type: 'button', onclick() { dialog.close(); ask?.(); } }, words);
+  dialog.append(h('div', { class: 'body' }, [...changes, ['Cancel']].map(button)));
+  dialog.showModal();
+}

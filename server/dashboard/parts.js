@@ -50,7 +50,7 @@ export function figure(title, value, more) {
 export function filter(label, change) {
   const input = h('input', { type: 'search', autocomplete: 'off', spellcheck: 'false', oninput: change });
   const element = h('label', { class: 'row' }, h('span', {}, label), input);
-  return { element, isSet: () => input.value.trim() !== '', fits: (...words) => words.some((word) => String(word ?? '').toLowerCase().includes(input.value.trim().toLowerCase())) };
+  return { element, text: () => input.value.trim(), isSet: () => input.value.trim() !== '', fits: (...words) => words.some((word) => String(word ?? '').toLowerCase().includes(input.value.trim().toLowerCase())) };
 }
 
 /** Saves the rows of a table that are shown, for a spreadsheet. */

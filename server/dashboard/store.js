@@ -4,12 +4,18 @@
 
 import { Refused, all, get, seg, token, unlessGone, watch } from './api.js';
 
+/** The entries of each list that are read, so that a cluster of any size costs the same requests and memory. */
+export const MAX_LISTED = { nodes: 2000, paths: 5000, members: 2000, sessions: 2000 };
 /** Events kept for the page. */
 const MAX_EVENTS = 1000;
 /** Up to this number, nodes that have joined are read one by one; if there are more, the whole list is read again. */
 const MAX_SINGLE = 20;
 /** How long changes are collected before the page is updated. */
 const GATHER_MS = 120;
+/** The same in a cluster with more nodes than are read, whose events never pause. */
+const LARGE_GATHER_MS = 1000;
+/** Events that cause a request. In such a cluster they would exceed the rate limit, so the next refresh shows their effect. */
+const COSTLY_EVENTS = ['node:announce', 'node:status', 'node:approval'];
 /** How often the state is read again, for the values that no event reports: round trips, traffic, NAT behavior. */
 const REFRESH_MS = 20_000;
 /** How often the blocks and the members' views of each other are read again. A suspicion ends after 5 to 15 seconds. */
@@ -67,6 +73,8 @@ export class Store {
   #joined = new Set();
   #timer = null;
   #run = 0;
+  /** The lists that had reached their limit when they were last read. */
+  #cut = {};
   /** The readings of the cluster that have begun, and the latest of them that has ended. */
   #reads = { begun: 0, ended: 0 };
 
@@ -80,7 +88,7 @@ export class Store {
     this.#timer ??= setTimeout(() => {
       this.#timer = null;
       for (const listener of [...this.#listeners]) listener();
-    }, GATHER_MS);
+    }, this.isCut('nodes') ? LARGE_GATHER_MS : GATHER_MS);
   }
 
   start(wanted) {
@@ -89,6 +97,7 @@ export class Store {
     this.#stop = stop;
     this.#last = null;
     Object.assign(this, { loaded: false, link: 'connecting', wanted, events: [] });
+    this.#cut = {};
     this.#follow(stop.signal, ++this.#run);
     this.#repeat(REFRESH_MS, () => this.#refresh(stop.signal), stop.signal);
     this.#repeat(MEMBERS_MS, () => Promise.all([this.#readMembers(stop.signal), this.#readBlocks(stop.signal)]), stop.signal);
@@ -230,10 +239,10 @@ export class Store {
   async #loadCluster(signal) {
     const base = `/v1/clusters/${seg(this.cluster.name)}`;
     // Only the cluster's home server has its nodes, seeds and blocks.
-    const own = (path) => (this.cluster.foreign ? [] : all(`${base}/${path}`, signal));
+    const own = (path) => (this.cluster.foreign ? [] : this.#list(path, signal));
     const seeds = this.cluster.foreign ? { items: [] } : get(`${base}/seeds`, signal);
     const read = ++this.#reads.begun;
-    const lists = await Promise.all([own('nodes'), all(`${base}/paths`, signal), seeds, this.#relay(signal), own('refusals'), own('pending'), this.#readMembers(signal), this.#readBlocks(signal)]);
+    const lists = await Promise.all([own('nodes'), this.#list('paths', signal), seeds, this.#relay(signal), own('refusals'), own('pending'), this.#readMembers(signal), this.#readBlocks(signal)]);
     // A slow answer must not bring back what a later one no longer has.
     if (read < this.#reads.ended) return;
     this.#reads.ended = read;
@@ -246,19 +255,25 @@ export class Store {
     this.pending = lists[5];
   }
 
+  async #list(name, signal, base = this.base()) {
+    const items = await all(`${base}/${name}`, signal, MAX_LISTED[name]);
+    this.#cut[name] = items.length >= MAX_LISTED[name];
+    return items;
+  }
+
   async #readRefusals(signal) {
-    this.refusals = await all(`${this.base()}/refusals`, signal);
+    this.refusals = await this.#list('refusals', signal);
     for (const { id, refused } of this.refusals) if (this.nodes.has(id)) this.nodes.get(id).refused = refused;
     this.changed();
   }
 
   async #readPending(signal) {
-    this.pending = await all(`${this.base()}/pending`, signal);
+    this.pending = await this.#list('pending', signal);
     this.changed();
   }
 
   async #readMembers(signal) {
-    const members = await all(`${this.base()}/members`, signal);
+    const members = await this.#list('members', signal);
     if (JSON.stringify(members) === JSON.stringify(this.members)) return;
     this.members = members;
     this.changed();
@@ -274,7 +289,7 @@ export class Store {
 
   async #relay(signal) {
     try {
-      return await all('/v1/relay/sessions', signal);
+      return await this.#list('sessions', signal, '/v1/relay');
     } catch (error) {
       if (error instanceof Refused && error.problem?.code === 'relay_off') return null;
       throw error;
@@ -314,6 +329,7 @@ export class Store {
   }
 
   #apply({ type, data, timestamp }, signal) {
+    if (this.isCut('nodes') && COSTLY_EVENTS.includes(type)) return;
     const node = this.nodes.get(data.node);
     switch (type) {
       case 'node:announce':
@@ -339,6 +355,7 @@ export class Store {
         break;
       case 'path:change': {
         const [a, b] = data.nodes;
+        if (this.paths.size >= MAX_LISTED.paths && !this.paths.has(pair(a, b))) break;
         const { path, rtt_ms, elapsed_ms } = data;
         this.paths.set(pair(a, b), { a, b, path, rtt_ms, elapsed_ms, said_unix_ms: timestamp });
         break;
@@ -370,7 +387,7 @@ export class Store {
     this.#joined.clear();
     const base = `/v1/clusters/${seg(this.cluster.name)}/nodes`;
     if (ids.length > MAX_SINGLE) {
-      this.nodes = new Map((await all(base, signal)).map((node) => [node.id, node]));
+      this.nodes = new Map((await this.#list('nodes', signal)).map((node) => [node.id, node]));
     } else {
       const nodes = await Promise.all(ids.map((id) => get(`${base}/${id}`, signal).catch(unlessGone)));
       for (const node of nodes.filter(Boolean)) this.nodes.set(node.id, node);
@@ -383,6 +400,11 @@ export class Store {
 
   base() {
     return `/v1/clusters/${seg(this.cluster.name)}`;
+  }
+
+  /** Whether the server may have more entries of this list than were read. */
+  isCut(list) {
+    return Boolean(this.#cut[list]);
   }
 
   /** Only a cluster's home server changes it. */

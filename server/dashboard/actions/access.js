@@ -86,7 +86,7 @@ export function lockUser(store) {
     fields: [field('user', 'User', { required: true, maxlength: 255, pattern: SEGMENT, help: 'The owner of nodes, which is the claim sub of passes.' })],
     effects: ({ user }) => [
       'The user’s nodes are disconnected and can’t join, and the user’s relay credentials end.',
-      user && `Connected now: ${names(store.present().filter((node) => node.owner === user)) || 'none'}.`,
+      user && !store.isCut('nodes') && `Connected now: ${names(store.present().filter((node) => node.owner === user)) || 'none'}.`,
     ],
     command: ({ user }) => ['users', 'lock', user || 'USER'],
     verb: 'Lock out',

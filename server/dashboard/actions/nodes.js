@@ -9,6 +9,12 @@ import { tokenName, tokenPath } from './tokens.js';
 const removeNode = (store, { id }) => change('DELETE', `${store.base()}/nodes/${seg(id)}`);
 const REMOVAL = 'is disconnected, and its peers close their connections to it. Its key is refused until you lift the removal.';
 
+/** The changes that apply to a node, each with the words of its button. */
+export function changesOf(node) {
+  const ofMachines = node?.ephemeral ? [] : [['Rename', rename], ['Replace', replace], ['Owner and tags', setAttributes]];
+  return [...ofMachines, ['Remove', remove], ['Lock out', lockOut]];
+}
+
 /** Who asks. The machine chooses its name, so only its id shows that it is the expected one. */
 const applicant = (one) => [h('b', {}, one.name), ' asks from ', h('code', {}, one.source), ', with the join token ', h('b', {}, one.token_label || one.join_token), '.'];
 
@@ -42,7 +48,7 @@ export function deny(store, one) {
   });
 }
 
-export function setAttributes(store, node) {
+function setAttributes(store, node) {
   confirm(store, {
     title: `Owner and tags of ${isolated(node.name)}`,
     fields: [field('owner', 'Owner', { maxlength: 255, value: node.owner }), field('tags', 'Tags', { value: node.tags?.join(', '), help: 'Separated by commas.' })],
@@ -56,7 +62,7 @@ export function setAttributes(store, node) {
   });
 }
 
-export function rename(store, { id, name: former }) {
+function rename(store, { id, name: former }) {
   confirm(store, {
     title: `Rename ${isolated(former)}`,
     fields: [field('name', 'New name', { required: true, maxlength: 63, value: former })],
@@ -73,7 +79,7 @@ export function rename(store, { id, name: former }) {
   });
 }
 
-export function replace(store, node) {
+function replace(store, node) {
   confirm(store, {
     title: `Replace ${isolated(node.name)}`,
     effects: () => [
@@ -91,7 +97,7 @@ export function replace(store, node) {
   });
 }
 
-export function remove(store, node) {
+function remove(store, node) {
   confirm(store, {
     title: `Remove ${isolated(node.name)}`,
     effects: () => [[h('b', {}, node.name), ` ${REMOVAL}`], 'Its join token is not revoked. While that is valid, the machine can join with a new key: lock out a machine that is lost.'],
@@ -108,15 +114,16 @@ export function remove(store, node) {
 
 /** What `meetpoint revocations add NAME` revokes and removes, and the machines that share those tokens and stay. */
 async function lockOutPlan(store, node) {
-  const [nodes, tokens] = await Promise.all([all(`${store.base()}/nodes`), all(`${store.base()}/join-tokens`)]);
+  const tokens = await all(`${store.base()}/join-tokens`);
   // An invited machine's token has the machine's name.
   const its = tokens.filter((one) => (one.state !== 'revoked' || one.machine) && (one.id === node.join_token || one.label.toLowerCase() === node.name.toLowerCase()));
-  const sharing = nodes.filter((other) => other.id !== node.id && its.some((one) => one.id === other.join_token));
+  const joined = async ({ id }) => (await all(`${store.base()}/nodes?search=${seg(id)}`)).filter((other) => other.id !== node.id && other.join_token === id);
+  const sharing = (await Promise.all(its.map(joined))).flat();
   const goes = (other) => other.ephemeral || its.some((one) => one.machine && one.id === other.join_token);
   return { tokens: its, further: sharing.filter(goes), others: sharing.filter((other) => !goes(other)) };
 }
 
-export async function lockOut(store, node) {
+async function lockOut(store, node) {
   const plan = await lockOutPlan(store, node).catch((error) => notify(`Nothing was changed: ${error.message}.`));
   if (!plan) return;
   const { tokens, further, others } = plan;

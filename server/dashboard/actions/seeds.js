@@ -1,7 +1,7 @@
-// Changes to seeds: adding, approving and deleting them.
+// Changes to seeds: adding, approving, changing, draining and deleting them.
 
 import { change, seg } from '../api.js';
-import { confirm, field } from '../dialog.js';
+import { confirm, field, flag } from '../dialog.js';
 import { h, sentence } from '../dom.js';
 
 const seedPath = (store, name) => `${store.base()}/seeds/${seg(name)}`;
@@ -9,15 +9,18 @@ const counts = (seed) => seed.public && seed.approved;
 /** The host and the port of a seed. An IPv6 address is in brackets. */
 export const seedAddress = ({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 const mayBecomePublic = ({ cluster }) => cluster.type === 'DYNAMIC' && cluster.effective === 'PRIVATE';
+const placementFields = ({ region, capacity }) => h('div', { class: 'pair' }, field('region', 'Region', { maxlength: 63, value: region }),
+  field('capacity', 'Max. allocations', { type: 'number', min: 1, value: capacity, placeholder: 'its own limit' }));
 
 export function addSeed(store) {
-  const typed = ({ name, host, port }) => ({ name, host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port) });
+  const typed = ({ name, host, port, region, capacity }) => ({ name, host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port), region: region || undefined, capacity: Number(capacity) || undefined });
   confirm(store, {
     title: 'Add a seed',
     fields: [
       // A name of dots alone would be a step in the request's path.
       field('name', 'Name', { required: true, maxlength: 63, pattern: '.*[^.\\s].*' }),
       h('div', { class: 'pair' }, field('host', 'Host', { required: true, placeholder: 'rendezvous.example.org' }), field('port', 'Port', { type: 'number', required: true, min: 1, max: 65_535, value: 8080 })),
+      placementFields({}),
     ],
     effects({ name }) {
       const known = store.seeds.find((seed) => seed.name.toLowerCase() === name.toLowerCase());
@@ -27,11 +30,11 @@ export function addSeed(store) {
         mayBecomePublic(store) && 'If its address is public, the cluster becomes effectively PUBLIC.',
       ];
     },
-    command: (values) => ['seeds', 'put', `${values.name || 'NAME'}@${seedAddress(typed({ ...values, host: values.host || 'HOST' }))}`],
+    command: (values) => ['seeds', 'put', `${values.name || 'NAME'}@${seedAddress(typed({ ...values, host: values.host || 'HOST' }))}`, flag('region', values.region), flag('capacity', Number(values.capacity))],
     verb: 'Add',
     ...requests('added', (query, values) => {
-      const { name, ...address } = typed(values);
-      return change('PUT', seedPath(store, name) + query, address);
+      const { name, ...body } = typed(values);
+      return change('PUT', seedPath(store, name) + query, body);
     }),
   });
 }
@@ -46,6 +49,39 @@ export function approveSeed(store, seed) {
     command: () => ['seeds', 'approve', seed.name],
     verb: 'Approve',
     ...requests('approved', (query) => change('PATCH', seedPath(store, seed.name) + query, { approved: true })),
+  });
+}
+
+export function changeSeed(store, seed) {
+  const { name, host, port, network_type } = seed;
+  confirm(store, {
+    title: `Change the seed ${name}`,
+    fields: [placementFields(seed)],
+    effects: () => ['A backend can ask for relays by their region. A seed that is full gets no new pairs.'],
+    command: ({ region, capacity }) => ['seeds', 'put', `${name}@${seedAddress(seed)}`, flag('network-type', network_type),
+      flag('region', region || '-'), flag('capacity', capacity || '0')],
+    verb: 'Change',
+    ...requests('changed', (query, { region, capacity }) => change('PUT', seedPath(store, name) + query, { host, port, network_type, region, capacity: Number(capacity) })),
+  });
+}
+
+export function drainSeed(store, { name }) {
+  confirm(store, {
+    title: `Drain the seed ${name}`,
+    effects: () => ['Nodes move to other relays, and their streams go on. The seed gets no new pairs or clients until you undrain it.'],
+    command: () => ['seeds', 'drain', name],
+    verb: 'Drain',
+    run: () => change('PUT', `${seedPath(store, name)}/drain`).then(() => `The seed ${name} is draining.`),
+  });
+}
+
+export function undrainSeed(store, { name }) {
+  confirm(store, {
+    title: `Undrain the seed ${name}`,
+    effects: () => ['The seed takes pairs and clients again.'],
+    command: () => ['seeds', 'undrain', name],
+    verb: 'Undrain',
+    run: () => change('DELETE', `${seedPath(store, name)}/drain`).then(() => `The seed ${name} is no longer draining.`),
   });
 }
 

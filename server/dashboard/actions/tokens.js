@@ -41,14 +41,14 @@ export function createToken(store) {
 /** A token that is revoked already can still have its nodes removed. */
 export function revokeToken(store, one) {
   const isRevoked = one.state === 'revoked';
-  const joined = joinedBy(store, one);
+  const members = store.isCut('nodes') ? 'all that have joined with it' : names(joinedBy(store, one));
   const hasNodes = (values) => isRevoked || Boolean(values.nodes);
   confirm(store, {
     title: `${isRevoked ? 'Remove the nodes of' : 'Revoke'} the join token ${isolated(tokenName(one))}`,
-    fields: isRevoked || joined.length === 0 ? [] : [field('nodes', 'Also remove the nodes that have joined with it', { type: 'checkbox' })],
+    fields: isRevoked || !members ? [] : [field('nodes', 'Also remove the nodes that have joined with it', { type: 'checkbox' })],
     effects: (values) => [
       !isRevoked && 'No new node can join with it. This can’t be undone.',
-      joined.length > 0 && [hasNodes(values) ? 'These nodes are disconnected, and can’t come back until you lift their removal: ' : 'These nodes remain members, and can come back: ', names(joined), '.'],
+      members && [hasNodes(values) ? 'These nodes are disconnected, and can’t come back until you lift their removal: ' : 'These nodes remain members, and can come back: ', members, '.'],
     ],
     command: (values) => ['tokens', 'revoke', one.id, hasNodes(values) ? '--with-nodes' : []],
     verb: isRevoked ? 'Remove nodes' : 'Revoke',

@@ -42,5 +42,5 @@ export function latency(store) {
   const resize = new ResizeObserver(() => show());
   resize.observe(map);
   const element = [head('Latency'), figures, mapCard, h('div', { class: 'two' }, spreadCard, card('Slowest paths', h('a', { class: 'push', href: '#/paths' }, 'All paths'), slow.element))];
-  return { title: 'Latency', element, show, theme: () => show(true), end: () => { resize.disconnect(); drawn.forEach((plot) => plot.destroy()); } };
+  return { title: 'Latency', lists: ['paths'], element, show, theme: () => show(true), end: () => { resize.disconnect(); drawn.forEach((plot) => plot.destroy()); } };
 }

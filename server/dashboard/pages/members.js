@@ -57,5 +57,5 @@ export function members(store) {
     list.show(fitting);
   }
   const about = h('p', { class: 'soft' }, 'Programs that use the cluster layer, as most of the others see them. Those that need attention come first.');
-  return { title: 'Members', element: [head('Members', about), figures, notes, rows], show };
+  return { title: 'Members', lists: ['members'], element: [head('Members', about), figures, notes, rows], show };
 }

@@ -1,6 +1,6 @@
 // The page of one node.
 
-import { lockOut, remove, rename, replace, setAttributes } from '../actions/nodes.js';
+import { changesOf } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
@@ -38,9 +38,7 @@ export function node(store, [id]) {
     { title: 'Time to connect', right: true, minor: true, cell: (row) => ms(row.elapsed_ms) },
     { title: 'Reported', minor: true, cell: (row) => ago(row.said_unix_ms, store.skew) },
   ], 'No paths since this node connected.');
-  const ofMachines = store.nodes.get(id)?.ephemeral ? [] : [['Rename', rename], ['Replace', replace], ['Owner and tags', setAttributes]];
-  const changes = [...ofMachines, ['Remove', remove], ['Lock out', lockOut]];
-  const buttons = changes.map(([words, ask]) => action(store, words, () => ask(store, store.nodes.get(id)))).filter(Boolean);
+  const buttons = changesOf(store.nodes.get(id)).map(([words, ask]) => action(store, words, () => ask(store, store.nodes.get(id)))).filter(Boolean);
   const element = [
     withActions(head(h('span', {}, h('span', { class: 'crumb' }, h('a', { href: '#/nodes' }, 'Nodes'), ' / '), title), sub), ...buttons), notes, refused,
     h('div', { class: 'two' }, card('Reachability', null, evidence), card('Connection to the server', null, presenceBox)),
@@ -48,7 +46,10 @@ export function node(store, [id]) {
     card('Paths', null, paths.element),
     h('div', { class: 'two' }, card('Profile', null, profile), card('Events', null, happened)),
   ];
+  let fresh = null;
   function show() {
+    // The node may be beyond those that the store reads.
+    if (fresh && store.isCut('nodes') && !store.nodes.has(id)) store.nodes.set(id, fresh);
     const known = store.nodes.get(id);
     paths.show(store.pathsOf(id).sort((a, b) => store.name(other(a)).localeCompare(store.name(other(b)))));
     const about = store.events.filter(({ data }) => data.node === id || data.peer === id || data.nodes?.includes(id));
@@ -77,7 +78,7 @@ export function node(store, [id]) {
     ]) : h('p', { class: 'soft' }, known.announced_unix_ms ? 'None: it speaks only HTTP. Last seen ' : 'Offline. Last seen ', ago(known.announced_unix_ms ?? known.last_seen_unix_ms, store.skew), '.'));
     set(offered, offerList(store, known));
     set(profile, facts([
-      ['Node ID', h('code', {}, known.id)], ['Version', known.version], ['Capabilities', known.capabilities.join(', ') || 'none'],
+      ['Node ID', h('code', {}, known.id)], ['System', known.system ?? 'unknown'], ['Version', known.version], ['Capabilities', known.capabilities.join(', ') || 'none'],
       ['Data center', known.datacenter ?? '–'], ['Rack', known.rack ?? '–'], ['Ephemeral', yes(known.ephemeral)],
       known.owner && ['Owner', h('bdi', {}, known.owner)], known.tags?.length && ['Tags', known.tags.join(', ')], known.issuer && ['Issuer of its pass', known.issuer],
       ['First seen', ago(known.first_seen_unix_ms, store.skew)],
@@ -85,9 +86,9 @@ export function node(store, [id]) {
     ]));
   }
   const end = asking(store, notes, async (signal) => {
-    const fresh = await get(`${store.base()}/nodes/${seg(id)}`, signal);
+    fresh = await get(`${store.base()}/nodes/${seg(id)}`, signal).catch((error) => { fresh = null; throw error; });
     store.nodes.set(id, fresh);
     store.changed();
   });
-  return { title: () => isolated(store.name(id)), element, show, end };
+  return { title: () => isolated(store.name(id)), element, show, end, lists: ['paths'] };
 }

@@ -1,15 +1,20 @@
 // The list of nodes, with those that wait for approval, are refused or are removed.
 
 import { inviteButton } from '../actions/invite.js';
-import { approve, deny, lift } from '../actions/nodes.js';
-import { all } from '../api.js';
-import { action } from '../dialog.js';
-import { ago, card, h, kind, ms, reachability, set, short } from '../dom.js';
+import { approve, changesOf, deny, lift } from '../actions/nodes.js';
+import { all, get, seg } from '../api.js';
+import { action, choose } from '../dialog.js';
+import { ago, card, h, isolated, kind, ms, plural, reachability, set, short } from '../dom.js';
 import { actionColumn, asking, filter, head, moment, nodeLink, presence, refusal, saving, some, withActions } from '../parts.js';
 import { table } from '../table.js';
 
 /** Refused nodes that are listed: strangers can cause more. */
 const MAX_REFUSED = 50;
+/** Removed nodes that are read. */
+const MAX_REMOVED = 2000;
+/** The pause in typing after which the server is asked, and how often it is asked again. */
+const TYPING_MS = 300;
+const SEARCH_MS = 20_000;
 
 const address = (node) => node.public_address ?? node.observed ?? node.presence?.source;
 
@@ -38,19 +43,49 @@ export function firstSteps(store) {
     h('p', { class: 'soft' }, `Nodes appear here automatically. The cluster ${store.cluster.name} is effectively ${store.cluster.effective}${store.cluster.effective === 'PRIVATE' ? ': it accepts only nodes with loopback and private addresses' : ''}.`)));
 }
 
+/** The search by the server, for a cluster with more nodes than the store reads. `page` is its latest answer, if it applies. */
+function serverSearch(store, show) {
+  let timer = null;
+  let stop = null;
+  const search = {
+    notes: h('div', {}),
+    page: null,
+    start(text) {
+      search.end();
+      search.page = null;
+      if (!text || !store.isCut('nodes')) return;
+      async function ask(signal) {
+        search.page = await get(`${store.base()}/nodes?limit=500&search=${seg(text)}`, signal);
+        show();
+      }
+      timer = setTimeout(() => { stop = asking(store, search.notes, ask, SEARCH_MS); }, TYPING_MS);
+    },
+    end() { clearTimeout(timer); stop?.(); },
+  };
+  return search;
+}
+
 export function nodes(store) {
-  const found = filter('Find', () => show());
+  const search = serverSearch(store, show);
+  const found = filter('Find', () => { search.start(found.text()); show(); });
+  function offerChanges(drawn) {
+    // A button outlives the reading that it was drawn for.
+    const node = search.page?.items.find(({ id }) => id === drawn.id) ?? store.nodes.get(drawn.id) ?? drawn;
+    choose(isolated(node.name), changesOf(node).map(([words, ask]) => [words, () => ask(store, node)]));
+  }
   const total = h('p', { class: 'soft push', role: 'status' });
   const list = table('Nodes', [
-    { title: 'Name', cut: true, cell: (node) => [nodeLink(store, node.id), attributes(node) && [' ', h('bdi', { class: 'soft', title: attributes(node) }, attributes(node))]], value: (node) => node.name },
+    { title: 'Name', cut: true, cell: (node) => [nodeLink(store, node.id, node.name), attributes(node) && [' ', h('bdi', { class: 'soft', title: attributes(node) }, attributes(node))]], value: (node) => node.name },
     { title: 'State', cell: (node) => presence(node, store.skew), value: (node) => (node.refused ? `refused: ${node.refused.reason}` : node.away ? `offline since ${moment(node.last_seen_unix_ms)}` : 'online') },
+    { title: 'System', cut: true, cell: (node) => node.system ?? '–', value: (node) => node.system },
+    { title: 'Version', cut: true, cell: (node) => node.version, value: (node) => node.version },
     { title: 'Reachability', cell: reachability, value: (node) => node.reachability },
     { title: 'Class', minor: true, cell: (node) => kind(node.class), value: (node) => node.class },
     { title: 'NAT mapping', minor: true, cell: (node) => node.presence?.mapping ?? '–', value: (node) => node.presence?.mapping },
     { title: 'Address', minor: true, cell: (node) => h('code', {}, address(node) ?? '–'), value: address },
     { title: 'RTT', right: true, cell: (node) => ms(node.presence?.rtt_ms), unit: 'ms', value: (node) => node.presence?.rtt_ms },
     { title: 'Offers', minor: true, cut: true, cell: offerNames, value: (node) => offers(node).map((offer) => offer.name).join(' ') },
-    { title: 'Version', minor: true, cell: (node) => node.version, value: (node) => node.version },
+    actionColumn(store, (node) => action(store, 'Manage', () => offerChanges(node), { about: node.name, key: node.id })),
   ], 'No matching nodes.');
   const refused = table('Refused nodes', [
     { title: 'Name', cut: true, cell: ({ id, name }) => (store.nodes.has(id) ? nodeLink(store, id) : h('b', {}, name)), value: (one) => one.name },
@@ -69,13 +104,15 @@ export function nodes(store) {
     set(steps, store.nodes.size === 0 && firstSteps(store));
     turnedAway.hidden = store.refusals.length === 0;
     refused.show([...store.refusals].sort((a, b) => b.refused.last_unix_ms - a.refused.last_unix_ms).slice(0, MAX_REFUSED));
-    const every = [...store.nodes.values()].map((node) => Object.assign(node, { away: !node.presence && !node.announced_unix_ms }));
-    const fitting = every.filter((node) => found.fits(node.name, attributes(node), node.id, node.class, reachability(node), node.datacenter, node.observed, node.presence?.source, node.version, ...offers(node).map((offer) => offer.name)));
+    const every = (search.page?.items ?? [...store.nodes.values()]).map((node) => Object.assign(node, { away: !node.presence && !node.announced_unix_ms }));
+    const fitting = every.filter((node) => search.page || found.fits(node.name, attributes(node), node.id, node.class, reachability(node), node.datacenter, node.observed, node.presence?.source, node.system, node.version, ...offers(node).map((offer) => offer.name)));
     fitting.sort((a, b) => a.away - b.away || a.name.localeCompare(b.name));
-    total.textContent = some(fitting, every, 'node');
+    total.textContent = search.page?.next ? `the first ${plural(fitting.length, 'match', 'matches')}` : some(fitting, every, 'node');
     list.show(fitting);
   }
-  return { title: 'Nodes', element: [withActions(head('Nodes'), inviteButton(store)), pending.element, steps, rows, turnedAway, removed.element], show, end: removed.end };
+  const element = [withActions(head('Nodes'), inviteButton(store)), pending.element, steps, search.notes, rows, turnedAway, removed.element];
+  const beyond = '“Find” searches all nodes by name, ID, system, version and observed address.';
+  return { title: 'Nodes', element, show, lists: ['nodes'], beyond, end() { search.end(); removed.end?.(); } };
 }
 
 /** The card of the machines that wait for approval. Hidden while there are none. */
@@ -106,10 +143,12 @@ function removedNodes(store) {
     { title: 'Removed', cell: (one) => ago(one.revoked_unix_ms, store.skew), value: (one) => one.revoked_unix_ms },
     actionColumn(store, (one) => action(store, 'Lift', () => lift(store, one), { about: one.name, key: one.id })),
   ], '');
-  const rows = card('Removed nodes', h('p', { class: 'soft' }, 'Their keys are refused, the latest first.'), list.element);
+  const more = h('span', {}, ' Only a part is listed: ', h('code', {}, 'meetpoint revocations list'), ' has all.');
+  const rows = card('Removed nodes', h('p', { class: 'soft' }, 'Their keys are refused, the latest first.', more), list.element);
   rows.hidden = true;
   const end = asking(store, notes, async (signal) => {
-    const found = await all(`${store.base()}/revocations`, signal);
+    const found = await all(`${store.base()}/revocations`, signal, MAX_REMOVED);
+    more.hidden = found.length < MAX_REMOVED;
     list.show(found.sort((a, b) => b.revoked_unix_ms - a.revoked_unix_ms));
     rows.hidden = found.length === 0;
   });

@@ -1,4 +1,4 @@
-// The first page: key figures, what needs attention, the drawing of the cluster, and the latest events.
+// The first page: key figures, what needs attention, the drawing of the cluster, the latest events, and the history.
 
 import { inviteButton } from '../actions/invite.js';
 import { quantiles } from '../charts.js';
@@ -6,6 +6,7 @@ import { card, count, h, ms, plural, sentence, set } from '../dom.js';
 import { graph } from '../graph.js';
 import { figure, head, names, refusal, withActions } from '../parts.js';
 import { blocks } from './blocks.js';
+import { curves } from './curves.js';
 import { log } from './events.js';
 import { troubles } from './members.js';
 import { firstSteps } from './nodes.js';
@@ -18,13 +19,15 @@ export function overview(store) {
   const events = card('Latest events', h('a', { class: 'push', href: '#/events' }, 'All events'), recent);
   const grid = h('div', { class: 'wide' }, drawn.element, events);
   const spread = blocks(store);
+  const history = curves(store);
   const steps = h('div', {});
   const title = h('span', {});
-  const element = [withActions(head(title), inviteButton(store)), notes, figures, steps, grid, spread.element];
+  const element = [withActions(head(title), inviteButton(store)), notes, figures, steps, grid, history.element, spread.element];
   function show() {
     const { cluster, nodes, paths } = store;
     title.textContent = `Cluster ${cluster.name}`;
-    const here = store.present().length;
+    const isCut = store.isCut('nodes');
+    const here = isCut ? store.status.clusters.find(({ name }) => name === cluster.name)?.nodes_present ?? 0 : store.present().length;
     const list = [...paths.values()];
     const of = (name) => list.filter((path) => path.path === name).length;
     const rtts = quantiles(list.map((path) => path.rtt_ms).filter((rtt) => typeof rtt === 'number'));
@@ -37,16 +40,19 @@ export function overview(store) {
       store.status.warnings.map((warning) => h('div', { class: 'note' }, h('b', {}, 'Warning'), h('p', {}, sentence(warning.message)))));
     notes.hidden = !notes.childElementCount;
     set(figures,
-      figure('Nodes online', count(here), `of ${count(nodes.size)}`), figure('Direct paths', count(of('direct'))), figure('Relayed paths', count(of('relay'))),
+      figure('Nodes online', count(here), !isCut && `of ${count(nodes.size)}`), figure('Direct paths', count(of('direct'))), figure('Relayed paths', count(of('relay'))),
       figure('Pairs without a path', count(of('none'))), figure('Median round trip', rtts ? ms(rtts.middle) : '–'),
       figure('Seeds up', count(up), `of ${count(store.seeds.length)}`), figure(cluster.type === cluster.effective ? 'Network' : `Network, ${cluster.type}`, cluster.effective));
     const isEmpty = nodes.size === 0 && here === 0;
     grid.hidden = isEmpty;
     set(steps, isEmpty && firstSteps(store));
     steps.hidden = !isEmpty;
-    if (!isEmpty) drawn.show();
+    // A drawing of some nodes would show them without their peers.
+    drawn.element.hidden = isCut;
+    grid.classList.toggle('wide', !isCut);
+    if (!isEmpty && !isCut) drawn.show();
     set(recent, log(store, store.events, 12));
     spread.show();
   }
-  return { title: 'Overview', element, show, end: drawn.end };
+  return { title: 'Overview', element, show, lists: ['paths'], theme: history.draw, end() { drawn.end(); history.end(); } };
 }

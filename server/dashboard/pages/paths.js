@@ -26,7 +26,7 @@ export function paths(store) {
     list.show(fitting);
   }
   const rows = h('section', { class: 'card', 'aria-label': 'Paths' }, h('header', {}, found.element, h('label', { class: 'row' }, h('span', {}, 'Show'), wanted), total, saving(list)), list.element);
-  return { title: 'Paths', element: [head('Paths', h('p', { class: 'soft' }, 'Connections between online nodes, as the nodes last reported them.')), rows], show };
+  return { title: 'Paths', lists: ['paths'], element: [head('Paths', h('p', { class: 'soft' }, 'Connections between online nodes, as the nodes last reported them.')), rows], show };
 }
 
 export function between(store, [a, b]) {

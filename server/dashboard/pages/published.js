@@ -47,7 +47,7 @@ export function published(store) {
     publishers.show(allowed);
   });
   const heading = withActions(head('Published', door), action(store, 'Allow publishing', () => allowAnother(store, allowed), { main: true }));
-  return { title: 'Published', element: [heading, notes, troubles, card('Addresses', null, addresses.element), card('Who may publish', null, publishers.element)], end };
+  return { title: 'Published', lists: ['nodes'], beyond: 'All addresses and publishers are shown.', element: [heading, notes, troubles, card('Addresses', null, addresses.element), card('Who may publish', null, publishers.element)], end };
 }
 
 /** A published site is another's page: it learns nothing of this one. */

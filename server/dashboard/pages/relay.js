@@ -9,6 +9,7 @@ export function relay(store) {
   const off = h('div', { class: 'note' }, h('b', {}, 'Off'), h('p', {}, 'This server does not relay. Start it with ', h('code', {}, '--relay-ip'), ' to connect nodes that have no direct path.'));
   const list = table('Allocations', [
     { title: 'User', cut: true, cell: (one) => user(store, one.user) },
+    { title: 'Relay', cell: (one) => h('a', { href: '#/servers' }, one.relay), value: (one) => one.relay },
     { title: 'Client', cell: (one) => h('code', {}, one.client) },
     { title: 'Transport', minor: true, cell: (one) => one.transport },
     { title: 'Relayed address', minor: true, cell: (one) => h('code', {}, one.relayed.join(' ')) },
@@ -26,7 +27,7 @@ export function relay(store) {
       figure('Sent to clients', bytes(sum((one) => one.to_client.bytes)), plural(sum((one) => one.to_client.packets), 'packet')));
     list.show(all);
   }
-  return { title: 'Relay', element: [head('Relay', h('p', { class: 'soft' }, 'TURN allocations of this server.')), off, figures, rows], show };
+  return { title: 'Relay', lists: ['sessions'], element: [head('Relay', h('p', { class: 'soft' }, 'TURN allocations at all servers and seeds.')), off, figures, rows], show };
 }
 
 /** The owner of an allocation: a node, or another TURN user. */

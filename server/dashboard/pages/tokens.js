@@ -42,6 +42,6 @@ export function tokens(store) {
 }
 
 function revoking(store, one) {
-  if (one.state === 'revoked' && joinedBy(store, one).length === 0) return null;
+  if (one.state === 'revoked' && !store.isCut('nodes') && joinedBy(store, one).length === 0) return null;
   return action(store, one.state === 'revoked' ? 'Remove nodes' : 'Revoke', () => revokeToken(store, one), { about: tokenName(one), key: one.id });
 }

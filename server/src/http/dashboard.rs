@@ -81,6 +81,7 @@ files! {
     "/dashboard/pages/access.js" = "pages/access.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/audit.js" = "pages/audit.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/blocks.js" = "pages/blocks.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/curves.js" = "pages/curves.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/events.js" = "pages/events.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/latency.js" = "pages/latency.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/logs.js" = "pages/logs.js", SCRIPT, REVALIDATE;
@@ -92,7 +93,7 @@ files! {
     "/dashboard/pages/published.js" = "pages/published.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/relay.js" = "pages/relay.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/rules.js" = "pages/rules.js", SCRIPT, REVALIDATE;
-    "/dashboard/pages/seeds.js" = "pages/seeds.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/servers.js" = "pages/servers.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/tokens.js" = "pages/tokens.js", SCRIPT, REVALIDATE;
     "/dashboard/vendor/uplot-1.6.32.min.js" = "vendor/uplot-1.6.32.min.js", SCRIPT, IMMUTABLE;
     "/dashboard/vendor/uplot-1.6.32.min.css" = "vendor/uplot-1.6.32.min.css", SHEET, IMMUTABLE;

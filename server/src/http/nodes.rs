@@ -24,7 +24,7 @@ use crate::store::attestations::Attestation;
 use crate::store::nodes::NodeRow;
 use crate::util::page::Page;
 
-use query::AwayQuery;
+use query::{AwayQuery, ListQuery, SearchQuery};
 
 /// A registered node.
 #[derive(Serialize, ToSchema)]
@@ -65,6 +65,9 @@ pub(super) struct NodeView {
     observed: Option<String>,
     /// The node's software version.
     version: String,
+    /// The operating system, if the node reports it.
+    #[schema(example = "linux")]
+    system: Option<String>,
     /// The capabilities that the node declares.
     capabilities: Vec<String>,
     /// The datacenter that the node declares.
@@ -186,6 +189,7 @@ impl NodeView {
         now: UnixMs,
     ) -> Self {
         let reachability = activity.connected.as_ref().and_then(|presence| presence.reachability);
+        let (version, system) = row.version.split_once("+os.").unzip();
         Self {
             id: row.id.to_string(),
             name: row.name.to_string(),
@@ -201,7 +205,8 @@ impl NodeView {
             class: row.class.map(meetpoint_proto::NetworkClass::as_str),
             evidence: row.evidence.map(meetpoint_proto::Evidence::as_str),
             observed: row.observed.map(|addr| addr.to_string()),
-            version: row.version,
+            version: version.unwrap_or(&row.version).to_owned(),
+            system: system.map(str::to_owned),
             capabilities: row.profile.capabilities,
             datacenter: row.profile.datacenter,
             rack: row.profile.rack,
@@ -241,7 +246,7 @@ impl Presence {
 /// Lists a cluster's nodes, present or not.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/nodes", tag = "nodes", operation_id = "list_nodes", security(("viewer" = []), ("admin" = [])),
-    params(PageQuery<NodeId>),
+    params(SearchQuery, PageQuery<NodeId>),
     responses(
         (status = OK, body = NodePage, description = "A page of nodes")
     )
@@ -250,11 +255,15 @@ pub(super) async fn list(
     _: Reader,
     State(app): State<App>,
     Path(cluster): Path<String>,
-    Query(page): Query<PageQuery<NodeId>>,
+    Query(ListQuery { search, limit, after }): Query<ListQuery>,
 ) -> Result<Json<NodePage>, Problem> {
-    let (after, limit) = page.parse::<NodeId>()?;
+    let (after, limit) = PageQuery::<NodeId>::new(limit, after).parse::<NodeId>()?;
+    let filter = SearchQuery { search };
     let name = app.service.cluster(&cluster)?.name.clone();
-    let Page { items: rows, next } = app.service.nodes(&cluster, after, limit).await?;
+    let Page { items: rows, next } = match filter.search {
+        Some(text) => app.service.search_nodes(&cluster, &text, after, limit).await?,
+        None => app.service.nodes(&cluster, after, limit).await?,
+    };
     let ids: Vec<NodeId> = rows.iter().map(|row| row.id).collect();
     let keys: Vec<&[u8]> = rows.iter().map(|row| row.id.as_bytes().as_slice()).collect();
     let attestations = app.service.attestations(&cluster, &keys).await?;

@@ -17,6 +17,7 @@ mod operator;
 mod private_to_public;
 mod publishing;
 mod rendering;
+mod scale;
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -14,3 +14,21 @@ pub(in crate::http) struct AwayQuery {
     #[param(value_type = u16, minimum = 1, maximum = 65535, example = "90")]
     pub(in crate::http) away_days: NonZeroU16,
 }
+
+/// Selects the nodes to list.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(in crate::http) struct SearchQuery {
+    /// Only nodes that have this text in their name, system, version or observed address, in upper or lower case, or as their id or that
+    /// of their join token.
+    pub(in crate::http) search: Option<String>,
+}
+
+/// A [`SearchQuery`] and the page asked for.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::http) struct ListQuery {
+    pub(in crate::http) search: Option<String>,
+    pub(in crate::http) limit: Option<u32>,
+    pub(in crate::http) after: Option<String>,
+}

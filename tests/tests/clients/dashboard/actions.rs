@@ -105,7 +105,9 @@ fn locks_out_and_lifts(admin: &mut Operator) {
 fn removes_a_node(admin: &mut Operator) {
     let printer = admin.find("nodes", "name", "printer");
     let [id, token] = [&printer["id"], &printer["join_token"]].map(word);
-    admin.click("printer");
+    assert_eq!(printer["version"], env!("CARGO_PKG_VERSION"));
+    admin.sees("section[aria-label=Nodes]", std::env::consts::OS);
+    admin.click("Manage: printer");
     admin.click("Remove");
     admin.confirm("Its join token is not revoked", &format!("revocations add {id}"), "Remove");
     admin.is_told("printer is removed.", &[format!("node.remove default/{id}")]);
@@ -137,14 +139,17 @@ fn revokes_tokens(admin: &mut Operator) {
 
 fn manages_seeds(admin: &mut Operator, server: &Server) {
     let (second, _dir) = super::server();
-    admin.click("Seeds");
+    admin.click("Servers and seeds");
     admin.click("Add a seed");
     admin.fill("name", " second ");
     admin.fill("host", "127.0.0.1");
     admin.fill("port", &second.http.port().to_string());
-    admin.confirm("verifies the seed", &format!("seeds put second@{}", second.http), "Add");
+    admin.fill("region", "eu");
+    admin.confirm("verifies the seed", &format!("seeds put second@{} --region eu", second.http), "Add");
     admin.is_told("The seed second is added.", &["seed.put default/second"]);
     assert_eq!(admin.find("seeds", "name", "second")["port"], second.http.port());
+    assert_eq!(admin.find("seeds", "name", "second")["region"], "eu");
+    admin.sees("section[aria-label=Servers]", "single, server:0");
 
     server.operate_here("PATCH", &format!("{CLUSTER}/seeds/second"), r#"{"approved":false}"#);
     admin.new_entries();
@@ -158,7 +163,7 @@ fn manages_seeds(admin: &mut Operator, server: &Server) {
     admin.confirm("is no longer a seed", "seeds delete second", "Delete");
     admin.is_told("The seed second is deleted.", &["seed.delete default/second"]);
     assert_eq!(admin.find("seeds", "name", "second"), json!(null));
-    admin.page.until("!document.querySelector('tbody').innerText.includes('second')");
+    admin.page.until("!document.querySelector('[aria-label=Seeds] tbody').innerText.includes('second')");
 }
 
 #[test]
@@ -172,7 +177,7 @@ fn a_seeds_effect_is_shown_before_and_after_the_change() {
         let mut admin = Operator::sign_in(&server, "admin-token");
         admin.click("Nodes");
         admin.sees("main", "private only");
-        admin.click("Seeds");
+        admin.click("Servers and seeds");
         admin.click("Add a seed");
         admin.fill("name", "main");
         admin.fill("host", "20.0.0.1");
@@ -220,7 +225,7 @@ fn viewers_and_other_pages_change_nothing() {
     for (link, shown) in [
         ("Tokens", "active"),
         ("Published", "publishes nothing"),
-        ("Seeds", "--seed"),
+        ("Servers and seeds", "--seed"),
         ("Nodes", "bob"),
         ("bob", "Loopback"),
     ] {

@@ -121,8 +121,10 @@ impl Cluster {
                 return not_found();
             }
             ["status"] => {
-                json!({ "version": "0.1.0", "effective": "PUBLIC", "warnings": [warning], "now_unix_ms": NOW_MS + 60_000 })
+                json!({ "version": "0.1.0", "effective": "PUBLIC", "warnings": [warning], "clusters": [{ "name": "default", "nodes_present": 100_000 }], "now_unix_ms": NOW_MS + 60_000 })
             }
+            ["sites"] => sites(),
+            ["history"] => history(query),
             ["api-tokens"] => json!({ "items": [], "caller": "admin" }),
             ["clusters", "default", "publications"] => publications(),
             ["clusters", "default", "publishers"] => publishers(),
@@ -139,7 +141,7 @@ impl Cluster {
                 page(&[json!({ "id": id(2000), "name": HOSTILE[1], "revoked_unix_ms": NOW_MS })])
             }
             ["clusters"] => json!({ "items": [cluster] }),
-            ["clusters", "default", "nodes"] => page(&self.nodes),
+            ["clusters", "default", "nodes"] => page(&self.search(query)),
             ["clusters", "default", "paths"] => page(&self.paths),
             ["clusters", "default", "members"] => page(&self.members),
             ["clusters", "default", "blocks"] => self.blocks.clone(),
@@ -151,6 +153,11 @@ impl Cluster {
             _ => return not_found(),
         };
         (200, found)
+    }
+
+    fn search(&self, query: &str) -> Vec<Value> {
+        let text = query.split('&').find_map(|part| part.strip_prefix("search="));
+        self.nodes.iter().filter(|node| text.is_none_or(|text| node["name"] == text)).cloned().collect()
     }
 
     fn node(&self, id: &str) -> &Value {
@@ -211,7 +218,7 @@ fn node(number: usize) -> Value {
     });
     json!({ "id": id(number), "name": name(number), "ephemeral": false, "declared": null, "class": classes[number % classes.len()],
         "reachability": is_here(number).then_some(reachability[number % classes.len()]),
-        "evidence": "observed", "observed": format!("{addr}:40001"), "version": HOSTILE[number % 4], "capabilities": ["rendezvous", HOSTILE[0]],
+        "evidence": "observed", "observed": format!("{addr}:40001"), "system": "linux", "version": HOSTILE[number % 4], "capabilities": ["rendezvous", HOSTILE[0]],
         "datacenter": HOSTILE[1], "rack": null, "metadata": { "role": HOSTILE[2], (HOSTILE[3]): "x" },
         "session_expires_unix_ms": NOW_MS, "first_seen_unix_ms": NOW_MS - 86_400_000, "last_seen_unix_ms": NOW_MS - 300_000, "presence": presence, "refused": (!is_here(number)).then(refusal) })
 }
@@ -280,19 +287,41 @@ fn path(at: usize, a: usize, b: usize) -> Value {
 fn session(number: usize) -> Value {
     let traffic = |factor: usize| json!({ "packets": number * factor, "bytes": number * factor * 1_137 });
     json!({ "id": number.to_string(), "user": HOSTILE.get(number).map_or_else(|| format!("user-{number}"), |name| (*name).to_owned()),
-        "client": format!("20.0.0.{}:40001", number + 1), "transport": "udp", "relayed": ["203.0.113.10:50001"], "lifetime_left_s": 540,
+        "client": format!("20.0.0.{}:40001", number + 1), "relay": "seed:main", "transport": "udp", "relayed": ["203.0.113.10:50001"], "lifetime_left_s": 540,
         "to_peer": traffic(811), "to_client": traffic(797) })
 }
 
 fn seeds() -> Value {
     let seed = |name: &str, host: &str, status: &str, reason: Value| {
         json!({ "name": name, "host": host, "port": 8080, "public": true, "origin": "operator", "approved": true, "network_type": "PUBLIC",
-            "public_key": null, "status": status, "reason": reason, "hint": "is it running?", "verified_unix_ms": NOW_MS - 30_000, "created_unix_ms": NOW_MS })
+            "draining": name == "second", "public_key": null, "status": status, "reason": reason, "hint": "is it running?", "verified_unix_ms": NOW_MS - 30_000, "created_unix_ms": NOW_MS })
     };
     json!({ "items": [
         seed("main", "203.0.113.10", "up", Value::Null), seed("second", "2001:db8::1", "down", json!("seed_unreachable")),
         seed("third", "rendezvous.example.org", "refused", json!(HOSTILE[0])),
     ] })
+}
+
+fn sites() -> Value {
+    let site = |id: &str, name: &str, role: &str, state: &str| {
+        json!({ "id": id, "name": name, "cluster": (role == "seed").then_some("default"), "role": role, "version": "0.1.0", "region": "eu",
+            "state": state, "link_rtt_ms": 12.0, "node_rtt_ms": 24.0, "nodes": 7, "allocations": 40, "capacity": 500,
+            "relayed_bytes": 5_000_000, "disk_free_bytes": 2_000_000_000, "lag": 3 })
+    };
+    json!({ "items": [
+        site("server:1", "first", "leader", "open"), { "id": "server:2", "name": HOSTILE[0], "role": "edge", "state": "down" },
+        site("seed:main", "main", "seed", "full"), site("seed:second", "second", "seed", "draining"),
+    ] })
+}
+
+/// A history with one more node at each step.
+fn history(query: &str) -> Value {
+    let (steps, step_ms) = if query == "range=day" { (144, 600_000) } else { (60, 60_000) };
+    let point = |at: i64| {
+        json!({ "unix_ms": NOW_MS - (steps - at) * step_ms, "nodes": at, "joins_per_minute": at % 7,
+            "direct_share": (at > 5).then_some(0.9), "relayed_bytes_per_second": at * 1000 })
+    };
+    json!({ "items": (1..=steps).map(point).collect::<Vec<_>>() })
 }
 
 fn tokens() -> Vec<Value> {

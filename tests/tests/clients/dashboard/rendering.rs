@@ -19,7 +19,7 @@ const GRID: (u32, u32) = (16, 12);
 const MAX_MEAN_DIFFERENCE: f64 = 9.0;
 
 /// Opens the dashboard with its clock fixed at one minute after the fake events.
-fn open(addr: std::net::SocketAddr) -> Page {
+pub(super) fn open(addr: std::net::SocketAddr) -> Page {
     let mut page = Page::open();
     let source = format!(
         "Date.now = () => {}; sessionStorage.setItem('meetpoint-token', '{TOKEN}');",
@@ -33,7 +33,7 @@ fn open(addr: std::net::SocketAddr) -> Page {
     page
 }
 
-fn show(page: &mut Page, route: &str) {
+pub(super) fn show(page: &mut Page, route: &str) {
     page.eval(&format!("location.hash = '#/{route}'; 0"));
     page.until(&format!("location.hash === '#/{route}' && document.querySelector('main h1') && !document.title.startsWith('Loading')"));
     // Waits until batched updates are drawn and a frame is shown.
@@ -59,7 +59,7 @@ fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
         ("paths", "paths"),
         ("pair", &*pair),
         ("latency", "latency"),
-        ("seeds", "seeds"),
+        ("servers", "servers"),
         ("relay", "relay"),
         ("published", "published"),
         ("tokens", "tokens"),
@@ -167,7 +167,7 @@ fn pages_name_the_addon_that_the_server_lacks() {
 }
 
 /// Takes a screenshot of a card, and runs the checks that apply to every page.
-fn check_card(page: &mut Page, card: &str, what: &str) {
+pub(super) fn check_card(page: &mut Page, card: &str, what: &str) {
     page.eval(&format!("document.querySelector('section[aria-label={card}]').scrollIntoView(); 0"));
     page.picture(&pictures().join(format!("{what}.png")));
     check_width(page, what);
@@ -319,7 +319,7 @@ fn hostile_names_are_only_names() {
         "paths",
         &pair,
         "latency",
-        "seeds",
+        "servers",
         "relay",
         "published",
         "tokens",

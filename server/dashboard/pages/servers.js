@@ -1,0 +1,97 @@
+// @ts-check
+// The servers of the service, and the seeds of the cluster.
+
+import { addSeed, approveSeed, changeSeed, deleteSeed, drainSeed, seedAddress, undrainSeed } from '../actions/seeds.js';
+import { get } from '../api.js';
+import { action } from '../dialog.js';
+import { ago, bytes, card, count, h, ms, sentence, set, state } from '../dom.js';
+import { actionColumn, asking, head, withActions } from '../parts.js';
+import { table } from '../table.js';
+
+/** @typedef {any} Row An item of `/v1/sites`, a seed, or both in one. */
+/** @typedef {{ title: string, cell: (row: Row) => unknown, right?: boolean }} Column */
+
+/** @type {Record<string, string>} */
+const STATES = { open: 'good', up: 'good', full: 'warn', draining: 'warn', failing: 'bad', down: 'bad', refused: 'bad' };
+/** @type {Record<string, string>} */
+const ORIGINS = { flag: '--seed', self: 'itself' };
+
+/** @type {(title: string, member: string, format: (value: number) => string) => Column} */
+const number = (title, member, format) => ({ title, right: true, cell: (row) => (typeof row[member] === 'number' ? format(row[member]) : '–') });
+/** @type {(first: unknown, second: unknown) => HTMLElement} */
+const twoLines = (first, second) => h('div', { class: 'two-lines' }, h('div', {}, first), h('div', { class: 'soft' }, second));
+/** @type {(word: string) => HTMLElement} */
+const stateOf = (word) => state(STATES[word] ?? 'idle', word);
+
+/** @type {Column[]} */
+const RELAY_COLUMNS = [
+  { title: 'Region', cell: (row) => h('bdi', {}, row.region ?? '–') },
+  { title: 'Version', cell: (row) => h('bdi', {}, row.version ?? '–') },
+  { title: 'Round trip', right: true, cell: (row) => twoLines(`nodes ${ms(row.node_rtt_ms)}`, `leader ${ms(row.link_rtt_ms)}`) },
+  { title: 'Allocations', right: true, cell: (row) => `${count(row.allocations ?? '–')}${row.capacity ? ` of ${count(row.capacity)}` : ''}` },
+  number('Relayed', 'relayed_bytes', bytes),
+];
+
+/** @type {Column[]} */
+const SERVER_COLUMNS = [
+  { title: 'Name', cell: (row) => twoLines(h('b', {}, row.name), [row.role, ', ', h('code', {}, row.id)]) },
+  { title: 'State', cell: (row) => stateOf(row.state) },
+  ...RELAY_COLUMNS,
+  number('Nodes', 'nodes', count),
+  number('Free disk', 'disk_free_bytes', bytes),
+  number('Lag', 'lag', count),
+];
+
+/** @param {any} store */
+function seedTable(store) {
+  /** @type {Column[]} */
+  const columns = [
+    { title: 'Name', cell: (seed) => twoLines([h('b', {}, seed.name), ` ${seed.public ? 'public' : 'private'}, by ${ORIGINS[seed.origin] ?? seed.origin}`], h('code', {}, seedAddress(seed))) },
+    { title: 'State', cell: (seed) => twoLines(stateOf(seedState(seed)), seed.verified_unix_ms ? ['verified ', ago(seed.verified_unix_ms, store.skew)] : 'never verified') },
+    ...RELAY_COLUMNS,
+  ];
+  /** @param {Row} seed */
+  function buttons(seed) {
+    // A button outlives the reading that it was drawn for.
+    const current = () => store.seeds.find((/** @type {Row} */ { name }) => name === seed.name) ?? seed;
+    /** @type {(words: string, ask: Function) => unknown} */
+    const button = (words, ask) => action(store, words, () => ask(store, current()), { about: seed.name });
+    const drain = seed.draining ? button('Undrain', undrainSeed) : button('Drain', drainSeed);
+    // Only a seed with a relay of its own has a state.
+    return [seed.state && [button('Change', changeSeed), drain], !seed.approved && button('Approve', approveSeed), button('Delete', deleteSeed)];
+  }
+  return table('Seeds', [...columns, actionColumn(store, buttons)], 'This cluster has no seeds.');
+}
+
+/** @param {Row} seed */
+function seedState(seed) {
+  if (!seed.approved) return 'not approved';
+  return seed.status === 'up' ? seed.state ?? 'up' : seed.status;
+}
+
+/** @param {any} store */
+export function servers(store) {
+  const serverList = table('Servers', SERVER_COLUMNS, 'Loading…');
+  const seedList = seedTable(store);
+  const notes = h('div', {});
+  const troubles = h('div', { class: 'head' });
+  /** @type {Row[]} */
+  let sites = [];
+  function show() {
+    /** @type {Row[]} */
+    const seeds = store.seeds;
+    set(troubles, seeds.filter((seed) => seed.reason).map((seed) => h('div', { class: 'note bad' }, h('b', {}, seed.name), h('p', {}, h('code', {}, seed.reason), seed.hint && [': ', sentence(seed.hint)]))));
+    serverList.show(sites.filter((site) => site.role !== 'seed'));
+    seedList.show(seeds.map((seed) => ({ ...seed, ...sites.find((site) => site.cluster === store.cluster.name && site.name === seed.name) })));
+  }
+  const end = asking(store, notes, async (/** @type {AbortSignal} */ signal) => {
+    sites = (await get('/v1/sites', signal)).items;
+    show();
+  });
+  const element = [
+    withActions(head('Servers and seeds'), action(store, 'Add a seed', () => addSeed(store), { main: true })), notes, troubles,
+    card('Servers', h('p', { class: 'soft' }, 'The lag is the number of changes that a server still lacks.'), serverList.element),
+    card('Seeds', h('p', { class: 'soft' }, 'Nodes of this cluster join and relay there.'), seedList.element),
+  ];
+  return { title: 'Servers', element, show, end };
+}
