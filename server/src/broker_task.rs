@@ -108,6 +108,7 @@ impl BrokerTask {
         tasks: TaskTracker,
     ) -> Self {
         let (answer_sender, answers) = mpsc::channel(MAX_WAITING_ANSWERS);
+        let max_nodes = broker.limits().nodes;
         Self {
             broker,
             service,
@@ -115,7 +116,7 @@ impl BrokerTask {
             requests,
             awaited,
             observations: stun.channels.observations,
-            stun: StunQueue::new(stun.channels.requests),
+            stun: StunQueue::new(stun.channels.requests, max_nodes),
             sites: stun.sites,
             homes: stun.homes,
             answers,
@@ -205,6 +206,7 @@ impl BrokerTask {
             Request::Message { conn, message } => match self.held_back(conn, &message) {
                 Some(answer) => return self.deliver(conn, Outgoing::Message(Box::new(answer))),
                 None => {
+                    self.look_up_wanted(conn, &message);
                     self.traces.message(&self.broker, conn, &message);
                     Input::Message { conn, message }
                 }
@@ -299,6 +301,7 @@ impl BrokerTask {
                 }
                 Output::SendFrame { conn, frame } => self.deliver(conn, Outgoing::Frame(frame)),
                 Output::Record { conn, record } => self.push(conn, Linked::Record(record)),
+                Output::Holder { conn, order } => self.push(conn, Linked::Order(Box::new(order))),
                 Output::Close { conn } => {
                     self.push(conn, Linked::Close);
                     self.connections.remove(&conn);

@@ -38,7 +38,7 @@ impl Broker {
         if let Some(before) = before.and_then(|absent| absent.standing) {
             standing.former_rooms = before.former_rooms;
             // A node that is back has only the usual time to enter its rooms.
-            let timer = Timer::Grace(presence.cluster.clone(), presence.node);
+            let timer = Timer::Grace(Box::new((presence.cluster.clone(), presence.node)));
             let until = self.timers.get(&timer).map(|until| until.min(now + GRACE));
             self.timers.set(timer, until);
         }
@@ -65,7 +65,7 @@ impl Broker {
             }
             return;
         }
-        let timer = Timer::Grace(name.clone(), node);
+        let timer = Timer::Grace(Box::new((name.clone(), node)));
         let pass_end_ms =
             standing.pass.as_ref().map_or(u64::MAX, |pass| pass.until_unix_s.saturating_mul(1000));
         let grace = if self.is_leaderless { LEADERLESS_GRACE } else { GRACE };
@@ -104,7 +104,7 @@ impl Broker {
     }
 
     pub(crate) fn end_grace(&mut self, now: Instant, name: &ClusterName, node: NodeId) {
-        self.timers.set(Timer::Grace(name.clone(), node), None);
+        self.timers.set(Timer::Grace(Box::new((name.clone(), node))), None);
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         let standing = if let Some(&conn) = cluster.members.get(&node) {
             self.presence_mut(conn).map(|presence| &mut presence.access.standing)

@@ -85,7 +85,7 @@ impl Broker {
             last.current = Some(current);
             stamp.into_iter().for_each(|stamp| last.stamps.note(stamp));
         }
-        self.timers.set(Timer::Announcement(of, node), Some(now + ANNOUNCED_FOR));
+        self.timers.set(Timer::Announcement(Box::new((of, node))), Some(now + ANNOUNCED_FOR));
     }
 
     /// The node says that it leaves. A control connection stays open.
@@ -120,7 +120,7 @@ impl Broker {
         let cluster = self.clusters.get_mut(of);
         if let Some(last) = cluster.and_then(|cluster| cluster.announcements.get_mut(node)) {
             last.current = None;
-            self.timers.set(Timer::Announcement(of.clone(), *node), Some(now + STAMP_RETENTION));
+            self.timers.set(Timer::Announcement(Box::new((of.clone(), *node))), Some(now + STAMP_RETENTION));
         }
     }
 
@@ -149,7 +149,7 @@ impl Broker {
                 is_connected: true,
                 rtt: presence.ping.rtt,
                 since: presence.since,
-                heard: conn.last_heard,
+                heard: self.last_heard(presence),
                 said,
             });
         }

@@ -1,6 +1,7 @@
 //! The broker's inputs, outputs, events and views.
 
 mod event;
+mod holder;
 mod input;
 mod lease;
 mod output;
@@ -8,6 +9,7 @@ mod seeds;
 mod view;
 
 pub use event::{Event, TicketSide};
+pub use holder::{HolderOrder, HolderReport};
 pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, Stamp, StunCredential};
 pub use lease::{Author, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};

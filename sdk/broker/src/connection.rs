@@ -1,4 +1,4 @@
-//! Control connections: the messages allowed in each phase, pings and the round trip, and closing.
+//! Control connections: the messages allowed in each phase, and closing.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,10 +13,6 @@ use crate::{Broker, millis};
 
 /// The retry delay for a node that finds the server full.
 const FULL_RETRY_MS: u64 = 5_000;
-/// Weight of a new sample in the smoothed round trip, as in RFC 6298: 1/8.
-const RTT_SHIFT: u32 = 3;
-/// The round trip of a member that sends all the time is measured once in this many ping intervals.
-const SAMPLE_INTERVALS: u32 = 6;
 
 /// How a node's connection has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,20 +26,30 @@ pub(crate) enum Departure {
 }
 
 impl Broker {
+    /// Whether one more member would be too many.
+    pub(crate) fn is_full(&self) -> bool {
+        self.presences.len() >= self.limits.nodes
+    }
+
+    pub(crate) fn full_refusal(&self) -> Refusal {
+        let detail = format!("the limit is {} nodes; the operator can raise --max-nodes", self.limits.nodes);
+        Refusal::new(Code::ServerFull).retry_after_ms(FULL_RETRY_MS).detail(detail)
+    }
+
     pub(crate) fn opened(&mut self, now: Instant, conn: ConnId, source: SocketAddr) {
         if self.conns.len() >= self.limits.connections {
-            let refusal = Refusal::new(Code::ServerFull).retry_after_ms(FULL_RETRY_MS);
+            let refusal = self.full_refusal();
             self.send(conn, ServerMessage::Rejected(refusal));
             self.outputs.push_back(Output::Close { conn });
             return;
         }
-        self.conns.insert(conn, Conn::new(now, source, Phase::Greeting));
+        self.conns.insert(conn, Conn::new(source, Phase::Greeting));
         self.timers.set(Timer::Handshake(conn), Some(now + self.limits.handshake_timeout));
     }
 
     pub(crate) fn message(&mut self, now: Instant, conn: ConnId, message: ClientMessage) {
-        let Some(state) = self.conns.get_mut(&conn) else { return };
-        state.last_heard = now;
+        self.heard(now, conn);
+        let Some(state) = self.conns.get(&conn) else { return };
         match (&state.phase, message) {
             (Phase::Greeting, ClientMessage::Hello(hello)) => self.hello(now, conn, *hello),
             (Phase::Challenged(_), ClientMessage::Proof(proof)) => self.proof(now, conn, proof),
@@ -146,16 +152,6 @@ impl Broker {
         self.drop_conn(now, conn, Departure::Closed);
     }
 
-    pub(crate) fn idle(&mut self, now: Instant, conn: ConnId) {
-        let Some(state) = self.conns.get(&conn) else { return };
-        let due = state.last_heard + self.limits.idle_timeout;
-        if due <= now {
-            self.close(now, conn, Refusal::new(Code::TooSlow));
-        } else {
-            self.timers.set(Timer::Idle(conn), Some(due));
-        }
-    }
-
     /// Tells all members that the server will shut down.
     pub(crate) fn drain(&mut self, now: Instant, until: Instant) {
         let message = ServerMessage::Draining { in_ms: millis(until.saturating_duration_since(now)) };
@@ -179,17 +175,23 @@ impl Broker {
     /// Forgets a connection. If it was a member's, its requests and tickets end, and the other members are told.
     pub(crate) fn drop_conn(&mut self, now: Instant, conn: ConnId, departure: Departure) {
         let Some(state) = self.conns.remove(&conn) else { return };
-        for timer in [Timer::Handshake, Timer::Idle, Timer::Ping, Timer::Discovery, Timer::Probation] {
+        for timer in
+            [Timer::Handshake, Timer::Challenge, Timer::Keepalive, Timer::Discovery, Timer::Probation]
+        {
             self.timers.set(timer(conn), None);
         }
         for timer in [Timer::Certificate, Timer::Liveness, Timer::Backlog] {
             self.timers.set(timer(conn), None);
         }
+        self.take_deferred(conn);
         let Phase::Member(mut presence) = state.phase else { return };
         self.sources.leave(state.source.ip());
         self.presences.remove(&presence.id);
+        self.class_counts.replace(presence.class, None);
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
         cluster.announced.remove(&conn);
+        cluster.subscribers.remove(&conn);
+        cluster.removals.with_peers.remove(&conn);
         cluster.witnesses.remove(&conn);
         cluster.members.remove(&presence.node);
         cluster.names.remove(&presence.name, conn);
@@ -211,9 +213,10 @@ impl Broker {
         let message = ServerMessage::PeerLeft { id: presence.node, silent: departure == Departure::Silent };
         if has_rules {
             self.unlist(conn, &presence, &message);
-        } else if presence.announced {
-            self.broadcast(&presence.cluster, conn, &message);
         } else {
+            if presence.announced {
+                self.broadcast(&presence.cluster, conn, &message);
+            }
             // The member's connections to others may outlast its silence, but not its departure.
             self.notify_connected(&presence, &message);
         }
@@ -229,45 +232,11 @@ impl Broker {
         if ephemeral && graceful {
             self.outputs.push_back(Output::Forget { cluster: cluster.clone(), node });
         } else if ephemeral {
-            self.timers.set(Timer::Forget(cluster.clone(), node), Some(now + self.limits.ephemeral_grace));
+            self.timers.set(
+                Timer::Forget(Box::new((cluster.clone(), node))),
+                Some(now + self.limits.ephemeral_grace),
+            );
         }
         self.outputs.push_back(Output::Event(Event::Left { presence, cluster, node, graceful }));
     }
-
-    /// Pings a member, unless it has sent something within the last interval and its round trip was measured lately.
-    pub(crate) fn ping(&mut self, now: Instant, conn: ConnId) {
-        let interval = self.limits.ping_interval;
-        let Some(heard) = self.conns.get(&conn).map(|state| state.last_heard) else { return };
-        let Some(presence) = self.presence_mut(conn) else { return };
-        let is_fresh = presence.ping.requested.is_some_and(|asked| now < asked + interval * SAMPLE_INTERVALS);
-        if presence.ping.rtt.is_some() && is_fresh && now < heard + interval {
-            self.timers.set(Timer::Ping(conn), Some(heard + interval));
-            return;
-        }
-        self.ask(now, conn);
-    }
-
-    pub(crate) fn ask(&mut self, now: Instant, conn: ConnId) {
-        let interval = self.limits.ping_interval;
-        let Some(presence) = self.presence_mut(conn) else { return };
-        presence.ping.seq += 1;
-        (presence.ping.sent, presence.ping.requested) = (Some(now), Some(now));
-        let seq = presence.ping.seq;
-        self.send(conn, ServerMessage::Ping { seq });
-        self.timers.set(Timer::Ping(conn), Some(now + interval));
-    }
-
-    pub(crate) fn pong(&mut self, now: Instant, conn: ConnId, seq: u64) {
-        let Some(presence) = self.presence_mut(conn) else { return };
-        let Some(sent) = presence.ping.sent.filter(|_| presence.ping.seq == seq) else { return };
-        presence.ping.sent = None;
-        let sample = now.saturating_duration_since(sent);
-        presence.ping.rtt = Some(presence.ping.rtt.map_or(sample, |old| smooth(old, sample)));
-        self.contended_alive(now, conn);
-    }
-}
-
-fn smooth(old: Duration, sample: Duration) -> Duration {
-    let weight = 1u32 << RTT_SHIFT;
-    (old * (weight - 1) + sample) / weight
 }

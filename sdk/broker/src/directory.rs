@@ -1,7 +1,8 @@
 //! The directory: the present members that all members are told about.
 //!
 //! The directory has a limited size ([`Limits::announced_peers`](crate::Limits::announced_peers)); other members are found by name
-//! or id. So a join costs a bounded number of messages, however large the cluster is. A message for many members is encoded once.
+//! or id. Its changes go to a limited number of subscribers; further members get it once, with their welcome.
+//! So a join costs a bounded number of messages, however large the cluster is. A message for many members is encoded once.
 
 use std::sync::Arc;
 
@@ -40,7 +41,7 @@ impl Broker {
         frames
     }
 
-    /// Tells all other members about a member, if it is in the directory.
+    /// Tells the other subscribers about a member, if it is in the directory.
     pub(crate) fn announce(&mut self, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         if cluster.access.rules.is_some() && (presence.announced || cluster.siblings(presence).is_some()) {
@@ -55,12 +56,12 @@ impl Broker {
         self.broadcast(&cluster, conn, &message);
     }
 
-    /// Tells all other members about a change of the directory.
+    /// Tells the other subscribers about a change of the directory.
     pub(crate) fn broadcast(&mut self, cluster: &ClusterName, except: ConnId, message: &ServerMessage) {
         let Some(cluster) = self.clusters.get_mut(cluster) else { return };
         cluster.directory = None;
         let frame: Arc<str> = encode(message).into();
-        let others = cluster.members.values().filter(|other| **other != except);
+        let others = cluster.subscribers.iter().filter(|other| **other != except);
         let sends = others.map(|other| Output::SendFrame { conn: *other, frame: Arc::clone(&frame) });
         self.outputs.extend(sends);
     }

@@ -108,7 +108,7 @@ impl Broker {
         let timeout = timeout + presence.ping.rtt.unwrap_or(UNKNOWN_RTT) * 2;
         presence.has_hurried |= next > now;
         presence.last_dial_back = Some(now);
-        presence.dial_back = Some(DialBackRun { nonce, to });
+        presence.dial_back = Some(Box::new(DialBackRun { nonce, to }));
         presence.review_at = None;
         if self.send_dial_back(conn, DialBackRun { nonce, to }) {
             self.timers.set(Timer::Discovery(conn), Some(now + timeout));
@@ -241,12 +241,13 @@ impl Broker {
     /// Sets a member's class, and tells the member and, if it is news, its peers.
     pub(crate) fn settle(&mut self, conn: ConnId, found: Found, row: &'static str) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        let is_news = presence.class != Some(found);
-        presence.class = Some(found);
+        let former = presence.class.replace(found);
+        let is_news = former != Some(found);
         presence.reported_reachability = presence.reachability();
         let observed = presence.mappings().next();
         let Found { class, evidence, relayed } = found;
         let (cluster, node) = (presence.cluster.clone(), presence.node);
+        self.class_counts.replace(former, Some(found));
         self.send(conn, ServerMessage::Classified { class, evidence, observed, relayed });
         let event = Event::Classified { cluster, node, class, evidence, observed, relayed, row };
         self.outputs.push_back(Output::Event(event));
@@ -278,6 +279,8 @@ impl Broker {
         let hosts: Vec<SocketAddr> =
             hosts.into_iter().map(addr::unmap).filter(fits).take(MAX_HOST_CANDIDATES).collect();
         presence.hosts = hosts;
+        presence.hosts.shrink_to_fit();
+        self.unmute(conn);
         if has_mapped_anew {
             self.mapping_changed(now, conn);
         }

@@ -42,7 +42,7 @@ impl Broker {
         self.presences.insert(id, conn);
         self.sources.enter(source.ip());
         let phase = Phase::Member(Box::new(presence));
-        self.conns.insert(conn, Conn::new(now, source, phase));
+        self.conns.insert(conn, Conn::new(source, phase));
         self.set_membership_timer(now, conn, member.not_after_unix_s);
         let Certificate { cluster, node, name, .. } = member;
         if let Some(known) = self.clusters.get_mut(&cluster) {

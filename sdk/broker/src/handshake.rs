@@ -17,7 +17,7 @@ use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::rules::Admission;
 use meetpoint_proto::wire::{
     CertificateText, Challenge, Hello, MAX_SECRETS, MAX_TEXT_LEN, PROTOCOL_VERSION, Proof, Refusal,
-    ServerMessage, Welcome,
+    ServerMessage, TAKES_PEER_NOTICE, Welcome,
 };
 use meetpoint_proto::{
     Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey, addr,
@@ -42,7 +42,7 @@ impl Broker {
                 self.hello_refused(now, conn, &hello, &refusal);
                 self.refuse(now, conn, refusal);
             }
-            Ok(checked) => self.challenge(conn, hello, checked),
+            Ok(checked) => self.challenge(now, conn, hello, checked),
         }
     }
 
@@ -84,7 +84,7 @@ impl Broker {
         names.find(|name| is_same_name(name, text)).unwrap_or(text)
     }
 
-    fn challenge(&mut self, conn: ConnId, mut hello: Hello, checked: ValidatedHello) {
+    fn challenge(&mut self, now: Instant, conn: ConnId, mut hello: Hello, checked: ValidatedHello) {
         // The transcript of revision 0 covers none of these.
         hello.pass = hello.pass.filter(|_| hello.revision > 0);
         hello.instance = hello.instance.filter(|_| hello.revision > 0);
@@ -104,10 +104,11 @@ impl Broker {
         let challenge = Challenge::new(nonce, cluster_key, server_key);
         let transcript = Transcript::new(&hello, &challenge);
         let rights = Rights::default();
+        let node = hello.node_id;
         let joining = Joining { hello, cluster, name, capabilities, transcript, presence, rights };
         if let Some(state) = self.conns.get_mut(&conn) {
             state.phase = Phase::Challenged(Box::new(joining));
-            self.send(conn, ServerMessage::Challenge(challenge));
+            self.send_challenge(now, conn, node, challenge);
         }
     }
 
@@ -187,6 +188,9 @@ impl Broker {
             return Err(Refusal::new(Code::Removed));
         }
         let is_back = cluster.members.contains_key(&node);
+        if self.is_full() && !is_back {
+            return Err(self.full_refusal());
+        }
         let is_full = self.sources.members(source) >= self.limits.members_per_source;
         if is_full && !is_back {
             return Err(Refusal::new(Code::SourceFull));
@@ -266,6 +270,9 @@ impl Broker {
         }
         let revoked = cluster.newest_revocations(now_unix_ms / 1000);
         let cluster = &self.clusters[&joining.cluster];
+        if self.is_full() && !cluster.members.contains_key(&joining.hello.node_id) {
+            return self.refuse(now, conn, self.full_refusal());
+        }
         let Some(certificate) = certificate(cluster, &joining, now_unix_ms / 1000, not_after_unix_s) else {
             return self.refuse(now, conn, Refusal::new(Code::NotHome));
         };
@@ -320,11 +327,17 @@ impl Broker {
         let name = presence.cluster.clone();
         let node = presence.node;
         self.end_announced_presence(&presence.cluster, &presence.node, true);
-        self.timers.set(Timer::Forget(presence.cluster.clone(), presence.node), None);
+        self.timers.set(Timer::Forget(Box::new((presence.cluster.clone(), presence.node))), None);
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
         presence.announced = cluster.announced.len() < self.limits.announced_peers;
         if presence.announced {
             cluster.announced.insert(conn);
+        }
+        if cluster.subscribers.len() < self.limits.subscribers {
+            cluster.subscribers.insert(conn);
+        } else if presence.revision < TAKES_PEER_NOTICE {
+            // The node does not say whether it has peers from an earlier presence.
+            cluster.removals.with_peers.insert(conn);
         }
         cluster.members.insert(presence.node, conn);
         cluster.refused.remove(&presence.node, &presence.name);
@@ -345,7 +358,8 @@ impl Broker {
         }
         self.set_membership_timer(now, conn, until_unix_s);
         self.timers.set(Timer::Handshake(conn), None);
-        self.timers.set(Timer::Idle(conn), Some(now + self.limits.idle_timeout));
+        self.keepalive_changed(now, conn);
+        self.note_return(node);
         self.record(conn);
         self.review_permits_of(now, &name, node, false);
         self.send_directory(conn);
@@ -353,7 +367,7 @@ impl Broker {
         if ruling.class().is_none() {
             self.announce(conn);
         }
-        self.ping(now, conn);
+        self.ask(now, conn);
         self.apply(now, conn, ruling);
         self.retry_waiting_for(now, conn);
     }

@@ -185,7 +185,7 @@ impl Broker {
             self.send(conn, ServerMessage::LeaseEnded { name: name.to_string(), token });
         }
         self.give_lease(now, &cluster_name, &name);
-        self.timers.set(Timer::Lease(cluster_name, name), until);
+        self.timers.set(Timer::Lease(Box::new((cluster_name, name))), until);
     }
 
     /// Takes the result of a change in the registry.
@@ -264,7 +264,7 @@ impl Broker {
             }
             None => return,
         };
-        self.timers.set(Timer::Lease(cluster_name, name), Some(again));
+        self.timers.set(Timer::Lease(Box::new((cluster_name, name))), Some(again));
     }
 }
 

@@ -39,9 +39,11 @@ mod hints;
 mod introduce;
 mod introducer;
 mod judge;
+mod keepalive;
 mod leases;
 mod limits;
 mod listings;
+mod liveness;
 mod membership;
 mod observations;
 mod pacing;
@@ -51,6 +53,7 @@ mod paths;
 mod permits;
 mod refused;
 mod relayed;
+mod removals;
 mod reports;
 mod requests;
 mod resumption;
@@ -72,11 +75,12 @@ use std::time::{Duration, Instant};
 pub use announcements::ANNOUNCED_FOR;
 pub use api::{
     AdmissionProof, AdmitRequest, AnnouncedNode, Author, Census, ClusterConfig, ConnId, Event, Forecast,
-    Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView,
-    NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess,
-    SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
+    HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker,
+    LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView,
+    RefusedView, RelayAccess, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
+pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};
 pub use limits::Limits;
 pub use reports::MemberReports;
 
@@ -90,7 +94,7 @@ use hints::Hints;
 use pairs::Pairs;
 use returns::Returns;
 use source::Sources;
-use state::{Cluster, Conn, Phase, Presence, Ticket, Timer};
+use state::{ClassCounts, Cluster, Conn, Phase, Presence, Ticket, Timer};
 
 /// The state machine of a rendezvous server. The [crate] documentation describes its model.
 #[derive(Debug)]
@@ -110,6 +114,7 @@ pub struct Broker {
     clusters: BTreeMap<ClusterName, Cluster>,
     conns: BTreeMap<ConnId, Conn>,
     presences: BTreeMap<PresenceId, ConnId>,
+    class_counts: ClassCounts,
     tickets: BTreeMap<TicketId, Ticket>,
     /// Tickets that wait a moment for a late report.
     expired_tickets: BTreeMap<TicketId, Ticket>,
@@ -141,6 +146,7 @@ impl Broker {
             clusters: BTreeMap::new(),
             conns: BTreeMap::new(),
             presences: BTreeMap::new(),
+            class_counts: ClassCounts::default(),
             tickets: BTreeMap::new(),
             expired_tickets: BTreeMap::new(),
             sources: Sources::default(),
@@ -157,12 +163,9 @@ impl Broker {
         match input {
             Input::Opened { conn, source } => self.opened(now, conn, addr::unmap(source)),
             Input::Site { conn, site } => self.set_site(conn, site),
-            Input::LongPolling { conn } => {
-                if let Some(state) = self.conns.get_mut(&conn) {
-                    state.polls = true;
-                }
-            }
-            Input::Resumable { conn } => self.set_resumable(conn),
+            Input::LongPolling { conn } => self.update_conn(conn, |state| state.polls = true),
+            Input::Resumable { conn } => self.update_conn(conn, |state| state.is_resumable = true),
+            Input::Holder { conn, report } => self.holder_reported(now, conn, report),
             Input::Resume { conn, record } => self.resume(now, conn, *record),
             Input::Message { conn, message } => self.message(now, conn, message),
             Input::Malformed { conn, error } => self.refuse(now, conn, error.refusal()),
@@ -232,21 +235,22 @@ impl Broker {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
                 Timer::Handshake(conn) => self.refuse(now, conn, Refusal::new(Code::HandshakeTimeout)),
-                Timer::Idle(conn) => self.idle(now, conn),
-                Timer::Ping(conn) => self.ping(now, conn),
+                Timer::Challenge(conn) => self.challenge_due(conn),
+                Timer::Keepalive(conn) => self.keepalive_due(now, conn),
                 Timer::Liveness(conn) => self.close(now, conn, Refusal::new(Code::TooSlow)),
                 Timer::Certificate(conn) => self.membership_due(now, conn),
                 Timer::Backlog(conn) => self.backlog_due(now, conn),
-                Timer::Grace(cluster, node) => self.end_grace(now, &cluster, node),
+                Timer::Grace(key) => self.end_grace(now, &key.0, key.1),
+                Timer::Removals(cluster) => self.removals_due(now, cluster),
                 Timer::Recovery(cluster) => self.review_permits(now, &cluster),
                 Timer::Listings(cluster) => self.update_listings(now, &cluster),
                 Timer::Discovery(conn) => self.discovery_timeout(now, conn),
                 Timer::Probation(conn) => self.probation_timeout(now, conn),
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
                 Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),
-                Timer::Lease(cluster, name) => self.lease_due(now, cluster, name),
-                Timer::Forget(cluster, node) => self.outputs.push_back(Output::Forget { cluster, node }),
-                Timer::Announcement(cluster, node) => self.announcement_due(now, &cluster, &node),
+                Timer::Lease(key) => self.lease_due(now, key.0, key.1),
+                Timer::Forget(key) => self.outputs.push_back(Output::Forget { cluster: key.0, node: key.1 }),
+                Timer::Announcement(key) => self.announcement_due(now, &key.0, &key.1),
             }
         }
     }
@@ -260,6 +264,12 @@ impl Broker {
     /// The next output.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
+    }
+
+    fn update_conn(&mut self, conn: ConnId, change: fn(&mut Conn)) {
+        if let Some(state) = self.conns.get_mut(&conn) {
+            change(state);
+        }
     }
 
     fn presence(&self, conn: ConnId) -> Option<&Presence> {
@@ -293,6 +303,10 @@ impl Broker {
     }
 
     fn send(&mut self, conn: ConnId, message: ServerMessage) {
+        if matches!(message, ServerMessage::Cluster { .. }) {
+            // The node has its address observed anew.
+            self.unmute(conn);
+        }
         self.outputs.push_back(Output::Send { conn, message });
     }
 

@@ -4,15 +4,20 @@ use std::time::Duration;
 
 use meetpoint_proto::rules::PROBATION_MS;
 
+/// Connections beyond the members', so that a member of a full service can replace its connection.
+const JOINING_CONNECTIONS: usize = 4_096;
+
 /// Limits for everything that the network can make grow, and intervals.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Control connections at once, members or not. About 10 KB each in the whole server.
+    /// Members of all clusters at once.
+    pub nodes: usize,
+    /// Control connections at once, members or not.
     pub connections: usize,
     /// Timeout from accept to welcome. Long enough for a slow mobile link, short enough that stalled handshakes (attack: slowloris)
     /// do not pile up.
     pub handshake_timeout: Duration,
-    /// A member's connection is closed after this much silence: two pings, which TCP has repeated, were not answered.
+    /// A member's connection is closed after this much silence, unless the member is dormant.
     pub idle_timeout: Duration,
     /// The time between pings, which keep TCP mappings of NATs alive and measure the round trip.
     pub ping_interval: Duration,
@@ -33,7 +38,7 @@ pub struct Limits {
     pub requests_per_presence: usize,
     /// How long a request waits until both sides have candidates.
     pub candidate_timeout: Duration,
-    /// Time from the broker's start in which a request waits for a registered peer that is not back yet. Ten thousand nodes take less.
+    /// Time from the broker's start in which a request waits for a registered peer that is not back yet. Resumptions prolong it.
     pub return_timeout: Duration,
     /// Running tickets for which one node has asked.
     pub tickets_per_asker: usize,
@@ -47,12 +52,14 @@ pub struct Limits {
     /// Members in the directory, which all members get; others are found by name or id. Without this limit the messages of
     /// all joins would grow with the square of the cluster's size.
     pub announced_peers: usize,
+    /// Members of a cluster that are told of each change of the directory, and of each removal.
+    pub subscribers: usize,
     /// Members of all clusters from one IPv4 address or IPv6 /64 (attack: one machine as a thousand nodes). Enough for the
     /// nodes behind a large NAT. The server's own machine is not counted.
     pub members_per_source: usize,
     /// Nodes of one cluster that have announced themselves lately. Some 500 bytes each, and 4 KB at most.
     pub announcements: usize,
-    /// Revocations of one cluster. If there are more, the one that ends first is forgotten. Some 2 MB.
+    /// Revocations of one cluster. If there are more, the one that ends first is forgotten.
     pub revocations: usize,
     /// How long the registry keeps an ephemeral node whose connection broke.
     pub ephemeral_grace: Duration,
@@ -60,8 +67,18 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
+        Self::for_nodes(100_000)
+    }
+}
+
+impl Limits {
+    /// The limits of a service with at most this many connected nodes.
+    #[must_use]
+    pub fn for_nodes(max_nodes: usize) -> Self {
+        let tenth = (max_nodes / 10).max(10_000);
         Self {
-            connections: 20_000,
+            nodes: max_nodes,
+            connections: max_nodes.saturating_add(JOINING_CONNECTIONS),
             handshake_timeout: Duration::from_secs(10),
             idle_timeout: Duration::from_secs(45),
             ping_interval: Duration::from_secs(20),
@@ -78,9 +95,10 @@ impl Default for Limits {
             ticket_lifetime: Duration::from_secs(10),
             late_report_timeout: Duration::from_secs(2),
             announced_peers: 100,
+            subscribers: 1_024,
             members_per_source: 1_024,
-            announcements: 10_000,
-            revocations: 10_000,
+            announcements: tenth,
+            revocations: tenth,
             ephemeral_grace: Duration::from_secs(120),
         }
     }

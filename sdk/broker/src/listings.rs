@@ -17,6 +17,8 @@ use crate::state::{Cluster, Presence, Timer};
 
 /// The nodes of an owner who has more than this are listed only if they are in the directory.
 const MAX_LISTED_OF_OWNER: usize = 100;
+/// The nodes of an owner that are told of a change of one of them.
+const MAX_VIEWERS_OF_OWNER: usize = 1_024;
 /// New rules reach the listings in steps, so that the broker keeps answering.
 const LISTINGS_PER_STEP: usize = 100;
 const STEP_INTERVAL: Duration = Duration::from_millis(10);
@@ -24,10 +26,16 @@ const STEP_INTERVAL: Duration = Duration::from_millis(10);
 impl Cluster {
     /// The members whose listings may have this one.
     pub(crate) fn viewers(&self, peer: &Presence) -> Vec<ConnId> {
+        // Only the oldest nodes of a large owner have joined while its nodes were listed.
+        let owned = self.access.owned_by(peer.access.standing.owner()).iter().take(MAX_VIEWERS_OF_OWNER);
         if peer.announced {
-            self.members.values().copied().collect()
+            self.subscribers
+                .iter()
+                .chain(owned.filter(|conn| !self.subscribers.contains(*conn)))
+                .copied()
+                .collect()
         } else {
-            self.access.owned_by(peer.access.standing.owner()).iter().copied().collect()
+            owned.copied().collect()
         }
     }
 

@@ -126,6 +126,8 @@ impl Broker {
         cluster.revoked.insert(node, until_unix_s);
         cluster.revocations.insert((until_unix_s, node), text.clone());
         let conn = cluster.members.get(&node).copied();
+        // The end of the presence may end the watches.
+        let peers = cluster.access.watchers(node);
         let is_covered = |conn: &ConnId| {
             let presence = self.presence(*conn);
             let cluster = self.clusters.get(name);
@@ -141,12 +143,12 @@ impl Broker {
         let message = ServerMessage::Revoked(text);
         let has_rules = cluster.access.rules.is_some();
         let has_permits = has_rules || cluster.access.absent.contains_key(&node);
-        let told = if has_rules {
-            cluster.access.watchers(node)
+        if has_rules {
+            let told = cluster.access.watchers(node);
+            self.outputs.extend(told.into_iter().map(|conn| Output::Send { conn, message: message.clone() }));
         } else {
-            cluster.members.values().copied().collect()
-        };
-        self.outputs.extend(told.into_iter().map(|conn| Output::Send { conn, message: message.clone() }));
+            self.spread_removal(now, name, node, peers);
+        }
         if has_permits {
             self.deny_absent(now, name, node);
         }

@@ -26,6 +26,8 @@ impl Broker {
     /// This server has authenticated a Binding of this presence from this source.
     pub(crate) fn observed(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
         let Some(&conn) = self.presences.get(&presence) else { return };
+        let mappings = |broker: &Self| broker.presence(conn).map(|member| member.observed.clone());
+        let before = mappings(self);
         if addr::is_public(source.ip()) {
             self.take_observation(now, conn, source, Observation::ByServer);
         } else if let Some(public) = self.behind_own_nat(conn, source) {
@@ -34,6 +36,9 @@ impl Broker {
             self.take_observation(now, conn, source, Observation::Private);
         }
         self.look_for_proxy(conn, source.ip());
+        if mappings(self) == before {
+            self.mute(conn, source);
+        }
     }
 
     /// A linked seed has authenticated a Binding. The seed is trusted only for its own cluster, and only for public addresses.
@@ -95,6 +100,7 @@ impl Broker {
             return;
         }
         presence.observed.retain(|known| known.addr.is_ipv4() != source.is_ipv4());
+        presence.observed.reserve_exact(1);
         presence.observed.push_front(Mapping { addr: source, proof: Proof::Untried });
         presence.observed.make_contiguous().sort_by_key(|known| !addr::is_public(known.addr.ip()));
         presence.forget_openness();
@@ -104,6 +110,7 @@ impl Broker {
             // The dial-back to a weaker address must not delay the member's upgrade.
             presence.last_dial_back = None;
         }
+        self.unmute(conn);
         self.mapping_changed(now, conn);
         if is_first {
             self.first_seen(now, conn, source.is_ipv4());

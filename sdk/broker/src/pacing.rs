@@ -19,20 +19,22 @@ impl Broker {
         if let Some(presence) = self.presence_mut(conn).filter(|presence| presence.revision >= TAKES_PERMITS)
         {
             let frame = encode(&ServerMessage::Permit { peer, permit: Box::new(permit) });
-            presence.backlog.permits.insert(peer, frame.into());
+            presence.backlog.get_or_insert_default().permits.insert(peer, frame.into());
             self.flush(now, conn);
         }
     }
 
     pub(crate) fn send_update(&mut self, now: Instant, conn: ConnId, frame: Arc<str>) {
         if let Some(presence) = self.presence_mut(conn) {
-            presence.backlog.updates.push_back(frame);
+            presence.backlog.get_or_insert_default().updates.push_back(frame);
             self.flush(now, conn);
         }
     }
 
     pub(crate) fn backlog_due(&mut self, now: Instant, conn: ConnId) {
-        let Some(backlog) = self.presence(conn).map(|presence| &presence.backlog) else { return };
+        let Some(backlog) = self.presence(conn).and_then(|presence| presence.backlog.as_ref()) else {
+            return;
+        };
         let bytes: usize = backlog.permits.values().chain(&backlog.updates).map(|frame| frame.len()).sum();
         if bytes > MAX_BACKLOG_BYTES {
             self.close(now, conn, Refusal::new(Code::TooSlow));
@@ -48,7 +50,7 @@ impl Broker {
         let Some(Phase::Member(presence)) = self.conns.get_mut(&conn).map(|state| &mut state.phase) else {
             return;
         };
-        let backlog = &mut presence.backlog;
+        let Some(backlog) = &mut presence.backlog else { return };
         while !backlog.permits.is_empty() || !backlog.updates.is_empty() {
             if let Err(next) = backlog.window.take(now) {
                 return self.timers.set(Timer::Backlog(conn), Some(next));

@@ -53,10 +53,11 @@ impl Broker {
         self.outputs.push_back(Output::Event(Event::PathEnded { cluster, nodes }));
     }
 
-    /// Sends a message to the members that have a path to this one.
+    /// Sends a message to the members that have a path to this one, and do not get it as a change of the directory.
     pub(crate) fn notify_connected(&mut self, presence: &Presence, message: &ServerMessage) {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
         let conns = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());
+        let conns = conns.filter(|conn| !(presence.announced && cluster.subscribers.contains(conn)));
         for conn in conns.collect::<Vec<ConnId>>() {
             self.send(conn, message.clone());
         }

@@ -55,8 +55,11 @@ impl Broker {
         peer: NodeId,
         permit: Option<&Permit>,
     ) {
+        self.may_have_peers(conn);
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
-        presence.backlog.permits.remove(&peer);
+        if let Some(backlog) = &mut presence.backlog {
+            backlog.permits.remove(&peer);
+        }
         if permit.is_some() || cluster.can_watch(presence, &peer, MAX_WATCHES) {
             let watch = Watch { sent: Some(permit.map_or(0, hash)), introduced_at: Some(now) };
             presence.access.watched.insert(peer, watch);
@@ -69,6 +72,7 @@ impl Broker {
             let detail = format!("peers: at most {PEERS_PER_MESSAGE}");
             return self.refuse(now, conn, Refusal::new(Code::BadMessage).detail(detail));
         }
+        self.may_have_peers(conn);
         for peer in peers {
             let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
             if cluster.config.home.is_some() || peer == presence.node {

@@ -21,12 +21,6 @@ use crate::judge::{Claims, Ruling};
 use crate::state::{Phase, Presence, Timer};
 
 impl Broker {
-    pub(crate) fn set_resumable(&mut self, conn: ConnId) {
-        if let Some(state) = self.conns.get_mut(&conn) {
-            state.is_resumable = true;
-        }
-    }
-
     /// Gives a member's record to the server that holds its connection.
     pub(crate) fn record(&mut self, conn: ConnId) {
         let is_resumable = self.conns.get(&conn).is_some_and(|state| state.is_resumable);
@@ -45,6 +39,7 @@ impl Broker {
 
     /// Asks the registry whether the member of a record is still registered.
     pub(crate) fn resume(&mut self, now: Instant, conn: ConnId, record: PresenceRecord) {
+        self.note_resumption(now);
         let Some((presence, is_visitor)) = self.presence_from(now, record) else {
             return self.abandon(now, conn);
         };
@@ -130,6 +125,7 @@ impl Broker {
             // The node has joined elsewhere, and this connection is dead.
             || cluster.members.contains_key(&presence.node)
             || cluster.names.holder(&presence.name).is_some()
+            || self.is_full()
             || self.sources.members(source) >= self.limits.members_per_source
             || matches!(ruling.verdict, Admission::Reject(_))
             // The cluster became PUBLIC while the registry was asked.

@@ -2,15 +2,30 @@
 //!
 //! After a restart or a change of the leader, nodes come back one by one, and the first ones ask for peers that are not back yet. So for
 //! [`Limits::return_timeout`](crate::Limits::return_timeout) a request for a registered node waits, unless this broker has seen that node leave.
+//!
+//! The nodes of a lost leader all join at once, and the awaited ones are among them. So the challenges of the others are deferred.
 
-use std::collections::BTreeSet;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
-use meetpoint_proto::{ClusterName, NodeId};
+use meetpoint_proto::rate::TokenBucket;
+use meetpoint_proto::wire::{Challenge, ServerMessage};
+use meetpoint_proto::{ClusterName, NodeId, NodeName};
 
 use crate::Broker;
 use crate::api::{ConnId, Output};
 use crate::state::Timer;
+
+/// The time for returns lasts at least this long after each resumption within it.
+const AFTER_RESUMPTION: Duration = Duration::from_secs(5);
+/// The joins that are never deferred. Nodes that want to connect come first, because they skip their backoff.
+const JOIN_BURST: u32 = 256;
+/// The time between two deferred challenges.
+const JOIN_INTERVAL: Duration = Duration::from_millis(1);
+/// The shortest deferral: the time over which the backoff spreads the nodes of a lost server.
+const MIN_DEFERRAL: Duration = Duration::from_secs(1);
+/// The longest deferral, well within the timeout of a handshake.
+const MAX_DEFERRAL: Duration = Duration::from_secs(4);
 
 /// The time in which the nodes of the broker before come back.
 #[derive(Debug)]
@@ -18,20 +33,34 @@ pub(crate) struct Returns {
     until: Instant,
     /// The nodes that have been present in that time, and have left.
     left: BTreeSet<(ClusterName, NodeId)>,
+    /// The nodes that requests have asked for, and that are not back.
+    awaited: BTreeSet<NodeId>,
+    /// A connection was resumed, so this broker follows another leader's.
+    is_failover: bool,
+    joins: TokenBucket,
+    deferred: BTreeMap<ConnId, (NodeId, Challenge)>,
 }
 
 impl Broker {
     /// Begins the time for returns at the first call. A later one frees its memory.
     pub(crate) fn time_returns(&mut self, now: Instant) {
         let until = now + self.limits.return_timeout;
-        let returns = self.returns.get_or_insert_with(|| Returns { until, left: BTreeSet::new() });
+        let returns = self.returns.get_or_insert_with(|| Returns {
+            until,
+            left: BTreeSet::new(),
+            awaited: BTreeSet::new(),
+            is_failover: false,
+            joins: TokenBucket::new(JOIN_BURST, JOIN_INTERVAL),
+            deferred: BTreeMap::new(),
+        });
         if returns.until <= now {
             returns.left.clear();
+            returns.awaited.clear();
         }
     }
 
     pub(crate) fn note_departure(&mut self, now: Instant, cluster: &ClusterName, node: NodeId) {
-        if let Some(returns) = self.returns.as_mut().filter(|returns| now < returns.until) {
+        if let Some(returns) = self.running_returns(now) {
             returns.left.insert((cluster.clone(), node));
         }
     }
@@ -45,12 +74,87 @@ impl Broker {
         node: Option<NodeId>,
     ) -> bool {
         let asker = self.presence(conn).filter(|asker| asker.requests.contains_key(&request));
-        let (Some(asker), Some(Returns { until, left })) = (asker, &self.returns) else { return false };
+        let (Some(asker), Some(Returns { until, left, .. })) = (asker, &self.returns) else { return false };
         if *until <= now || node.is_some_and(|node| left.contains(&(asker.cluster.clone(), node))) {
             return false;
         }
         self.timers.set(Timer::Request(conn, request), Some(*until));
-        self.outputs.extend(node.map(|node| Output::Awaited { node }));
+        if let Some(node) = node {
+            self.prefer_return(now, node);
+        }
         true
+    }
+
+    /// The cluster in which the shell should look up a request's peer, for [`Self::prefer_return`]. This concerns the requests that
+    /// cause no [`Output::Search`].
+    #[must_use]
+    pub fn unreturned(&self, now: Instant, conn: ConnId, peer: &str, wait: bool) -> Option<&ClusterName> {
+        self.returns.as_ref().filter(|returns| returns.is_failover && now < returns.until)?;
+        let (presence, cluster) = self.with_cluster(conn)?;
+        let is_valid = peer.parse::<NodeName>().is_ok() || peer.parse::<NodeId>().is_ok();
+        (is_valid && (wait || self.has_rules(conn)) && cluster.find(peer).is_none())
+            .then_some(&presence.cluster)
+    }
+
+    /// Has a registered node resumed or admitted before the others. Then poll the outputs.
+    pub fn prefer_return(&mut self, now: Instant, node: NodeId) {
+        let Some(returns) = self.running_returns(now) else { return };
+        if returns.awaited.insert(node)
+            && let Some((&conn, _)) = returns.deferred.iter().find(|(_, (joining, _))| *joining == node)
+        {
+            self.challenge_due(conn);
+        }
+        self.outputs.push_back(Output::Awaited { node });
+    }
+
+    /// The nodes of earlier [`Output::Awaited`] that are not back, for a server that links later.
+    #[must_use]
+    pub fn awaited(&self) -> Vec<NodeId> {
+        self.returns.iter().flat_map(|returns| &returns.awaited).copied().collect()
+    }
+
+    pub(crate) fn note_resumption(&mut self, now: Instant) {
+        if let Some(returns) = self.running_returns(now) {
+            returns.is_failover = true;
+            returns.until = returns.until.max(now + AFTER_RESUMPTION);
+        }
+    }
+
+    pub(crate) fn note_return(&mut self, node: NodeId) {
+        if let Some(returns) = &mut self.returns {
+            returns.awaited.remove(&node);
+        }
+    }
+
+    /// Sends a challenge, or defers it. The node has not proven its key yet, but a false one gains only an earlier refusal.
+    pub(crate) fn send_challenge(&mut self, now: Instant, conn: ConnId, node: NodeId, challenge: Challenge) {
+        if let Some(returns) = self.running_returns(now)
+            && returns.is_failover
+            && !returns.awaited.is_empty()
+            && !returns.awaited.contains(&node)
+        {
+            let delay = returns.joins.delay(now);
+            if !delay.is_zero() {
+                returns.deferred.insert(conn, (node, challenge));
+                return self
+                    .timers
+                    .set(Timer::Challenge(conn), Some(now + MAX_DEFERRAL.min(MIN_DEFERRAL + delay)));
+            }
+        }
+        self.send(conn, ServerMessage::Challenge(challenge));
+    }
+
+    pub(crate) fn challenge_due(&mut self, conn: ConnId) {
+        if let Some(challenge) = self.take_deferred(conn) {
+            self.send(conn, ServerMessage::Challenge(challenge));
+        }
+    }
+
+    pub(crate) fn take_deferred(&mut self, conn: ConnId) -> Option<Challenge> {
+        self.returns.as_mut()?.deferred.remove(&conn).map(|(_, challenge)| challenge)
+    }
+
+    fn running_returns(&mut self, now: Instant) -> Option<&mut Returns> {
+        self.returns.as_mut().filter(|returns| now < returns.until)
     }
 }

@@ -3,18 +3,20 @@
 mod access;
 mod announced;
 mod backlog;
+mod class_counts;
 mod cluster;
 mod leases;
 mod names;
 mod paths;
 mod presence;
 mod refused;
+mod removals;
 mod reports;
 mod stamps;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use meetpoint_proto::join::Transcript;
 use meetpoint_proto::wire::{Hello, Refusal};
@@ -24,6 +26,7 @@ use crate::api::{AdmissionProof, ConnId, Site};
 
 pub(crate) use access::{AbsentNode, Attestation, GRACE, RoomEntry, Standing, Watch};
 pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
+pub(crate) use class_counts::ClassCounts;
 pub(crate) use cluster::Cluster;
 pub(crate) use leases::{Expiry, Turn};
 pub(crate) use paths::PathReport;
@@ -42,19 +45,20 @@ pub(crate) struct Conn {
     pub(crate) polls: bool,
     /// A server holds the connection beyond the end of this broker.
     pub(crate) is_resumable: bool,
-    pub(crate) last_heard: Instant,
+    /// That server can take over the keep-alive.
+    pub(crate) takes_orders: bool,
     pub(crate) attestation: Option<Box<Attestation>>,
     pub(crate) phase: Phase,
 }
 
 impl Conn {
-    pub(crate) fn new(now: Instant, source: SocketAddr, phase: Phase) -> Self {
+    pub(crate) fn new(source: SocketAddr, phase: Phase) -> Self {
         Self {
             source,
             site: None,
             polls: false,
             is_resumable: false,
-            last_heard: now,
+            takes_orders: false,
             attestation: None,
             phase,
         }
@@ -123,12 +127,13 @@ pub(crate) struct Ticket {
     pub(crate) is_target_passive: bool,
 }
 
-/// The broker's deadlines.
+/// The broker's deadlines. Large variants are boxed, because each member has several timers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
     Handshake(ConnId),
-    Idle(ConnId),
-    Ping(ConnId),
+    /// A deferred challenge is sent.
+    Challenge(ConnId),
+    Keepalive(ConnId),
     /// A member was asked for a sign of life, because another node wants its key or its name.
     Liveness(ConnId),
     /// The membership certificate ends.
@@ -141,15 +146,17 @@ pub(crate) enum Timer {
     /// More permits and room updates may be sent.
     Backlog(ConnId),
     /// The grace period after a node's last presence ends.
-    Grace(ClusterName, NodeId),
+    Grace(Box<(ClusterName, NodeId)>),
     /// The nodes of an earlier broker have had their time to come back.
     Recovery(ClusterName),
     /// The next listings follow new rules.
     Listings(ClusterName),
+    /// The next members are told of a removal.
+    Removals(ClusterName),
     /// A lease may be over.
-    Lease(ClusterName, LeaseName),
+    Lease(Box<(ClusterName, LeaseName)>),
     /// An ephemeral node has not come back.
-    Forget(ClusterName, NodeId),
+    Forget(Box<(ClusterName, NodeId)>),
     /// An announcement ends, then its time stamp is forgotten.
-    Announcement(ClusterName, NodeId),
+    Announcement(Box<(ClusterName, NodeId)>),
 }

@@ -149,9 +149,11 @@ impl Broker {
         let record = self.tickets.remove(&ticket)?;
         if let Some(asker) = self.presence_mut(record.asker) {
             asker.requested.remove(&ticket);
+            asker.shrink();
         }
         if let Some(target) = self.presence_mut(record.target) {
             target.targeted.remove(&ticket);
+            target.shrink();
         }
         Some(record)
     }

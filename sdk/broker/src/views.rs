@@ -1,21 +1,27 @@
 //! Answers the shell's questions about present members.
 
+use std::iter::repeat_n;
 use std::net::IpAddr;
 
 use meetpoint_proto::{ClusterName, NetworkClass, NodeId};
 
-use crate::Broker;
 use crate::api::{ConnId, PresenceView};
+use crate::{Broker, Limits};
 
 impl Broker {
     /// The class of each member of all clusters, and whether it can only be relayed.
     pub fn classes(&self) -> impl Iterator<Item = (Option<NetworkClass>, bool)> + '_ {
-        let members = self.clusters.values().flat_map(|cluster| cluster.members.values());
-        let presences = members.filter_map(|conn| self.presence(*conn));
-        presences.map(|presence| {
-            let found = presence.class;
-            (found.map(|found| found.class), found.is_some_and(|found| found.relayed))
-        })
+        let counts = &self.class_counts.0;
+        let judged: usize = counts.iter().map(|(_, count)| count).sum();
+        let classes =
+            counts.iter().flat_map(|(found, count)| repeat_n((Some(found.class), found.relayed), *count));
+        classes.chain(repeat_n((None, false), self.presences.len().saturating_sub(judged)))
+    }
+
+    /// The broker's limits.
+    #[must_use]
+    pub const fn limits(&self) -> &Limits {
+        &self.limits
     }
 
     /// A present member.

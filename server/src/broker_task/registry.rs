@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_broker::{AdmitRequest, ConnId, Input, LeaseChange, LeaseChanged, StunCredential};
-use meetpoint_proto::wire::{Pass, Refusal};
+use meetpoint_proto::wire::{ClientMessage, Pass, Refusal};
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName, PresenceId};
 use tracing::{debug, info, warn};
 
@@ -22,6 +22,8 @@ pub(super) enum Answer {
     Join(Join),
     /// The refusal for a member that wants to connect to an absent node.
     Absent { conn: ConnId, request: u32, registered: Option<NodeId>, refusal: Refusal },
+    /// The registered node that a waiting request names.
+    Wanted(Option<NodeId>),
     /// The outcome of a member's request to renew its certificate.
     Renewal(ConnId, Result<Admission, ServiceError>),
     /// The outcome of a member's next pass.
@@ -85,6 +87,19 @@ impl BrokerTask {
         });
     }
 
+    /// Looks up the peer of a connect request that waits after a failover, so that it comes back first. The member is told nothing.
+    pub(super) fn look_up_wanted(&self, conn: ConnId, message: &ClientMessage) {
+        let ClientMessage::Connect { peer, wait, .. } = message else { return };
+        let Some(cluster) = self.broker.unreturned(Instant::now(), conn, peer, *wait).cloned() else {
+            return;
+        };
+        let service = Arc::clone(&self.service);
+        let peer = peer.clone();
+        self.ask(async move {
+            Answer::Wanted(service.node_named(cluster.as_str(), &peer).await.ok().map(|node| node.id))
+        });
+    }
+
     /// Asks the registry to renew a membership certificate.
     pub(super) fn renew(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId) {
         let service = Arc::clone(&self.service);
@@ -141,6 +156,8 @@ impl BrokerTask {
     pub(super) fn answered(&mut self, answer: Answer) {
         let input = match answer {
             Answer::Join(join) => return self.joined(join),
+            Answer::Wanted(Some(node)) => return self.broker.prefer_return(Instant::now(), node),
+            Answer::Wanted(None) => return,
             Answer::Absent { conn, request, registered, refusal } => {
                 Input::Absent { conn, request, registered, refusal }
             }

@@ -8,20 +8,24 @@ use meetpoint_relay::StunRequest;
 use tokio::sync::mpsc;
 use tracing::{debug, warn};
 
-/// Requests queued in addition to the channel's capacity: enough for the ends of all presences of a full server, and for introductions
-/// between them. About 2 MB.
-const MAX_WAITING: usize = 1 << 15;
+/// Introductions that are queued besides the ends of all presences of a full server.
+const MAX_WAITING_INTRODUCTIONS: usize = 1 << 15;
 
 /// The channel to the STUN server, with an overflow queue.
 pub(super) struct StunQueue {
     channel: mpsc::Sender<StunRequest>,
     /// Requests that did not fit into the channel.
     waiting: VecDeque<StunRequest>,
+    max_waiting: usize,
 }
 
 impl StunQueue {
-    pub(super) fn new(channel: mpsc::Sender<StunRequest>) -> Self {
-        Self { channel, waiting: VecDeque::new() }
+    pub(super) fn new(channel: mpsc::Sender<StunRequest>, max_nodes: usize) -> Self {
+        Self {
+            channel,
+            waiting: VecDeque::new(),
+            max_waiting: max_nodes.saturating_add(MAX_WAITING_INTRODUCTIONS),
+        }
     }
 
     /// Sends a dial-back, unless the STUN server is busy. A lost one is asked for again.
@@ -33,7 +37,7 @@ impl StunQueue {
 
     /// Sends a request to the STUN server, or queues it until the channel has room.
     pub(super) fn tell(&mut self, request: StunRequest) {
-        if self.waiting.len() >= MAX_WAITING {
+        if self.waiting.len() >= self.max_waiting {
             warn!("the STUN server does not listen; it was not told whom the broker introduced");
             return;
         }

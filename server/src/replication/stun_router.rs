@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join;
 use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, Tasks};
@@ -14,6 +14,8 @@ use meetpoint_relay::{STUN_QUEUE, StunChannels, StunObservation, StunRequest};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tracing::debug;
+
+use crate::http::control::link::HeldConnections;
 
 /// Connects the STUN servers of all servers with the broker of the leading one. Clones share their state.
 #[derive(Clone)]
@@ -28,19 +30,28 @@ struct Inner {
     others: Mutex<HashMap<u64, mpsc::Sender<StunRequest>>>,
     /// The receiver of observations: the broker here, or the connection to the leader.
     broker: Mutex<Option<mpsc::Sender<StunObservation>>>,
+    /// Knows which observations the broker does not need.
+    held: OnceLock<HeldConnections>,
 }
 
 impl StunRouter {
     /// Starts routing, with the channels of this server's STUN server.
     pub(super) fn new(StunChannels { mut observations, requests: own }: StunChannels, tasks: &Tasks) -> Self {
         let (requests, mut asked) = mpsc::channel(STUN_QUEUE);
-        let stun_router =
-            Self(Arc::new(Inner { requests, own, others: Mutex::default(), broker: Mutex::default() }));
+        let stun_router = Self(Arc::new(Inner {
+            requests,
+            own,
+            others: Mutex::default(),
+            broker: Mutex::default(),
+            held: OnceLock::new(),
+        }));
         let (router, stop) = (stun_router.clone(), tasks.stop());
         tasks.spawn_essential("STUN router", async move {
             let to_broker = async {
                 while let Some(observation) = observations.recv().await {
-                    router.forward_observation(observation);
+                    if !router.0.held.get().is_some_and(|held| held.is_muted(&observation)) {
+                        router.forward_observation(observation);
+                    }
                 }
             };
             let from_broker = async {
@@ -51,6 +62,11 @@ impl StunRouter {
             stop.run_until_cancelled(join(to_broker, from_broker)).await;
         });
         stun_router
+    }
+
+    /// Drops the repeated observations of the nodes whose connections this server holds.
+    pub(super) fn filter_by(&self, held: &HeldConnections) {
+        self.0.held.get_or_init(|| held.clone());
     }
 
     /// The channels for this server's broker, when it begins to lead.

@@ -26,7 +26,7 @@ use crate::store::nodes::{self, Holders, Join, Resume};
 use crate::store::{Change, Job, Store, StoreError, Tx, issuers, lockouts, tokens};
 
 /// Joins of one cluster that wait for the writer: some seconds' worth. Further ones are refused, and their nodes try again.
-const MAX_WAITING: usize = 4096;
+const MAX_WAITING: usize = 8192;
 
 /// The least time between two groups, so that a burst of joins makes few groups. A single join does not wait.
 const GROUP_INTERVAL: Duration = Duration::from_millis(5);

@@ -18,7 +18,7 @@ use meetpoint_proto::{
 
 #[cfg(doc)]
 use super::Output;
-use super::{LeaseChange, LeaseChanged, LeaseHolder, Seeds};
+use super::{HolderReport, LeaseChange, LeaseChanged, LeaseHolder, Seeds};
 
 /// One control connection, numbered by the shell. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -57,6 +57,13 @@ pub enum Input {
         conn: ConnId,
         /// The newest record of that broker.
         record: Box<PresenceRecord>,
+    },
+    /// The server that holds a connection reports on it.
+    Holder {
+        /// The connection.
+        conn: ConnId,
+        /// The report.
+        report: HolderReport,
     },
     /// A control message arrived.
     Message {

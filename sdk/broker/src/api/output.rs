@@ -12,7 +12,7 @@ use meetpoint_proto::{
 
 #[cfg(doc)]
 use super::Input;
-use super::{ConnId, Event, LeaseChange};
+use super::{ConnId, Event, HolderOrder, LeaseChange};
 
 /// An output of the broker.
 #[derive(Debug)]
@@ -37,6 +37,13 @@ pub enum Output {
         conn: ConnId,
         /// The facts about its member.
         record: Box<PresenceRecord>,
+    },
+    /// Pass an order to the server that holds a connection, in sequence with the messages.
+    Holder {
+        /// The connection.
+        conn: ConnId,
+        /// The order.
+        order: HolderOrder,
     },
     /// Close the connection after everything before has been sent.
     Close {

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::name::folded_name;
-use meetpoint_proto::wire::{MAX_REVOCATIONS, RevocationText};
+use meetpoint_proto::wire::{MAX_REVOCATIONS, RevocationText, ServerMessage, encode};
 
 use super::access::ClusterAccess;
 use super::announced::Announced;
 use super::leases::Leases;
 use super::names::Names;
 use super::refused::RefusedNodes;
+use super::removals::Removals;
 use super::reports::LostMembers;
 use crate::api::{ClusterConfig, ConnId, Seeds};
 
@@ -27,6 +28,9 @@ pub(crate) struct Cluster {
     pub(crate) names: Names,
     /// Members in the directory.
     pub(crate) announced: BTreeSet<ConnId>,
+    /// Members that are told of each change of the directory, and of each removal.
+    pub(crate) subscribers: BTreeSet<ConnId>,
+    pub(crate) removals: Removals,
     /// The directory as it is sent, in pages; `None` after a change. It is sent far more often than it changes.
     pub(crate) directory: Option<Vec<Arc<str>>>,
     /// Connect requests, by the name or id for which they wait, as [`folded_name`] writes it.
@@ -53,6 +57,8 @@ impl Cluster {
             members: BTreeMap::new(),
             names: Names::default(),
             announced: BTreeSet::new(),
+            subscribers: BTreeSet::new(),
+            removals: Removals::default(),
             directory: None,
             waiting: BTreeMap::new(),
             revoked: BTreeMap::new(),
@@ -76,6 +82,12 @@ impl Cluster {
             return Vec::new();
         }
         self.revocations.values().rev().flatten().take(MAX_REVOCATIONS).cloned().collect()
+    }
+
+    /// The message that tells of a node's removal, while that is in force.
+    pub(crate) fn revocation_frame(&self, node: NodeId) -> Option<Arc<str>> {
+        let text = self.revocations.get(&(*self.revoked.get(&node)?, node))?.clone()?;
+        Some(encode(&ServerMessage::Revoked(text)).into())
     }
 
     /// True if the node was removed. At a foreign server a certificate that ends later than the revocation counts: it was made

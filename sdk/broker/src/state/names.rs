@@ -16,7 +16,7 @@ pub(crate) struct Names(BTreeMap<String, Vec<(NodeName, ConnId)>>);
 
 impl Names {
     pub(crate) fn insert(&mut self, name: NodeName, conn: ConnId) {
-        self.0.entry(folded_name(name.as_str())).or_default().push((name, conn));
+        self.0.entry(folded_name(name.as_str())).or_insert_with(|| Vec::with_capacity(1)).push((name, conn));
     }
 
     pub(crate) fn remove(&mut self, name: &NodeName, conn: ConnId) {

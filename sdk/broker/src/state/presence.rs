@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use meetpoint_proto::id::{DialBackNonce, InstanceId, ResumeToken};
 use meetpoint_proto::rules::{Discovery, Found};
@@ -18,6 +18,7 @@ use super::backlog::Backlog;
 use super::paths::PathReports;
 use super::reports::Report;
 use crate::api::{ConnId, PresenceView};
+use crate::keepalive::{Keepalive, KeepaliveTiming};
 
 /// A present member.
 #[derive(Debug)]
@@ -63,7 +64,7 @@ pub(crate) struct Presence {
     pub(crate) unsolicited: Option<TicketId>,
     /// The last ticket in which the node only answered, and by which the peer says that there is a direct path.
     pub(crate) reached_by: Option<TicketId>,
-    pub(crate) dial_back: Option<DialBackRun>,
+    pub(crate) dial_back: Option<Box<DialBackRun>>,
     pub(crate) last_dial_back: Option<Instant>,
     /// When the node's proof is repeated.
     pub(crate) review_at: Option<Instant>,
@@ -85,14 +86,20 @@ pub(crate) struct Presence {
     /// Addresses that a router has mapped, as the node reports them.
     pub(crate) mapped: Vec<Mapping>,
     pub(crate) behavior: Option<NatBehavior>,
-    pub(crate) ping: PingState,
+    pub(crate) ping: Keepalive,
+    /// The node sleeps, and pings rarely.
+    pub(crate) is_dormant: bool,
+    /// The holding server runs the keep-alive.
+    pub(crate) is_delegated: bool,
+    /// The number of addresses whose observations the holding server drops.
+    pub(crate) muted: u8,
     pub(crate) requests: BTreeMap<u32, Request>,
     /// Requests about leases that are not answered, by number.
     pub(crate) lease_requests: BTreeMap<u32, LeaseName>,
     pub(crate) requested: BTreeSet<TicketId>,
     pub(crate) targeted: BTreeSet<TicketId>,
     pub(crate) access: MemberAccess,
-    pub(crate) backlog: Backlog,
+    pub(crate) backlog: Option<Box<Backlog>>,
     pub(crate) paths: PathReports,
     /// The node's report on the other members, if it runs the cluster layer.
     pub(crate) report: Option<Arc<Report>>,
@@ -144,17 +151,6 @@ pub(crate) enum Proof {
 pub(crate) struct DialBackRun {
     pub(crate) nonce: DialBackNonce,
     pub(crate) to: SocketAddr,
-}
-
-/// The control channel's round trip.
-#[derive(Debug, Default)]
-pub(crate) struct PingState {
-    pub(crate) seq: u64,
-    /// When the unanswered ping was sent.
-    pub(crate) sent: Option<Instant>,
-    /// When the last ping was sent.
-    pub(crate) requested: Option<Instant>,
-    pub(crate) rtt: Option<Duration>,
 }
 
 /// An allocation that the relay has granted a member.
@@ -222,16 +218,31 @@ impl Presence {
             wanted_at: None,
             mapped: Vec::new(),
             behavior: None,
-            ping: PingState::default(),
+            ping: Keepalive::new(now, KeepaliveTiming::default(), 0, None),
+            is_dormant: false,
+            is_delegated: false,
+            muted: 0,
             requests: BTreeMap::new(),
             lease_requests: BTreeMap::new(),
             requested: BTreeSet::new(),
             targeted: BTreeSet::new(),
             access: MemberAccess::default(),
-            backlog: Backlog::default(),
+            backlog: None,
             paths: PathReports::default(),
             report: None,
             offers: Arc::default(),
+        }
+    }
+
+    /// Frees the tables of requests and tickets that are empty. A B-tree keeps its root otherwise.
+    pub(crate) fn shrink(&mut self) {
+        if self.requests.is_empty() {
+            self.requests.clear();
+        }
+        for tickets in [&mut self.requested, &mut self.targeted] {
+            if tickets.is_empty() {
+                tickets.clear();
+            }
         }
     }
 

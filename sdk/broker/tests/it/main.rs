@@ -17,6 +17,7 @@ mod resumption;
 mod returns;
 mod rig;
 mod rooms;
+mod scale;
 mod sites;
 mod versions;
 mod windows;

@@ -107,7 +107,7 @@ fn recently_heard_member_is_not_pinged() {
         assert_eq!(pings(&rig), expect);
     }
     rig.say(conn, ClientMessage::Pong { seq: 2 });
-    rig.pass(Duration::from_secs(20));
+    rig.pass(Duration::from_secs(25));
     assert_eq!(pings(&rig), 3, "who was silent for an interval");
     assert_eq!(rig.refusal(conn), None);
 }

@@ -35,13 +35,13 @@ fn newest_record(rig: &Rig, of: ConnId) -> Option<PresenceRecord> {
 }
 
 /// The record of node `n`, from a broker that has ended.
-fn record(n: u8) -> PresenceRecord {
+pub(crate) fn record(n: u8) -> PresenceRecord {
     let mut rig = private();
     let conn = join_held(&mut rig, &hello(n, "10.0.0.1"), n);
     newest_record(&rig, conn).expect("a record")
 }
 
-fn resume(rig: &mut Rig, record: PresenceRecord) -> ConnId {
+pub(crate) fn resume(rig: &mut Rig, record: PresenceRecord) -> ConnId {
     let conn = rig.open(SOURCE);
     rig.feed(Input::Resumable { conn });
     rig.feed(Input::Resume { conn, record: Box::new(record) });
@@ -55,7 +55,7 @@ fn session(rig: &Rig, conn: ConnId) -> Option<PresenceId> {
     })
 }
 
-fn answer(rig: &mut Rig, conn: ConnId) {
+pub(crate) fn answer(rig: &mut Rig, conn: ConnId) {
     let session = session(rig, conn).expect("a resumption");
     rig.say(conn, ClientMessage::Resumed { session });
 }

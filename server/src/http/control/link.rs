@@ -1,7 +1,7 @@
 //! The control link: multiplexes all control connections that a server holds over one connection to the
 //! leader's broker.
 //!
-//! The holding server does TLS, HTTP and the WebSocket, and does not read the messages. The connections outlast the link: on the next one
+//! The holding server does TLS, HTTP, the WebSocket and keep-alives, and reads no other message. The connections outlast the link: on the next one
 //! it has them resumed, by the records that the broker has sent. If the holding server leads itself, its link stays inside the process.
 //!
 //! * `frames`: what the two ends send.

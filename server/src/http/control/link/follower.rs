@@ -5,7 +5,9 @@
 //! resumption.
 //!
 //! A new leader is busy with the nodes of the lost one, which have no server. So idle connections are resumed slowly meanwhile. One that is
-//! needed goes first: its node has sent something, or a peer asks for it.
+//! needed goes first: its node has sent more than a keep-alive, or a peer asks for it.
+
+mod keepalives;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -14,10 +16,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_broker::ConnId;
-use meetpoint_proto::NodeId;
+use meetpoint_broker::{ConnId, KeepaliveTiming};
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::DecodeError;
+use meetpoint_proto::{NodeId, PresenceId};
 use meetpoint_raft::Channel;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -25,10 +27,12 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch}
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
-use crate::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing};
+use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
+use crate::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing, queue};
 use crate::http::control::Inbox;
 use crate::http::control::secret_proof::Verdict;
+
+use keepalives::{Delegated, Handling};
 
 /// Messages of nodes that wait for the link. A full queue slows the nodes down: their sockets are read later.
 const MAX_WAITING_UP: usize = 1024;
@@ -41,6 +45,8 @@ const MAX_NEEDED_RESUMPTIONS: usize = 192;
 const CROWDED_RESUMPTION_INTERVAL: Duration = Duration::from_millis(5);
 /// The time after which the idle nodes of a lost leader begin to join, by their backoff.
 const NEEDED_HEAD_START: Duration = Duration::from_millis(250);
+/// The longest time in which idle connections give way. Their permits have to be confirmed within a minute.
+const MAX_SLOW_TIME: Duration = Duration::from_secs(10);
 /// How long connections are held without a link. A server begins to serve alone sooner, unless it can't.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -65,24 +71,32 @@ struct State {
     proving: BTreeMap<u64, oneshot::Sender<Result<Verdict, String>>>,
     /// The leader has said that many nodes are joining.
     is_crowded: bool,
+    /// When the last frame of the present link came.
+    leader_heard: Option<Instant>,
+    /// The observations that the broker does not need.
+    muted: BTreeSet<(PresenceId, SocketAddr)>,
     last_id: u64,
 }
 
 struct Held {
     source: SocketAddr,
     /// Dropping it closes the connection, after the queued messages.
-    messages: Option<mpsc::Sender<Outgoing>>,
+    messages: Option<queue::Sender<Outgoing>>,
     too_slow: CancellationToken,
     /// The queue of the link on which the connection is open.
     link: Option<mpsc::Sender<Up>>,
     record: Option<(NodeId, String)>,
     /// Held until the leader has answered the resumption.
     resuming: Option<OwnedSemaphorePermit>,
+    keepalive: Option<Box<Delegated>>,
+    /// This connection's entries in [`State::muted`].
+    muted: Vec<(PresenceId, SocketAddr)>,
 }
 
 impl Held {
     fn close(&mut self) {
         (self.messages, self.record, self.resuming) = (None, None, None);
+        self.keepalive = None;
     }
 
     fn deliver(&mut self, text: Arc<str>) {
@@ -110,7 +124,7 @@ impl HeldConnections {
         let _detach = Detach(self);
         self.link.send_replace(Some(link.clone()));
         let resume = async {
-            tokio::join!(self.resume_all(&link), self.resume_needed(&link));
+            tokio::join!(self.resume_all(&link), self.resume_needed(&link), self.watch_silence(&link));
             std::future::pending().await
         };
         let Err(error): io::Result<Infallible> = tokio::select! {
@@ -142,9 +156,17 @@ impl HeldConnections {
         let ids: Vec<u64> = self.state.lock().held.keys().copied().collect();
         // With many connections, start slowly: a burst of joins is likely before the leader can report it.
         let head_start = if ids.len() > MAX_IDLE_RESUMPTIONS { NEEDED_HEAD_START } else { Duration::ZERO };
-        let slow_until = Instant::now() + head_start;
+        let begun = Instant::now();
         for id in ids {
-            if self.state.lock().is_crowded || Instant::now() < slow_until {
+            let gives_way = {
+                let state = self.state.lock();
+                if state.held.get(&id).is_none_or(|held| held.link.is_some()) {
+                    continue;
+                }
+                state.is_crowded || !state.needed.is_empty()
+            };
+            let slow_time = if gives_way { MAX_SLOW_TIME } else { head_start };
+            if begun.elapsed() < slow_time {
                 sleep(CROWDED_RESUMPTION_INTERVAL).await;
             }
             self.resume(id, link, &window).await;
@@ -189,6 +211,7 @@ impl HeldConnections {
         loop {
             let batch = frames::receive(&mut channel).await?;
             let state = &mut *self.state.lock();
+            state.leader_heard = Some(Instant::now());
             for message in batch {
                 match message {
                     Down::Verdict { id, verdict } => {
@@ -214,6 +237,11 @@ impl HeldConnections {
                         conns.into_iter().for_each(|(_, id)| self.need(state, id));
                     }
                     Down::Close { id } if let Some(held) = state.held.get_mut(&id) => held.close(),
+                    Down::KeepAlive { id, ping_after_ms, close_after_ms, rtt } => {
+                        state.keep_alive(id, KeepaliveTiming { ping_after_ms, close_after_ms }, rtt);
+                    }
+                    Down::Mute { id, presence, source } => state.mute(id, presence, source),
+                    Down::Unmute { id } => state.unmute(id),
                     // The connection has ended here.
                     Down::Shared { .. } | Down::Text { .. } | Down::Record { .. } | Down::Close { .. } => {}
                 }
@@ -263,7 +291,7 @@ impl HeldConnections {
             return Err(Gone);
         }
         let (id, too_slow) = (state.next_id(), CancellationToken::new());
-        let (messages, outbound) = mpsc::channel(MAX_WAITING_MESSAGES);
+        let (messages, outbound) = queue::channel(MAX_WAITING_MESSAGES);
         let held = Held {
             source,
             messages: Some(messages),
@@ -271,6 +299,8 @@ impl HeldConnections {
             link: Some(link.clone()),
             record: None,
             resuming: None,
+            keepalive: None,
+            muted: Vec::new(),
         };
         state.held.insert(id, held);
         place.send(Up::Open { id, source, is_exposed });
@@ -282,6 +312,7 @@ impl HeldConnections {
         let link = {
             let mut state = self.state.lock();
             state.needed.remove(&id);
+            state.unmute(id);
             state.held.remove(&id).and_then(|held| held.link)
         };
         send_on(link, Up::Closed { id }).await;
@@ -290,6 +321,11 @@ impl HeldConnections {
     async fn pass_on(&self, id: u64, message: Up) -> Result<(), Gone> {
         let link = {
             let mut state = self.state.lock();
+            // The link may have changed meanwhile, to a leader that does not know this variant.
+            if matches!(message, Up::RoundTrip { .. }) && state.held.get(&id).ok_or(Gone)?.keepalive.is_none()
+            {
+                return Ok(());
+            }
             self.need(&mut state, id);
             state.held.get(&id).ok_or(Gone)?.link.clone()
         };
@@ -300,7 +336,12 @@ impl HeldConnections {
 
 impl Inbox for HeldConnections {
     async fn text(&self, ConnId(id): ConnId, text: &str) -> Result<(), Gone> {
-        self.pass_on(id, Up::Text { id, text: text.to_owned() }).await
+        let message = match self.intercept(id, text) {
+            Handling::Done => return Ok(()),
+            Handling::Report(rtt) => Up::RoundTrip { id, rtt },
+            Handling::PassOn => Up::Text { id, text: text.to_owned() },
+        };
+        self.pass_on(id, message).await
     }
 
     async fn invalid(&self, ConnId(id): ConnId, error: DecodeError) -> Result<(), Gone> {
@@ -323,8 +364,12 @@ impl Drop for Detach<'_> {
         state.proving.clear();
         state.resumable.clear();
         state.is_crowded = false;
+        state.leader_heard = None;
+        state.muted.clear();
         for (id, held) in &mut state.held {
             (held.link, held.resuming) = (None, None);
+            held.keepalive = None;
+            held.muted.clear();
             match held.record {
                 Some((node, _)) => _ = state.resumable.insert((node, *id)),
                 None => held.close(),
@@ -345,7 +390,8 @@ async fn send(
     mut writer: FrameWriter<impl AsyncWrite + Unpin>,
     mut queued: mpsc::Receiver<Up>,
 ) -> io::Result<Infallible> {
-    let mut batch = Vec::new();
+    let mut batch = vec![Up::Closed { id: TAKES_ORDERS }];
+    writer.send(&mut batch).await?;
     loop {
         // Without messages the frame is a heartbeat.
         let _ = timeout(HEARTBEAT_INTERVAL, queued.recv_many(&mut batch, MAX_BATCH)).await;

@@ -7,9 +7,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::NodeId;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_proto::{NodeId, PresenceId};
 use meetpoint_raft::Channel;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{sleep, timeout};
 
 use crate::http::control::secret_proof::Verdict;
+
+/// A holding server that takes the broker's orders begins by closing this connection, which never exists. A leader of an earlier release
+/// ignores that, whereas an unknown variant would break the link.
+pub(super) const TAKES_ORDERS: u64 = u64::MAX;
 
 /// The most messages in one frame.
 pub(super) const MAX_BATCH: usize = 512;
@@ -102,6 +106,15 @@ pub(super) enum Up {
     Closed {
         id: u64,
     },
+    /// The round trip to the node has changed. Only after [`Down::KeepAlive`].
+    RoundTrip {
+        id: u64,
+        rtt: Duration,
+    },
+    /// The node has been silent for too long. Only after [`Down::KeepAlive`].
+    Silent {
+        id: u64,
+    },
 }
 
 /// A message of the leader.
@@ -140,5 +153,20 @@ pub(super) enum Down {
     /// A connect request waits for this node: its connection is to be resumed first.
     Awaited {
         node: NodeId,
+    },
+    /// This variant and the next two are a [`meetpoint_broker::HolderOrder`]. Only after [`TAKES_ORDERS`].
+    KeepAlive {
+        id: u64,
+        ping_after_ms: u32,
+        close_after_ms: u32,
+        rtt: Duration,
+    },
+    Mute {
+        id: u64,
+        presence: PresenceId,
+        source: SocketAddr,
+    },
+    Unmute {
+        id: u64,
     },
 }

@@ -1,13 +1,14 @@
 //! The broker's end of control links. A connection on a link has no task and no queue of its own here.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::iter::from_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use meetpoint_broker::{ConnId, Input};
+use meetpoint_broker::{Broker, ConnId, HolderOrder, HolderReport, Input, KeepaliveTiming, Site};
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{DecodeError, ServerMessage, encode};
 use meetpoint_raft::Channel;
@@ -21,26 +22,31 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::ControlLink;
-use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
+use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
 use crate::broker_channel::{Gone, Linked, Outbox, Outgoing, Via};
 use crate::http::App;
 use crate::http::control::{Inbox as _, admit, secret_proof};
 
-/// Outputs that wait for one link: fifty for each connection of a full server, some 32 MB. A server with more is not reading, and its link
+/// Outputs that wait for one link: some 32 MB. A server with more is not reading, and its link
 /// ends.
 const MAX_WAITING_OUTPUTS: usize = 1 << 20;
 /// The nodes that join at once in a crowd.
 const MIN_CROWD: usize = 32;
 
+/// The sites of the other servers that have a link, by their ids. The lock keeps the broker's inputs in order.
+type LinkedSites = Arc<tokio::sync::Mutex<BTreeMap<u64, Arc<Site>>>>;
+
 /// Serves the links of all servers until the shutdown begins. Their connections stay open then, for the next leader.
 pub(crate) async fn accept(app: App) {
     let mut links = app.raft_group.control_links.listen();
     let mut running: HashMap<Option<u64>, (CancellationToken, JoinHandle<()>)> = HashMap::new();
+    let sites = LinkedSites::default();
     let shutdown = &app.lifecycle.shutdown;
     while let Some(Some(link)) = shutdown.run_until_cancelled(links.recv()).await {
         let server = link.via.as_ref().map(|via| via.server);
         let (app, older, end) = (app.clone(), running.remove(&server), shutdown.child_token());
         let (tasks, ends) = (app.lifecycle.tasks.clone(), end.clone());
+        let sites = Arc::clone(&sites);
         let task = tasks.spawn(async move {
             // End the server's older link and its presences first, because a resumption does not replace a
             // presence.
@@ -48,17 +54,31 @@ pub(crate) async fn accept(app: App) {
                 end.cancel();
                 let _ = task.await;
             }
-            serve(app, link, ends).await;
+            serve(app, link, ends, sites).await;
         });
         running.insert(server, (end, task));
     }
 }
 
-async fn serve(app: App, ControlLink { stream, via }: ControlLink, end: CancellationToken) {
+async fn serve(
+    app: App,
+    ControlLink { stream, via }: ControlLink,
+    end: CancellationToken,
+    sites: LinkedSites,
+) {
     let (read, write) = tokio::io::split(stream);
     let (outputs, queued) = mpsc::channel(MAX_WAITING_OUTPUTS);
     let (verdicts, checked) = mpsc::channel(MAX_BATCH);
-    let link = Link { app, via, end, outputs, verdicts, joining: Mutex::default() };
+    let link = Link {
+        app,
+        via,
+        end,
+        outputs,
+        verdicts,
+        joining: Mutex::default(),
+        takes_orders: AtomicBool::new(false),
+    };
+    link.publish_site(&sites, true).await;
     let mut conns = HashMap::new();
     tokio::select! {
         biased;
@@ -66,6 +86,7 @@ async fn serve(app: App, ControlLink { stream, via }: ControlLink, end: Cancella
         Err(error) = link.write(FrameWriter::new(write), queued, checked) => debug!(%error, "a control link has ended"),
         Err(error) = link.read(Channel::on(read), &mut conns) => debug!(%error, "a control link has ended"),
     }
+    link.publish_site(&sites, false).await;
     for conn in conns.into_values() {
         // This fails only if the broker's task has ended.
         let _ = link.app.broker.closed(conn).await;
@@ -80,9 +101,27 @@ struct Link {
     verdicts: mpsc::Sender<Down>,
     /// The permits of the connections whose nodes have not joined yet.
     joining: Mutex<HashMap<u64, ConnectionPermit>>,
+    /// The holding server has sent [`TAKES_ORDERS`].
+    takes_orders: AtomicBool,
 }
 
 impl Link {
+    /// Tells the broker that the server at the other end is up, or no longer.
+    async fn publish_site(&self, sites: &LinkedSites, is_up: bool) {
+        let Some(via) = self.via.as_ref().filter(|_| !self.app.lifecycle.shutdown.is_cancelled()) else {
+            return;
+        };
+        let mut sites = sites.lock().await;
+        if is_up {
+            sites.insert(via.server, Arc::clone(&via.site));
+        } else {
+            sites.remove(&via.server);
+        }
+        let servers = Input::Servers(sites.values().cloned().collect());
+        // This fails only if the broker's task has ended.
+        let _ = self.app.broker.tell(vec![servers]).await;
+    }
+
     /// Passes the holding server's messages on to the broker. `conns` has the broker's number of each open connection.
     async fn read(
         &self,
@@ -91,7 +130,7 @@ impl Link {
     ) -> io::Result<()> {
         loop {
             for message in frames::receive(&mut channel).await? {
-                self.take(message, conns).await.map_err(|Gone| io::Error::other("the broker has ended"))?;
+                self.take(message, conns).await.map_err(broker_ended)?;
             }
         }
     }
@@ -107,13 +146,12 @@ impl Link {
                     self.app.diagnostics.plain.note(Instant::now(), source.ip());
                 }
                 if self.admit(id, source) {
-                    conns.insert(id, self.open(id, source).await?);
+                    self.open(id, source, conns).await?;
                 }
             }
             Up::Resume { id, source, record } => match serde_json::from_str(&record) {
                 Ok(record) if self.app.lifecycle.drain.until().is_none() => {
-                    let conn = self.open(id, source).await?;
-                    conns.insert(id, conn);
+                    let conn = self.open(id, source, conns).await?;
                     broker.tell(vec![Input::Resume { conn, record }]).await?;
                 }
                 _ => self.push(id, Linked::Close),
@@ -125,13 +163,25 @@ impl Link {
             Up::Malformed { id, reason } if let Some(conn) = conns.get(&id) => {
                 broker.malformed(*conn, DecodeError::Malformed(reason)).await?;
             }
+            Up::RoundTrip { id, rtt } if let Some(conn) = conns.get(&id) => {
+                self.report(*conn, HolderReport::RoundTrip(rtt)).await?;
+            }
+            Up::Silent { id } if let Some(conn) = conns.get(&id) => {
+                self.report(*conn, HolderReport::Silent).await?
+            }
+            Up::Closed { id: TAKES_ORDERS } => self.takes_orders.store(true, Ordering::Relaxed),
             Up::Closed { id } if let Some(conn) = conns.get(&id).copied() => {
                 self.joining.lock().remove(&id);
                 broker.closed(conn).await?;
                 conns.remove(&id);
             }
             // The connection was refused.
-            Up::Text { .. } | Up::TooLarge { .. } | Up::Malformed { .. } | Up::Closed { .. } => {}
+            Up::Text { .. }
+            | Up::TooLarge { .. }
+            | Up::Malformed { .. }
+            | Up::Closed { .. }
+            | Up::RoundTrip { .. }
+            | Up::Silent { .. } => {}
         }
         Ok(())
     }
@@ -163,9 +213,23 @@ impl Link {
         }
     }
 
-    async fn open(&self, id: u64, source: SocketAddr) -> Result<ConnId, Gone> {
+    async fn open(
+        &self,
+        id: u64,
+        source: SocketAddr,
+        conns: &mut HashMap<u64, ConnId>,
+    ) -> Result<ConnId, Gone> {
         let outbox = Outbox::Link(self.outputs.clone(), id);
-        self.app.broker.open_with(source, self.via.clone(), outbox, self.end.clone()).await
+        let conn = self.app.broker.open_with(source, self.via.clone(), outbox, self.end.clone()).await?;
+        conns.insert(id, conn);
+        if self.takes_orders.load(Ordering::Relaxed) {
+            self.report(conn, HolderReport::TakesOrders).await?;
+        }
+        Ok(conn)
+    }
+
+    async fn report(&self, conn: ConnId, report: HolderReport) -> Result<(), Gone> {
+        self.app.broker.tell(vec![Input::Holder { conn, report }]).await
     }
 
     fn push(&self, id: u64, output: Linked) {
@@ -183,12 +247,16 @@ impl Link {
     ) -> io::Result<()> {
         let (mut outputs, mut batch, mut shared) = (Vec::new(), Vec::new(), SharedTexts::default());
         let (mut awaited, mut is_crowded) = (self.app.broker.awaited(), false);
+        let earlier = self.app.broker.query(Broker::awaited).await.map_err(broker_ended)?;
+        batch.extend(earlier.into_iter().map(|node| Down::Awaited { node }));
+        writer.send(&mut batch).await?;
         loop {
             tokio::select! {
                 _ = queued.recv_many(&mut outputs, MAX_BATCH) => {}
                 _ = checked.recv_many(&mut batch, MAX_BATCH) => {}
                 node = awaited.recv() => batch.extend(node.map(|node| Down::Awaited { node })),
-                () = sleep(HEARTBEAT_INTERVAL) => {}
+                // The other end answers pings while it gets heartbeats, so these have to show that the broker runs.
+                () = sleep(HEARTBEAT_INTERVAL) => self.app.broker.query(|_| ()).await.map_err(broker_ended)?,
             }
             // Add the messages that wait in the other queues to the same frame.
             outputs.extend(from_fn(|| queued.try_recv().ok()).take(MAX_BATCH - outputs.len()));
@@ -226,9 +294,20 @@ impl Link {
             Linked::Record(record) => {
                 Down::Record { id, node: record.certificate.node_id, record: encode(&record) }
             }
+            Linked::Order(order) => match *order {
+                HolderOrder::KeepAlive { timing: KeepaliveTiming { ping_after_ms, close_after_ms }, rtt } => {
+                    Down::KeepAlive { id, ping_after_ms, close_after_ms, rtt }
+                }
+                HolderOrder::Mute { presence, source } => Down::Mute { id, presence, source },
+                HolderOrder::Unmute => Down::Unmute { id },
+            },
             Linked::Close => Down::Close { id },
         }
     }
+}
+
+fn broker_ended(_: Gone) -> io::Error {
+    io::Error::other("the broker has ended")
 }
 
 /// The texts in the other end's slots. The oldest is replaced first.

@@ -5,14 +5,17 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
-const SOURCE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
+pub(super) const SOURCE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
 
 /// Starts a link, and returns the leader's end.
-async fn link(held: &HeldConnections) -> (Channel<DuplexStream>, JoinHandle<io::Error>) {
+pub(super) async fn link(held: &HeldConnections) -> (Channel<DuplexStream>, JoinHandle<io::Error>) {
     let ((near, far), carried) = (duplex(1 << 16), held.clone());
     let task = tokio::spawn(async move { carried.carry(near).await });
     held.link().await;
-    (Channel::on(far), task)
+    let mut leader = Channel::on(far);
+    let first: Vec<Up> = leader.receive().await.unwrap();
+    assert!(matches!(first[..], [Up::Closed { id: TAKES_ORDERS }]));
+    (leader, task)
 }
 
 fn node_of(connection: &Connection) -> NodeId {
@@ -24,7 +27,7 @@ fn record(connection: &Connection) -> Down {
 }
 
 /// Members whose link has ended.
-async fn unlinked_members(held: &HeldConnections, count: usize) -> Vec<Connection> {
+pub(super) async fn unlinked_members(held: &HeldConnections, count: usize) -> Vec<Connection> {
     let (mut leader, task) = link(held).await;
     let mut members = Vec::new();
     for _ in 0..count {

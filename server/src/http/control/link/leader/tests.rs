@@ -29,7 +29,12 @@ async fn with_link(data: &Path, test: impl AsyncFnOnce(&App, &mut Channel<Duplex
     let flags = Flags::parse_from(line.split(' ').chain(data.to_str()));
     let server = Server::bind(flags.serve.validate().unwrap()).await.unwrap();
     let (app, stop, (near, far)) = (server.app().clone(), CancellationToken::new(), duplex(1 << 16));
-    let link = serve(app.clone(), ControlLink { stream: Box::new(far), via: None }, stop.clone());
+    let link = serve(
+        app.clone(),
+        ControlLink { stream: Box::new(far), via: None },
+        stop.clone(),
+        LinkedSites::default(),
+    );
     let test = async {
         // The server ends only when all clones of its state are dropped.
         let app = app;

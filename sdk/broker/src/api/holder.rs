@@ -1,0 +1,40 @@
+//! The periodic work that the broker leaves to the server that holds a connection.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use meetpoint_proto::PresenceId;
+
+use crate::keepalive::KeepaliveTiming;
+
+/// A report of the holding server on a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HolderReport {
+    /// The server takes [`HolderOrder`]s. This precedes the join or the resumption.
+    TakesOrders,
+    /// The smoothed round trip has changed.
+    RoundTrip(Duration),
+    /// The node has been silent for too long.
+    Silent,
+}
+
+/// An order to the holding server. It ends with the connection or with this broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HolderOrder {
+    /// Answer and send pings.
+    KeepAlive {
+        /// The intervals.
+        timing: KeepaliveTiming,
+        /// The round trip that the broker knows.
+        rtt: Duration,
+    },
+    /// Drop the observations of an address that the broker knows.
+    Mute {
+        /// The member's presence.
+        presence: PresenceId,
+        /// The source of the Bindings.
+        source: SocketAddr,
+    },
+    /// Pass all observations of the member on again.
+    Unmute,
+}

@@ -1,0 +1,134 @@
+//! The periodic traffic of members: pings and repeated Bindings.
+//!
+//! A holding server takes both over after the member's first pong. The member then costs the broker nothing while it is idle. If that
+//! server fails, its link ends, and with it the presences.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::Code;
+use meetpoint_proto::wire::{Refusal, ServerMessage};
+
+use crate::api::{ConnId, HolderOrder, HolderReport, Output};
+use crate::keepalive::{KeepaliveAction, KeepaliveTiming};
+use crate::state::{Presence, Timer};
+use crate::{Broker, Limits, millis};
+
+/// The revision from which a node pings by itself.
+const SENDS_PINGS: u16 = 5;
+/// The time by which the ping of such a node may be late.
+const PING_MARGIN: Duration = Duration::from_secs(5);
+/// A dormant node pings every 90 s.
+const DORMANT: KeepaliveTiming = KeepaliveTiming { ping_after_ms: 100_000, close_after_ms: 200_000 };
+/// The muted addresses of one member: a private and a public one of each family.
+const MAX_MUTED: u8 = 4;
+
+impl Broker {
+    /// Applies the intervals for a member's present state. A member that wakes up has to be observed again.
+    pub(crate) fn keepalive_changed(&mut self, now: Instant, conn: ConnId) {
+        self.unmute(conn);
+        let limits = self.limits;
+        let Some(presence) = self.presence_mut(conn) else { return };
+        let timing = timing_of(&limits, presence);
+        presence.ping.timing = timing;
+        presence.ping.heard_at = now;
+        let due = (!presence.is_delegated).then(|| presence.ping.due_at());
+        if let Some(rtt) = presence.ping.rtt.filter(|_| presence.is_delegated) {
+            self.outputs.push_back(Output::Holder { conn, order: HolderOrder::KeepAlive { timing, rtt } });
+        }
+        self.timers.set(Timer::Keepalive(conn), due);
+    }
+
+    /// Notes a member's message. Guests of a peer introducer have no timing, and are not pinged.
+    pub(crate) fn heard(&mut self, now: Instant, conn: ConnId) {
+        if let Some(presence) = self.presence_mut(conn)
+            && !presence.is_delegated
+            && presence.ping.timing != KeepaliveTiming::default()
+            && let Some(seq) = presence.ping.heard(now)
+        {
+            self.send(conn, ServerMessage::Ping { seq });
+        }
+    }
+
+    /// When a member was last known to be there. A holding server vouches for it until it reports silence.
+    pub(crate) fn last_heard(&self, presence: &Presence) -> Instant {
+        self.wall.filter(|_| presence.is_delegated).map_or(presence.ping.heard_at, |(at, _)| at)
+    }
+
+    pub(crate) fn keepalive_due(&mut self, now: Instant, conn: ConnId) {
+        let Some(presence) = self.presence_mut(conn) else { return };
+        let action = presence.ping.poll(now);
+        let due = presence.ping.due_at();
+        self.timers.set(Timer::Keepalive(conn), Some(due));
+        match action {
+            Some(KeepaliveAction::Ping(seq)) => self.send(conn, ServerMessage::Ping { seq }),
+            Some(KeepaliveAction::Close) => self.close(now, conn, Refusal::new(Code::TooSlow)),
+            None => {}
+        }
+    }
+
+    /// Pings a member now. A holding server passes the answer on.
+    pub(crate) fn ask(&mut self, now: Instant, conn: ConnId) {
+        if let Some(seq) = self.presence_mut(conn).map(|presence| presence.ping.ping(now)) {
+            self.send(conn, ServerMessage::Ping { seq });
+        }
+    }
+
+    pub(crate) fn pong(&mut self, now: Instant, conn: ConnId, seq: u64) {
+        let takes_orders = self.conns.get(&conn).is_some_and(|state| state.takes_orders);
+        let Some(presence) = self.presence_mut(conn) else { return };
+        if presence.ping.pong(now, seq).is_none() {
+            return;
+        }
+        if takes_orders && !presence.is_delegated {
+            presence.is_delegated = true;
+            self.keepalive_changed(now, conn);
+        }
+        self.contended_alive(now, conn);
+    }
+
+    pub(crate) fn holder_reported(&mut self, now: Instant, conn: ConnId, report: HolderReport) {
+        match report {
+            HolderReport::TakesOrders => self.update_conn(conn, |state| state.takes_orders = true),
+            HolderReport::RoundTrip(rtt) => {
+                let longest = self.limits.idle_timeout;
+                if let Some(presence) = self.presence_mut(conn) {
+                    presence.ping.rtt = Some(rtt.min(longest));
+                }
+            }
+            HolderReport::Silent => self.close(now, conn, Refusal::new(Code::TooSlow)),
+        }
+    }
+
+    /// Has the holding server drop further observations of this address, because the last one has changed nothing.
+    pub(crate) fn mute(&mut self, conn: ConnId, source: SocketAddr) {
+        if let Some(presence) = self.presence_mut(conn)
+            && presence.is_delegated
+            && !presence.is_dormant
+            && presence.muted < MAX_MUTED
+        {
+            presence.muted += 1;
+            let order = HolderOrder::Mute { presence: presence.id, source };
+            self.outputs.push_back(Output::Holder { conn, order });
+        }
+    }
+
+    /// Has to follow each change after which a repeated observation may have another effect.
+    pub(crate) fn unmute(&mut self, conn: ConnId) {
+        if self.presence_mut(conn).is_some_and(|presence| std::mem::take(&mut presence.muted) > 0) {
+            self.outputs.push_back(Output::Holder { conn, order: HolderOrder::Unmute });
+        }
+    }
+}
+
+fn timing_of(limits: &Limits, presence: &Presence) -> KeepaliveTiming {
+    if presence.is_dormant {
+        return DORMANT;
+    }
+    let margin = if presence.revision >= SENDS_PINGS { PING_MARGIN } else { Duration::ZERO };
+    let ms = |duration| u32::try_from(millis(duration)).unwrap_or(u32::MAX);
+    KeepaliveTiming {
+        ping_after_ms: ms(limits.ping_interval + margin),
+        close_after_ms: ms(limits.idle_timeout),
+    }
+}
