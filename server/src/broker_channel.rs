@@ -2,6 +2,8 @@
 //!
 //! The channel is created before the task, because the service sends its clusters to the broker while the task needs the service.
 
+pub(crate) mod queue;
+
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +28,7 @@ const MAX_WAITING_AWAITED: usize = 1024;
 pub(crate) struct Connection {
     pub(crate) id: ConnId,
     /// Messages to send. The connection is closed when this channel ends.
-    pub(crate) outbound: mpsc::Receiver<Outgoing>,
+    pub(crate) outbound: queue::Receiver<Outgoing>,
     /// Cancelled if the node does not read. The connection is then closed without sending the queued messages.
     pub(crate) too_slow: CancellationToken,
 }
@@ -58,7 +60,7 @@ pub(crate) enum Linked {
 /// The queue for one connection's messages.
 pub(crate) enum Outbox {
     /// The connection's own queue.
-    Own(mpsc::Sender<Outgoing>),
+    Own(queue::Sender<Outgoing>),
     /// The queue of a control link, and the connection's number on that link.
     Link(mpsc::Sender<(u64, Linked)>, u64),
 }
@@ -123,7 +125,7 @@ pub(crate) fn channel() -> (BrokerHandle, BrokerEnd) {
 impl BrokerHandle {
     /// Registers a new control connection with the broker.
     pub(crate) async fn open(&self, source: SocketAddr, via: Option<Via>) -> Result<Connection, Gone> {
-        let (sender, outbound) = mpsc::channel(MAX_WAITING_MESSAGES);
+        let (sender, outbound) = queue::channel(MAX_WAITING_MESSAGES);
         let too_slow = CancellationToken::new();
         let id = self.open_with(source, via, Outbox::Own(sender), too_slow.clone()).await?;
         Ok(Connection { id, outbound, too_slow })

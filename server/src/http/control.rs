@@ -4,6 +4,8 @@
 //! timeout. A node that sends too much is read more slowly, so that TCP's flow control slows it down. A refused node gets the
 //! refusal, and a moment to read it, before the connection closes.
 //!
+//! A task is as large as its largest state, and most are idle. So the futures that an idle connection does not wait for are boxed.
+//!
 //! A node that trusts the server by the cluster secret alone proves it in a header of its request ([`secret_proof`]). Where no
 //! WebSocket passes, [`polling`] carries the same messages. A server that does not lead holds the WebSockets of its nodes itself, and
 //! passes their messages over a [`link`].
@@ -12,19 +14,18 @@
 pub(crate) mod link;
 pub(super) mod polling;
 mod secret_proof;
+mod socket;
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use axum::Extension;
-use axum::extract::ws::rejection::WebSocketUpgradeRejection;
-use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
 use axum::extract::{ConnectInfo, State};
 use axum::http::header::{CONNECTION, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
-use futures_util::stream::{SplitSink, SplitStream};
-use futures_util::{SinkExt, StreamExt};
+use hyper::upgrade::OnUpgrade;
 use meetpoint_broker::ConnId;
 use meetpoint_proto::Code;
 use meetpoint_proto::addr;
@@ -34,26 +35,17 @@ use meetpoint_proto::wire::{
     DecodeError, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode,
 };
 use meetpoint_relay::ConnectionPermit;
-use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+use tokio_tungstenite::tungstenite::{Error as SocketError, Message};
 use tracing::debug;
 
+use self::socket::{Socket, Upgrade};
 use super::App;
-use super::cork::Cork;
-use super::frames::{error_text, is_too_long};
 use super::problem::{Problem, ProblemCode};
 use super::turn_socket;
-use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via};
+use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via, queue};
 use crate::clock::millis;
 
-/// The initial size of a connection's read buffer; most messages have a few hundred bytes.
-const READ_BUFFER_BYTES: usize = 1024;
-/// Buffered bytes at which they are written to the socket. Messages are flushed anyway.
-const WRITE_BUFFER_BYTES: usize = 2 * 1024;
-/// Two of the largest frames.
-const MAX_WRITE_BUFFER_BYTES: usize = 2 * MAX_FRAME_BYTES;
-/// Messages that are written together.
-const MAX_MESSAGES_PER_WRITE: usize = 16;
 /// How long one batch of messages may take to reach the kernel.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection stays open after the last message, so that a TCP reset does not discard it.
@@ -69,25 +61,17 @@ pub(super) async fn upgrade(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     binding: Option<Extension<ChannelBinding>>,
     via: Option<Extension<Via>>,
-    Extension(cork): Extension<Cork>,
     headers: HeaderMap,
-    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+    upgrade: Upgrade,
 ) -> Result<Response, Response> {
-    let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
     if turn_socket::is_requested(&headers) {
-        return Ok(turn_socket::open(upgrade, app.stun.machines.clone(), source));
+        return Ok(turn_socket::open(upgrade.buffered, app.stun.machines.clone(), source));
     }
     let opening = opening_headers(&app, source, binding, &headers).await?;
-    let (tasks, halt) = (app.lifecycle.tasks.clone(), app.lifecycle.halt.clone());
-    let mut response = with_limits(upgrade).on_upgrade(move |socket| {
-        cork.set();
-        // Each wrapper around a future may hold it twice, so the long-lived future is boxed.
-        let served = Box::pin(serve(socket, app, addr::unmap(source), via.map(|Extension(via)| via)));
-        tasks.track_future(async move {
-            halt.run_until_cancelled_owned(served).await;
-        })
-    });
-    response.headers_mut().extend(opening);
+    let (response, pending) = upgrade.accept(opening);
+    // Each wrapper around a future may hold it twice, so the long-lived future is boxed.
+    let served = Box::pin(serve(pending, app.clone(), addr::unmap(source), via.map(|Extension(via)| via)));
+    app.lifecycle.tasks.spawn(app.lifecycle.halt.clone().run_until_cancelled_owned(served));
     Ok(response)
 }
 
@@ -103,15 +87,6 @@ async fn opening_headers(
         headers.insert(LEADERLESS_HEADER, HeaderValue::from_static("true"));
     }
     Ok(headers)
-}
-
-fn with_limits(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
-    upgrade
-        .read_buffer_size(READ_BUFFER_BYTES)
-        .write_buffer_size(WRITE_BUFFER_BYTES)
-        .max_write_buffer_size(MAX_WRITE_BUFFER_BYTES)
-        .max_frame_size(MAX_FRAME_BYTES)
-        .max_message_size(MAX_FRAME_BYTES)
 }
 
 /// The receiver of what nodes send: the broker here, or the link to the leader's.
@@ -146,60 +121,47 @@ impl IntoResponse for NoUpgrade {
     }
 }
 
-async fn serve(socket: WebSocket, app: App, source: SocketAddr, via: Option<Via>) {
-    let (sink, stream) = socket.split();
+async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, via: Option<Via>) {
+    let Some(socket) = Socket::open(pending).await else { return };
     let permit = match admit(&app, source) {
         Ok(permit) => permit,
-        // Boxed, so that this future does not enlarge the tasks of admitted connections.
-        Err(refusal) => return Box::pin(refuse(sink, stream, refusal)).await,
+        Err(refusal) => return Box::pin(refuse(&socket, refusal)).await,
     };
-    let Ok(connection) = app.broker.open(source, via).await else { return };
+    let Ok(connection) = Box::pin(app.broker.open(source, via)).await else { return };
     let id = connection.id;
-    converse(Writer { sink, permit: Some(permit) }, stream, connection, &app.broker).await;
+    converse(&socket, Some(permit), connection, &app.broker).await;
+    drop(socket);
     // This fails only if the broker's task has ended.
-    let _ = app.broker.closed(id).await;
+    let _ = Box::pin(app.broker.closed(id)).await;
 }
 
-/// Reads and writes messages until the node or the broker ends the connection.
+/// Reads and writes messages until the node or the broker ends the connection. The permit is released when the node has joined.
 async fn converse(
-    mut writer: Writer,
-    stream: SplitStream<WebSocket>,
+    socket: &Socket,
+    mut permit: Option<ConnectionPermit>,
     connection: Connection,
     inbox: &impl Inbox,
 ) {
     let Connection { id, outbound, too_slow } = connection;
-    let end = {
-        let write = writer.run(outbound);
-        let read =
-            Reader { stream, bucket: TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL) }.run(inbox, id);
-        tokio::pin!(write, read);
-        tokio::select! {
-            end = &mut read => {
-                if end == ReadEnd::Unreadable {
-                    // The refusal is being sent. Nothing after the invalid frame can be read.
-                    let _ = timeout(WRITE_TIMEOUT, &mut write).await;
-                    tokio::time::sleep(CLOSE_DELAY).await;
-                }
-                End::Done
+    let mut write = pin!(write_messages(socket, outbound, &mut permit));
+    let mut read = pin!(read_messages(socket, inbox, id));
+    tokio::select! {
+        end = &mut read => {
+            if end == ReadEnd::Unreadable {
+                // The refusal is being sent. Nothing after the invalid frame can be read.
+                let _ = Box::pin(timeout(WRITE_TIMEOUT, &mut write)).await;
+                Box::pin(sleep(CLOSE_DELAY)).await;
             }
-            () = &mut write => {
-                let _ = timeout(CLOSE_DELAY, &mut read).await;
-                End::Done
-            }
-            () = too_slow.cancelled() => End::TooSlow,
         }
-    };
-    if end == End::TooSlow {
-        // The node did not read the earlier messages, so it may not read this one either.
-        let message = ServerMessage::Closing(Refusal::new(Code::TooSlow));
-        let _ = timeout(CLOSE_DELAY, writer.send(&message)).await;
+        () = &mut write => {
+            let _ = Box::pin(timeout(CLOSE_DELAY, &mut read)).await;
+        }
+        () = too_slow.cancelled() => {
+            // The node did not read the earlier messages, so it may not read this one either.
+            socket.push(&encode(&ServerMessage::Closing(Refusal::new(Code::TooSlow))));
+            flush(socket, CLOSE_DELAY).await;
+        }
     }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
-    Done,
-    TooSlow,
 }
 
 /// Takes a permit for a connection that has not joined yet, or returns the refusal. A source with too many failed joins is not refused
@@ -216,66 +178,48 @@ fn admit(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
     })
 }
 
-async fn refuse(sink: SplitSink<WebSocket, Message>, stream: SplitStream<WebSocket>, refusal: Refusal) {
+async fn refuse(socket: &Socket, refusal: Refusal) {
     debug!(code = %refusal.code, "turned away");
-    let mut writer = Writer { sink, permit: None };
-    let goodbye = async {
-        if writer.send(&ServerMessage::Rejected(refusal)).await.is_ok() {
-            writer.close().await;
-        }
-    };
-    if timeout(CLOSE_DELAY, goodbye).await.is_ok() {
-        let _ = timeout(CLOSE_DELAY, stream.for_each(|_| std::future::ready(()))).await;
+    socket.push(&encode(&ServerMessage::Rejected(refusal)));
+    socket.push_close();
+    if flush(socket, CLOSE_DELAY).await {
+        let closed = async { while socket.receive().await.is_ok_and(|message| !message.is_close()) {} };
+        let _ = timeout(CLOSE_DELAY, closed).await;
     }
 }
 
-/// The connection can't be written any more.
-struct Broken;
-
-struct Writer {
-    sink: SplitSink<WebSocket, Message>,
-    /// Released when the node has joined.
-    permit: Option<ConnectionPermit>,
+/// Sends the pushed messages. False if that fails or takes too long.
+async fn flush(socket: &Socket, within: Duration) -> bool {
+    matches!(Box::pin(timeout(within, socket.flush())).await, Ok(Ok(())))
 }
 
-impl Writer {
-    /// Sends messages until the broker closes the channel, then closes the connection. Queued messages are written together.
-    async fn run(&mut self, mut outbound: mpsc::Receiver<Outgoing>) {
-        let mut waiting = Vec::new();
-        while outbound.recv_many(&mut waiting, MAX_MESSAGES_PER_WRITE).await > 0 {
-            match timeout(WRITE_TIMEOUT, self.send_all(&mut waiting)).await {
-                Ok(Ok(())) => {}
-                Ok(Err(Broken)) | Err(_) => return,
-            }
-        }
-        let _ = timeout(WRITE_TIMEOUT, self.close()).await;
-    }
-
-    async fn send_all(&mut self, waiting: &mut Vec<Outgoing>) -> Result<(), Broken> {
-        for outgoing in waiting.drain(..) {
-            let text = match &outgoing {
+/// Sends messages until the broker closes the queue, then closes the connection. Queued messages are written together.
+async fn write_messages(
+    socket: &Socket,
+    mut outbound: queue::Receiver<Outgoing>,
+    permit: &mut Option<ConnectionPermit>,
+) {
+    while let Some(first) = outbound.recv().await {
+        for outgoing in std::iter::once(first).chain(std::iter::from_fn(|| outbound.pop())) {
+            let has_room = match &outgoing {
                 Outgoing::Message(message) => {
                     if matches!(**message, ServerMessage::Welcome(_)) {
-                        self.permit = None;
+                        *permit = None;
                     }
-                    Utf8Bytes::from(encode(message))
+                    socket.push(&encode(message))
                 }
-                Outgoing::Frame(frame) => Utf8Bytes::from(&**frame),
+                Outgoing::Frame(frame) => socket.push(frame),
             };
-            self.sink.feed(Message::Text(text)).await.map_err(|_| Broken)?;
+            if !has_room {
+                break;
+            }
         }
-        self.sink.flush().await.map_err(|_| Broken)
+        if !flush(socket, WRITE_TIMEOUT).await {
+            return;
+        }
     }
-
-    async fn send(&mut self, message: &ServerMessage) -> Result<(), Broken> {
-        self.sink.send(Message::text(encode(message))).await.map_err(|_| Broken)
-    }
-
-    async fn close(&mut self) {
-        let frame = CloseFrame { code: close_code::NORMAL, reason: "".into() };
-        // The node may have closed first.
-        let _ = self.sink.send(Message::Close(Some(frame))).await;
-    }
+    socket.push_close();
+    flush(socket, WRITE_TIMEOUT).await;
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -286,47 +230,44 @@ enum ReadEnd {
     Unreadable,
 }
 
-struct Reader {
-    stream: SplitStream<WebSocket>,
-    bucket: TokenBucket,
-}
-
-impl Reader {
-    /// Reads until the node closes.
-    async fn run(mut self, inbox: &impl Inbox, conn: ConnId) -> ReadEnd {
-        loop {
-            let told = match self.stream.next().await {
-                None | Some(Ok(Message::Close(_))) => return ReadEnd::Gone,
-                Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(()),
-                Some(Ok(Message::Text(text))) => inbox.text(conn, &text).await,
-                Some(Ok(Message::Binary(_))) => {
-                    let error = DecodeError::Malformed("a binary frame; messages are text".to_owned());
-                    inbox.invalid(conn, error).await
-                }
-                Some(Err(error)) => {
-                    let Some(error) = as_decode_error(&error) else { return ReadEnd::Gone };
-                    // If the broker is gone, so is this connection.
-                    let _ = inbox.invalid(conn, error).await;
-                    return ReadEnd::Unreadable;
-                }
-            };
-            if told.is_err() {
-                return ReadEnd::Gone;
-            }
-            let delay = self.bucket.delay(Instant::now());
-            if !delay.is_zero() {
-                tokio::time::sleep(delay).await;
-            }
+/// Reads until the node closes.
+async fn read_messages(socket: &Socket, inbox: &impl Inbox, conn: ConnId) -> ReadEnd {
+    let mut bucket = TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL);
+    loop {
+        let delivery = Box::pin(deliver(socket.receive().await, inbox, conn));
+        if let Err(end) = delivery.await {
+            return end;
+        }
+        let delay = bucket.delay(Instant::now());
+        if !delay.is_zero() {
+            Box::pin(sleep(delay)).await;
         }
     }
 }
 
-/// The node's protocol violation; `None` for a network error.
-fn as_decode_error(error: &axum::Error) -> Option<DecodeError> {
-    if is_too_long(error) {
-        return Some(DecodeError::TooLarge { len: MAX_FRAME_BYTES + 1 });
-    }
-    let text = error_text(error);
-    let is_protocol = text.contains("protocol error") || text.contains("UTF-8");
-    (is_protocol && !text.contains("closing handshake")).then_some(DecodeError::Malformed(text))
+/// Passes a message, or the reason why it is none, to the inbox.
+async fn deliver(
+    received: Result<Message, SocketError>,
+    inbox: &impl Inbox,
+    conn: ConnId,
+) -> Result<(), ReadEnd> {
+    let told = match received {
+        Ok(Message::Close(_)) | Err(SocketError::Io(_)) => return Err(ReadEnd::Gone),
+        Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => Ok(()),
+        Ok(Message::Text(text)) => inbox.text(conn, &text).await,
+        Ok(Message::Binary(_)) => {
+            let error = DecodeError::Malformed("a binary frame; messages are text".to_owned());
+            inbox.invalid(conn, error).await
+        }
+        Err(error) => {
+            let error = match error {
+                SocketError::Capacity(_) => DecodeError::TooLarge { len: MAX_FRAME_BYTES + 1 },
+                other => DecodeError::Malformed(other.to_string()),
+            };
+            // If the broker is gone, so is this connection.
+            let _ = inbox.invalid(conn, error).await;
+            return Err(ReadEnd::Unreadable);
+        }
+    };
+    told.map_err(|Gone| ReadEnd::Gone)
 }

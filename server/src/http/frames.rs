@@ -82,7 +82,7 @@ pub(crate) async fn close(mut socket: WebSocket, end: End) {
 }
 
 /// The message of the WebSocket library's error, whose type is not part of axum's interface.
-pub(super) fn error_text(error: &axum::Error) -> String {
+fn error_text(error: &axum::Error) -> String {
     error.source().map_or_else(|| error.to_string(), ToString::to_string)
 }
 

@@ -22,7 +22,6 @@ use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::time::timeout;
-use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
@@ -30,17 +29,14 @@ use tracing::{debug, trace, warn};
 
 use super::App;
 use super::arrival::{Arrival, Security, Wire};
-use super::cork::{Cork, CorkedStream};
 use super::handoff::Handoff;
 use super::plain::PlainHttp;
 use super::probes;
-use super::tls::TlsTerminator;
+use super::tls::{TlsStream, TlsTerminator};
 use super::write_timeout::TimeoutWriter;
 use crate::config::AccessLimits;
 use crate::trusted_proxies::TrustedProxies;
 
-/// Concurrent HTTP connections: all nodes that the broker admits may reconnect together, and the operator still gets through.
-pub(super) const MAX_CONNECTIONS: usize = 22_000;
 /// Timeout from accept to the end of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the rest of a refused request's body is read and discarded.
@@ -152,7 +148,7 @@ impl Listener {
                 accepted = self.socket.accept() => match accepted {
                     Ok(accepted) => Arrival::from(accepted),
                     Err(error) => {
-                        warn!(%error, "accepting a connection failed");
+                        warn!(%error, "accepting a connection failed; check the limit of open files");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                         continue;
                     }
@@ -207,13 +203,10 @@ impl Shared {
         if !is_proxy && matches!(security, Security::Plain) {
             self.plain.note(Instant::now(), source.ip());
         }
-        let cork = Cork::default();
-        let stream = CorkedStream::new(TimeoutWriter::new(stream), cork.clone());
-        self.serve_http(stream, move |request| {
+        self.serve_http(TimeoutWriter::new(stream), move |request| {
             probes::trim_slash(request);
             request.extensions_mut().insert(ConnectInfo(source));
             request.extensions_mut().insert(arrived_at);
-            request.extensions_mut().insert(cork.clone());
             if let Some(via) = &via {
                 request.extensions_mut().insert(via.clone());
             }
@@ -227,7 +220,7 @@ impl Shared {
     /// Answers the requests of a connection. `prepare` completes each one for the router.
     async fn serve_http(
         &self,
-        stream: CorkedStream<TimeoutWriter<Stream>>,
+        stream: TimeoutWriter<Stream>,
         prepare: impl Fn(&mut Request<Incoming>) + Send + Sync,
     ) -> io::Result<()> {
         let requested = Notify::new();
@@ -270,7 +263,7 @@ impl Shared {
                 let mut first = [0];
                 Ok((tcp.peek(&mut first).await? == 1 && first == [STUN_REQUEST]).then_some(StreamKind::Tcp))
             }
-            Either::Right(tls) if tls.get_ref().1.alpn_protocol().is_none_or(|name| name == TURN_ALPN) => {
+            Either::Right(tls) if tls.negotiated().alpn_protocol().is_none_or(|name| name == TURN_ALPN) => {
                 let read = self.stop.run_until_cancelled(timeout(self.head_timeout, tls.fill_buf())).await;
                 let start = read.ok_or(io::ErrorKind::Interrupted)???;
                 Ok((start.first() == Some(&STUN_REQUEST)).then_some(StreamKind::Tls))

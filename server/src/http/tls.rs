@@ -1,15 +1,17 @@
 //! Terminates the TLS of clients, at the leader and at the servers that forward clients to it.
 
+mod exporter;
+mod stream;
+
 use std::io;
 use std::sync::Arc;
 
 use meetpoint_proto::secret::channel::ChannelBinding;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 
-use crate::unverified_tls::channel_binding;
+use self::exporter::Exporter;
+pub(crate) use self::stream::TlsStream;
 
 /// Concurrent TLS handshakes: each costs about a millisecond of CPU time for signing.
 const MAX_TLS_HANDSHAKES: usize = 256;
@@ -17,13 +19,13 @@ const MAX_TLS_HANDSHAKES: usize = 256;
 /// Does a limited number of TLS handshakes at a time. Clones share the limit.
 #[derive(Clone)]
 pub(crate) struct TlsTerminator {
-    acceptor: TlsAcceptor,
+    config: Arc<rustls::ServerConfig>,
     handshakes: Arc<Semaphore>,
 }
 
 impl TlsTerminator {
     pub(crate) fn new(config: Arc<rustls::ServerConfig>) -> Self {
-        Self { acceptor: TlsAcceptor::from(config), handshakes: Arc::new(Semaphore::new(MAX_TLS_HANDSHAKES)) }
+        Self { config, handshakes: Arc::new(Semaphore::new(MAX_TLS_HANDSHAKES)) }
     }
 
     /// Does the handshake. Also returns the channel binding, over which a node proves its cluster secret.
@@ -32,8 +34,12 @@ impl TlsTerminator {
         stream: S,
     ) -> io::Result<(Box<TlsStream<S>>, Option<ChannelBinding>)> {
         let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
-        let stream = Box::new(self.acceptor.accept(stream).await?);
-        let binding = channel_binding(stream.get_ref().1);
+        let exporter = Arc::new(Exporter::default());
+        let mut config = rustls::ServerConfig::clone(&self.config);
+        config.key_log = exporter.clone();
+        let stream = TlsStream::accept(stream, Arc::new(config)).await?;
+        let suite = stream.negotiated().negotiated_cipher_suite();
+        let binding = suite.and_then(|suite| exporter.take_binding(suite));
         Ok((stream, binding))
     }
 }

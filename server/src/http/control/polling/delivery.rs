@@ -95,17 +95,18 @@ impl Delivery {
         mut polls: mpsc::Receiver<Poll>,
         shutdown: &CancellationToken,
     ) {
-        let mut taken = Vec::new();
         loop {
             let until = self.waiting.as_ref().map(|poll| poll.until);
             tokio::select! {
                 Some(poll) = polls.recv() => self.poll(poll),
-                count = outbound.recv_many(&mut taken, MAX_WAITING_MESSAGES), if !self.unacknowledged.is_closed => {
-                    taken.drain(..).for_each(|outgoing| self.push(outgoing));
+                first = outbound.recv(), if !self.unacknowledged.is_closed => {
+                    let has_ended = first.is_none();
+                    let taken = first.into_iter().chain(std::iter::from_fn(|| outbound.pop()));
+                    taken.take(MAX_WAITING_MESSAGES).for_each(|outgoing| self.push(outgoing));
                     if self.unacknowledged.messages.len() > MAX_WAITING_MESSAGES {
                         return info!(source = %self.source.ip(), "a node does not poll; its channel is closed");
                     }
-                    if count == 0 {
+                    if has_ended {
                         self.unacknowledged.is_closed = true;
                         self.ends_at = Some(Instant::now() + LAST_MESSAGES_TIMEOUT);
                     }

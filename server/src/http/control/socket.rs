@@ -1,0 +1,209 @@
+//! The WebSocket of a control connection, without buffers while it is idle.
+//!
+//! The buffers of tungstenite never shrink. So its protocol state lives only from the first frame of a message to the last one, and it
+//! gets one complete frame at a time.
+
+use std::future::poll_fn;
+use std::io::{self, Cursor, Read, Write};
+use std::task::{Context, Poll, ready};
+
+use axum::extract::FromRequestParts;
+use axum::extract::ws::WebSocketUpgrade;
+use axum::http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use hyper::upgrade::{OnUpgrade, Upgraded};
+use hyper_util::rt::TokioIo;
+use meetpoint_proto::wire::MAX_FRAME_BYTES;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_tungstenite::tungstenite::error::CapacityError;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig, WebSocketContext};
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+use super::NoUpgrade;
+use crate::http::buffer::Buffer;
+
+/// The initial size of tungstenite's buffer; most messages have a few hundred bytes.
+const MESSAGE_BYTES: usize = 512;
+/// The unsent bytes at which a batch of messages is complete: one TLS record.
+const BATCH_BYTES: usize = 16 * 1024;
+
+/// A valid request for a WebSocket.
+pub(crate) struct Upgrade {
+    /// The same request, for an ordinary WebSocket of axum.
+    pub(super) buffered: WebSocketUpgrade,
+    pending: OnUpgrade,
+    accept_key: String,
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Upgrade {
+    type Rejection = NoUpgrade;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, NoUpgrade> {
+        let pending = parts.extensions.get::<OnUpgrade>().cloned();
+        let buffered = WebSocketUpgrade::from_request_parts(parts, state).await;
+        let buffered = buffered.map_err(|error| NoUpgrade(error.body_text()))?;
+        let (Some(pending), Some(key)) = (pending, parts.headers.get(SEC_WEBSOCKET_KEY)) else {
+            return Err(NoUpgrade("the control channel needs HTTP/1.1".to_owned()));
+        };
+        Ok(Self { buffered, pending, accept_key: derive_accept_key(key.as_bytes()) })
+    }
+}
+
+impl Upgrade {
+    /// Returns the response with these further headers, and the upgrade that follows it.
+    pub(super) fn accept(self, headers: HeaderMap) -> (Response, OnUpgrade) {
+        let own = [
+            (CONNECTION, "upgrade"),
+            (UPGRADE, "websocket"),
+            (SEC_WEBSOCKET_ACCEPT, self.accept_key.as_str()),
+        ];
+        let response = (StatusCode::SWITCHING_PROTOCOLS, own, headers, ()).into_response();
+        (response, self.pending)
+    }
+}
+
+/// The server's end of a WebSocket. Its reader and its writer have to run in the same task, because both may wait to write.
+pub(super) struct Socket<S = TokioIo<Upgraded>>(Mutex<State<S>>);
+
+struct State<S> {
+    stream: S,
+    received: Buffer,
+    unsent: Buffer,
+    /// The protocol state between the fragments of a message.
+    fragments: Option<Box<WebSocketContext>>,
+    /// A pong has not been flushed yet.
+    owes_pong: bool,
+}
+
+impl Socket {
+    /// Waits until the response has been sent. `None` if the client has left.
+    pub(super) async fn open(upgrade: OnUpgrade) -> Option<Self> {
+        Some(Self::new(TokioIo::new(upgrade.await.ok()?)))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
+    fn new(stream: S) -> Self {
+        Self(Mutex::new(State {
+            stream,
+            received: Buffer::default(),
+            unsent: Buffer::default(),
+            fragments: None,
+            owes_pong: false,
+        }))
+    }
+
+    /// Receives the next message, and answers pings. Cancel safe.
+    pub(super) async fn receive(&self) -> Result<Message, Error> {
+        poll_fn(|cx| self.0.lock().poll_receive(cx)).await
+    }
+
+    /// Adds a message to the next flush. False if that batch is full now.
+    pub(super) fn push(&self, text: &str) -> bool {
+        let mut state = self.0.lock();
+        state.push(OpCode::Data(Data::Text), text.as_bytes());
+        state.unsent.bytes.len() < BATCH_BYTES
+    }
+
+    /// Adds the close frame to the next flush.
+    pub(super) fn push_close(&self) {
+        self.0.lock().push(OpCode::Control(Control::Close), &u16::from(CloseCode::Normal).to_be_bytes());
+    }
+
+    pub(super) async fn flush(&self) -> io::Result<()> {
+        poll_fn(|cx| self.0.lock().poll_flush(cx)).await
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
+    fn push(&mut self, opcode: OpCode, payload: &[u8]) {
+        let header = FrameHeader { opcode, ..FrameHeader::default() };
+        // Writing to a vector does not fail.
+        let _ = header.format(payload.len() as u64, &mut self.unsent.bytes);
+        self.unsent.bytes.extend_from_slice(payload);
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.unsent.poll_flush(cx, &mut self.stream)
+    }
+
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Message, Error>> {
+        // A client that does not read its pongs is not read either, so they don't pile up.
+        if self.owes_pong {
+            ready!(self.poll_flush(cx))?;
+            self.owes_pong = false;
+        }
+        loop {
+            let Some((header, len)) = first_frame(&self.received.bytes)? else {
+                ready!(self.received.poll_receive(cx, &mut self.stream))?;
+                continue;
+            };
+            match self.decode(&header, len) {
+                Err(Error::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {}
+                decoded => return Poll::Ready(decoded),
+            }
+        }
+    }
+
+    /// Consumes the first frame, of `len` bytes. Fails with `WouldBlock` if its message has more fragments.
+    fn decode(&mut self, header: &FrameHeader, len: usize) -> Result<Message, Error> {
+        let is_incomplete = match header.opcode {
+            OpCode::Data(_) => !header.is_final,
+            OpCode::Control(_) => self.fragments.is_some(),
+        };
+        let mut context = self.fragments.take().unwrap_or_else(|| {
+            let config = WebSocketConfig::default()
+                .read_buffer_size(MESSAGE_BYTES)
+                .max_message_size(Some(MAX_FRAME_BYTES));
+            Box::new(WebSocketContext::new(Role::Server, Some(config)))
+        });
+        let decoded = context.read(&mut OneFrame(&self.received.bytes[..len]));
+        self.received.consume(len);
+        self.fragments = is_incomplete.then_some(context);
+        if let Ok(Message::Ping(payload)) = &decoded {
+            self.push(OpCode::Control(Control::Pong), payload);
+            self.owes_pong = true;
+        }
+        decoded
+    }
+}
+
+/// The header and the total length of the first frame, once it is complete.
+fn first_frame(bytes: &[u8]) -> Result<Option<(FrameHeader, usize)>, Error> {
+    let mut cursor = Cursor::new(bytes);
+    let Some((header, size)) = FrameHeader::parse(&mut cursor)? else { return Ok(None) };
+    let size = usize::try_from(size).unwrap_or(usize::MAX);
+    if size > MAX_FRAME_BYTES {
+        return Err(CapacityError::MessageTooLong { size, max_size: MAX_FRAME_BYTES }.into());
+    }
+    let len = cursor.position() as usize + size;
+    Ok((len <= bytes.len()).then_some((header, len)))
+}
+
+/// A frame as a stream for tungstenite. Writes are discarded, because [`State`] answers pings itself.
+struct OneFrame<'a>(&'a [u8]);
+
+impl Read for OneFrame<'_> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        if self.0.is_empty() { Err(io::ErrorKind::WouldBlock.into()) } else { self.0.read(buf) }
+    }
+}
+
+impl Write for OneFrame<'_> {
+    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
+        Ok(buf.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;
