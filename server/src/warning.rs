@@ -1,5 +1,6 @@
 //! Warnings about the configuration and the environment of a running server.
 
+mod capacity;
 mod certificate;
 mod trouble;
 
@@ -8,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::{ClusterName, SeedAddr, SeedName};
 
+pub use capacity::CapacityWarning;
 pub use certificate::CertificateWarning;
 pub use trouble::Trouble;
 pub(crate) use trouble::Troubles;
@@ -50,6 +52,8 @@ pub enum Warning {
     RegistryDamaged(String),
     /// The server with this name, one of several, has a trouble.
     Server(String, Trouble),
+    /// A limit will soon refuse nodes.
+    Capacity(CapacityWarning),
     /// The certificate of `--tls-cert` has to be replaced.
     Certificate(CertificateWarning),
     /// A default address can't be bound in IPv6.
@@ -105,6 +109,7 @@ impl Warning {
             Self::RegistryDamaged(_) => "registry_damaged",
             Self::Server(_, Trouble::DiskHung) => "disk_hung",
             Self::Server(_, Trouble::Diverged { .. }) => "diverged",
+            Self::Capacity(warning) => warning.code(),
             Self::Certificate(warning) => warning.code(),
             Self::NoIpv6 { .. } => "no_ipv6",
             Self::ExternalIpUnresolved { .. } => "external_ip_unresolved",
@@ -165,6 +170,7 @@ impl fmt::Display for Warning {
                 "THE REGISTRY IS DAMAGED ({fault}), and some requests will fail: stop the server and restore a backup",
             ),
             Self::Server(name, trouble) => write!(f, "server {name}: {trouble}"),
+            Self::Capacity(warning) => warning.fmt(f),
             Self::Certificate(warning) => warning.fmt(f),
             Self::NoIpv6 { flag, addr, reason } => write!(
                 f,

@@ -11,8 +11,8 @@ use tracing::warn;
 
 use crate::tasks::Tasks;
 
-/// The maximum number of open connections of one listener: as many clients as the leader takes. Other servers are few.
-pub const MAX_CONNECTIONS: usize = 22_000;
+/// The maximum number of open connections of a listener that holds no nodes.
+const MAX_CONNECTIONS: usize = 22_000;
 /// The pause after a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -24,7 +24,19 @@ pub async fn accept_each<F>(
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    accept_up_to(MAX_CONNECTIONS, listener, tasks, serve).await;
+}
+
+/// Like [`accept_each`], with at most `max_connections` open at a time.
+pub async fn accept_up_to<F>(
+    max_connections: usize,
+    listener: TcpListener,
+    tasks: &Tasks,
+    serve: impl Fn(TcpStream, SocketAddr) -> F + Send,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let permits = Arc::new(Semaphore::new(max_connections));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         match listener.accept().await {
@@ -36,7 +48,7 @@ pub async fn accept_each<F>(
                 });
             }
             Err(error) => {
-                warn!(%error, "accepting a connection failed");
+                warn!(%error, "accepting a connection failed; check the limit of open files");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::Args;
 use meetpoint_proto::seed::Host;
-use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr};
+use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr, SeedName};
 use meetpoint_turn::Cidr;
 
 use super::{LimitArgs, MAX_STUN_THREADS, PublicAddr, QuotaArgs, StreamAddr};
@@ -26,6 +26,9 @@ pub struct ServeArgs {
     /// part. The server listens at PORT, unless --http or --trusted-proxy is given.
     #[arg(long = "public", env = "MEETPOINT_PUBLIC", value_name = "ADDRESS")]
     pub public_addr: Option<PublicAddr>,
+    /// Region of this server, such as eu-west. A WebRTC client gets the relays of the region that its backend names.
+    #[arg(long, env = "MEETPOINT_REGION", value_name = "NAME", value_parser = region)]
+    pub region: Option<String>,
     /// Directory of the registry, the server's keys and its tokens. Created with mode 0700.
     #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-data")]
     pub data: PathBuf,
@@ -413,6 +416,11 @@ fn control_addr(text: &str) -> Result<SeedAddr, String> {
     format!("home@{text}")
         .parse()
         .map_err(|_| "expected HOST:PORT, for example seed.example.org:8080".to_owned())
+}
+
+/// Regions have the syntax of names.
+fn region(text: &str) -> Result<String, String> {
+    text.parse::<SeedName>().map(|_| text.to_owned()).map_err(|error| error.to_string())
 }
 
 fn other_server(text: &str) -> Result<String, String> {

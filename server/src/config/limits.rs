@@ -12,6 +12,10 @@ use crate::limits::{Block, Policy, Quota};
 
 /// The most networks of `--trusted-proxy`. Each forwarded address is compared with all of them.
 const MAX_TRUSTED_PROXIES: usize = 64;
+/// The highest value of `--max-nodes`.
+const MAX_NODES: usize = 10_000_000;
+/// HTTP connections beside those of nodes, so that the operator gets through while all nodes reconnect.
+const SPARE_CONNECTIONS: usize = 2_000;
 /// Time for the head of a connection's first request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -20,6 +24,10 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Limits")]
 pub struct LimitArgs {
+    /// Most nodes connected to the service, at all its servers together; give each server the same value. It reserves no memory. One
+    /// server also needs an open file for each of its nodes.
+    #[arg(long, env = "MEETPOINT_MAX_NODES", value_name = "N", default_value = "100000", value_parser = node_count)]
+    pub max_nodes: usize,
     /// REST requests per window. One with a wrong token counts against its source address. /healthz and
     /// /readyz are not counted.
     #[arg(long, env = "MEETPOINT_LIMIT_REST", value_name = "N/TIME", default_value = "1200/60s")]
@@ -71,6 +79,10 @@ pub struct LimitArgs {
 /// Rate limits, validated.
 #[derive(Debug, Clone)]
 pub struct AccessLimits {
+    /// Connected nodes of the whole service.
+    pub max_nodes: usize,
+    /// Open HTTP connections of all sources.
+    pub max_connections: usize,
     /// REST requests, by principal, else by source.
     pub rest: Policy,
     /// Failed joins, by source.
@@ -101,6 +113,8 @@ impl LimitArgs {
         }
         let policy = |quota, block| Policy { quota, block };
         Ok(AccessLimits {
+            max_nodes: self.max_nodes,
+            max_connections: self.max_nodes + SPARE_CONNECTIONS,
             rest: policy(self.limit_rest, self.limit_rest_block),
             join_failures: policy(self.limit_join_failures, self.limit_join_failures_block),
             introductions: policy(self.limit_introductions, self.limit_introductions_block),
@@ -111,4 +125,9 @@ impl LimitArgs {
             trusted_proxies: self.trusted_proxies,
         })
     }
+}
+
+fn node_count(text: &str) -> Result<usize, String> {
+    let count = text.parse().ok().filter(|count| (1..=MAX_NODES).contains(count));
+    count.ok_or_else(|| format!("expected a whole number from 1 to {MAX_NODES}"))
 }

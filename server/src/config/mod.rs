@@ -49,6 +49,8 @@ pub use streams::{StreamAddr, StreamAddrs};
 
 /// The shortest secret of several servers. A shorter one can be guessed.
 const MIN_SECRET_CHARS: usize = 16;
+/// The introduced pairs that the relay remembers for each node of `--max-nodes`.
+const PAIRS_PER_NODE: usize = 3;
 /// RFC 5780 has a primary and an alternate address.
 const MAX_STUN_PER_FAMILY: usize = 2;
 /// Every node receives the list of its cluster's seeds, so it stays short.
@@ -83,7 +85,12 @@ impl ServeArgs {
             (Some(cert), Some(key)) => Some(TlsFiles { cert, key }),
             _ => None,
         };
+        let max_nodes = self.limits.max_nodes;
+        let mut stun_limits = self.quotas.limits();
+        stun_limits.relay.introductions = stun_limits.relay.introductions.max(PAIRS_PER_NODE * max_nodes);
         Ok(ServeConfig {
+            max_nodes,
+            region: self.region,
             http,
             listens_by_default,
             metrics,
@@ -97,7 +104,7 @@ impl ServeArgs {
             relay,
             #[cfg(feature = "publish")]
             public: self.public.settings(),
-            stun_limits: self.quotas.limits(),
+            stun_limits,
             access_limits: self.limits.validate()?,
             cluster_network_type: self.cluster.cluster_network_type,
             seeds: self.cluster.seeds,
@@ -120,7 +127,7 @@ impl ServeArgs {
             logs_quota: self.logs_quota,
             limits: meetpoint_broker::Limits {
                 members_per_source: self.access.nodes_per_source.get() as usize,
-                ..Default::default()
+                ..meetpoint_broker::Limits::for_nodes(max_nodes)
             },
             #[cfg(feature = "notify")]
             notify: self.notify.validate()?,

@@ -65,6 +65,7 @@ impl QuotaArgs {
                 allocations_per_user: self.relay_allocations_per_user.get(),
                 allocations_per_source: self.relay_allocations_per_source.get(),
                 allocations: self.relay_allocations.get(),
+                introductions: defaults.relay.introductions,
                 permissions: self.relay_peers.get(),
                 channels: self.relay_peers.get(),
                 permissions_total: self.relay_allocations.get().saturating_mul(8),

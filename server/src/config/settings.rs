@@ -15,6 +15,10 @@ use super::{AccessLimits, ConfigError, ForeignCluster, PortRange, Secret, Stream
 /// A valid configuration.
 #[derive(Debug, Clone)]
 pub struct ServeConfig {
+    /// The most connected nodes of the service. The bounds that follow from it are in the other fields.
+    pub max_nodes: usize,
+    /// The region of this server, if given.
+    pub region: Option<String>,
     /// The control and REST address.
     pub http: SocketAddr,
     /// The listeners for which no flag names an address; they use all addresses of the machine.

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use super::App;
 use super::problem::Problem;
 use crate::clock::{UnixMs, millis};
-use crate::warning::Warning;
+use crate::warning::{CapacityWarning, Warning};
 
 /// The server's state.
 #[derive(Serialize, ToSchema)]
@@ -97,7 +97,10 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
     }
     let effective = app.service.cache().effective_here();
     let mut warnings = warnings(&app, effective);
-    let udp_proxy = app.broker.query(meetpoint_broker::Broker::udp_proxy).await?;
+    let (udp_proxy, nodes) =
+        app.broker.query(|broker| (broker.udp_proxy(), broker.member_count())).await?;
+    let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
+    warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
     warnings.extend(udp_proxy.map(|ip| StatusWarning::from(&Warning::UdpProxy(ip))));
     Ok(Json(Status {
         version: env!("CARGO_PKG_VERSION"),

@@ -96,6 +96,8 @@ pub struct RelayLimits {
     pub allocations_per_source: u32,
     /// All allocations. Each takes 2 KB and a socket, so the default suits a small machine.
     pub allocations: u32,
+    /// Introduced pairs of nodes, some 200 bytes each. Beyond them the oldest are dropped, and such nodes are introduced again when they ask.
+    pub introductions: usize,
     /// Permissions of one allocation.
     pub permissions: u16,
     /// All permissions. Most clients have one or two, so the default is eight for each possible allocation: 3 MB.
@@ -127,6 +129,7 @@ impl Default for RelayLimits {
             allocations_per_user: 1024,
             allocations_per_source: 512,
             allocations: 8192,
+            introductions: 65_536,
             permissions: 128,
             permissions_total: 65_536,
             channels: 128,

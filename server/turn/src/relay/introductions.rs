@@ -15,10 +15,6 @@ use meetpoint_proto::PresenceId;
 
 use crate::holder::Holder;
 
-/// The most introductions stored, some 200 bytes each: three for each of the 20,000 nodes that a server can have. When there are
-/// more, the oldest are dropped, and such nodes are introduced again when they ask.
-pub(crate) const MAX_INTRODUCTIONS: usize = 1 << 16;
-
 /// All introductions.
 #[derive(Debug, Default)]
 pub(crate) struct Introductions {
@@ -34,10 +30,17 @@ impl Introductions {
     }
 
     /// Introduces two nodes until then. This replaces an earlier introduction, even if it would have been valid longer.
-    pub(crate) fn introduce(&mut self, now: Instant, a: PresenceId, b: PresenceId, until: Instant) {
+    pub(crate) fn introduce(
+        &mut self,
+        now: Instant,
+        a: PresenceId,
+        b: PresenceId,
+        until: Instant,
+        max_pairs: usize,
+    ) {
         self.forget(a, b);
         while let Some((end, first, second)) = self.ends.first().copied() {
-            if end > now && self.ends.len() < MAX_INTRODUCTIONS {
+            if end > now && self.ends.len() < max_pairs {
                 break;
             }
             self.forget(first, second);
