@@ -5,12 +5,12 @@
 //! 127/8, and a key of its own; a join is one that the server has stored durably before it answered. UDP has no part in it: the
 //! cluster is effectively PRIVATE.
 
+mod crowd;
 mod disk;
 mod import;
 mod node;
 mod stats;
 
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use clap::Args;
 use meetpoint_proto::Code;
 use meetpoint_tests::binary;
 use tempfile::TempDir;
-use tokio::task::JoinSet;
 
+use self::crowd::{Crowd, Phase, Plan};
 use self::disk::Disk;
 use self::import::Import;
-use self::node::{Node, Server};
+use self::node::{CALLER, PROBE_INTERVAL, PROBER, count_at};
 use self::stats::JoinStats;
 use super::histogram::Histogram;
 use super::meter::{Meter, machine};
@@ -33,10 +33,8 @@ use super::table::list;
 use super::workload::{Figure, figure};
 use super::{BenchError, followers};
 
-/// Timeout for servers to start or stop, and for all nodes to be there. With a registry of this size that takes less than a tenth of it.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The address of the first node; the others follow. A server limits the unauthenticated connections from one address.
-const FIRST_SOURCE: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
+/// Timeout for each phase, beyond the time of its schedule. A quantile that was not reached is shown as this time.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time between two looks whether all are there.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -61,6 +59,18 @@ pub struct JoinsArgs {
     /// Other servers that have the same registry.
     #[arg(long, default_value_t = 0, value_name = "SERVERS")]
     pub followers: usize,
+    /// Connect nodes to the followers alone, so that the leader's figures are those for nodes at other servers.
+    #[arg(long, requires = "followers")]
+    pub spare_leader: bool,
+    /// Load processes. There are more if the limit of open files requires it.
+    #[arg(long, default_value_t = 1)]
+    pub processes: u32,
+    /// Run as one of the further load processes.
+    #[arg(long, hide = true)]
+    pub load_process: bool,
+    /// Seconds between the last join and --hold, in which the allocator returns the memory of the joins.
+    #[arg(long, default_value_t = 0, value_name = "SECONDS")]
+    pub settle: u64,
     /// Import into a log at full rate during the first joins.
     #[arg(long)]
     pub import: bool,
@@ -82,8 +92,12 @@ pub fn run(args: &JoinsArgs) -> Result<(), BenchError> {
         return Err(BenchError::Unexpected("--rate and --nodes are more than 0".to_owned()));
     }
     super::run::prepare()?;
-    println!("{}", machine());
     let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+    if args.load_process {
+        let _context = runtime.enter();
+        return crowd::run_share();
+    }
+    println!("{}", machine());
     runtime.block_on(measure(args))
 }
 
@@ -91,40 +105,23 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     let hold = Duration::try_from_secs_f64(args.hold)
         .map_err(|error| BenchError::Unexpected(format!("--hold {}: {error}", args.hold)))?;
     let mut host = Host::start(args)?;
-    let all = std::iter::once(&host.server).chain(&host.followers).map(|server| server.http).collect();
-    if args.passes {
-        host.server.add_issuer();
-    }
-    let token = (!args.passes).then(|| host.server.join_token());
-    let server = Arc::new(Server::new(all, token.as_deref(), args.tls)?);
     let stats = Arc::new(JoinStats::default());
-    // The nodes end when the set is dropped.
-    let mut nodes = JoinSet::new();
+    let mut crowd = gather(&host, args, &stats).await?;
 
-    let before = host.meter.resident_bytes()?;
-    let (cpu, cpu_of_all) = (host.meter.cpu()?, host.cpu_of_all()?);
-    // Ten thousand keys take a good part of a second: they are made before the first node is due.
-    let starting: Vec<Node> = (0..args.nodes)
-        .map(|number| {
-            let source = Ipv4Addr::from_bits(FIRST_SOURCE.to_bits() + number);
-            Node::new(number, args.nodes, source, Arc::clone(&server))
-        })
-        .collect();
-    let calls = starting.iter().filter(|node| node.is_caller()).count();
+    let before = host.usage()?;
     let import = if args.import { Some(Import::start(&host.server).await) } else { None };
     let disk = Disk::watch(host.data.path());
     let begun = Instant::now();
-    for (number, node) in (0..).zip(starting) {
-        let due = begun + Duration::from_secs_f64(f64::from(number) / args.rate);
-        nodes.spawn(node.run(due, Arc::clone(&stats)));
-    }
-    all_present(&stats, args.nodes, begun + START_TIMEOUT).await?;
+    crowd.begin(Phase::Joins)?;
+    let schedule = Duration::from_secs_f64(f64::from(args.nodes) / args.rate);
+    all_present(&stats, args.nodes, begun + schedule + START_TIMEOUT).await?;
     let elapsed = begun.elapsed();
     let (joined, syncs) = (stats.take(), disk.seen()?);
-    let cost = host.meter.cpu()? - cpu;
+    let after = host.usage()?;
+    let cost = after.cpu - before.cpu;
     let mut figures = joins(&joined, &syncs, elapsed, cost, args);
     if args.followers > 0 {
-        let cost = (host.cpu_of_all()? - cpu_of_all).as_secs_f64() * 1e6;
+        let cost = (after.cpu_of_all - before.cpu_of_all).as_secs_f64() * 1e6;
         figures.push(figure("CPU us each, all servers", cost / f64::from(args.nodes), 0));
     }
     if let Some(import) = import {
@@ -132,13 +129,16 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     }
     print_figures("first joins", &figures);
 
-    let cpu = host.meter.cpu()?;
+    tokio::time::sleep(Duration::from_secs(args.settle)).await;
+    let settled = host.usage()?;
     tokio::time::sleep(hold).await;
-    let idle = (host.meter.cpu()? - cpu).as_secs_f64() / hold.as_secs_f64();
-    print_figures("held", &held(before, host.meter.resident_bytes()?, idle, args));
+    let mut figures = held(&before, &settled, &host.usage()?, args);
+    figures.push(figure("connections lost meanwhile", stats.take().lost as f64, 0));
+    print_figures("held", &figures);
+    print_figures("introductions", &introductions(&mut crowd, &stats, args.nodes).await?);
 
     if args.followers > 0 {
-        return killed(host, &server, &stats, args.nodes, calls).await;
+        return killed(host, &mut crowd, &stats, args.nodes).await;
     }
     let told = Instant::now();
     host.restart(args)?;
@@ -150,22 +150,58 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     Ok(())
 }
 
+/// Starts the load processes, and waits until all have made their nodes.
+async fn gather(host: &Host, args: &JoinsArgs, stats: &Arc<JoinStats>) -> Result<Crowd, BenchError> {
+    let all = std::iter::once(&host.server).chain(&host.followers);
+    let servers: Vec<_> = all.skip(usize::from(args.spare_leader)).map(|server| server.http).collect();
+    let needed = crowd::processes_for(args.nodes)?;
+    if servers.len() < needed as usize {
+        let detail = format!(
+            "the limit of open files requires {needed} servers that hold nodes; raise it, or --followers"
+        );
+        return Err(BenchError::Unexpected(detail));
+    }
+    if args.passes {
+        host.server.add_issuer();
+    }
+    let token = (!args.passes).then(|| host.server.join_token());
+    let plan = Plan { servers, token, tls: args.tls, nodes: args.nodes, rate: args.rate };
+    let processes = needed.max(args.processes);
+    let crowd = Crowd::start(&plan, processes, stats)?;
+    let is_ready = || stats.with(|seen| seen.ready_processes == processes);
+    if !wait_for(is_ready, Instant::now() + START_TIMEOUT).await {
+        return Err(BenchError::Unexpected("a load process did not start".to_owned()));
+    }
+    Ok(crowd)
+}
+
+/// Some nodes ask for an introduction, one after the other, while all are connected.
+async fn introductions(crowd: &mut Crowd, stats: &JoinStats, nodes: u32) -> Result<Vec<Figure>, BenchError> {
+    let requests = count_at(PROBER, nodes);
+    crowd.begin(Phase::Introductions)?;
+    let is_done = || stats.with(|seen| seen.probes.total() >= u64::from(requests));
+    wait_for(is_done, Instant::now() + PROBE_INTERVAL * requests + START_TIMEOUT).await;
+    let answered = stats.take().probes;
+    let missing = u64::from(requests).saturating_sub(answered.total());
+    let millis = |share| answered.quantile(share, missing).unwrap_or(START_TIMEOUT).as_secs_f64() * 1e3;
+    Ok(vec![
+        figure("requests/s", 1.0 / PROBE_INTERVAL.as_secs_f64(), 0),
+        figure("requests answered", answered.total() as f64, 0),
+        figure("requests failed", missing as f64, 0),
+        figure("p50 ms", millis(0.5), 1),
+        figure("p99 ms", millis(0.99), 1),
+    ])
+}
+
 /// The leading server is killed, and the nodes come back to the others. Each is away until the next leader has taken it, also if its
-/// connection stays open. `calls` of the nodes connect to a peer at that moment.
-async fn killed(
-    mut host: Host,
-    server: &Server,
-    stats: &JoinStats,
-    nodes: u32,
-    calls: usize,
-) -> Result<(), BenchError> {
+/// connection stays open. Some of the nodes connect to a peer at that moment.
+async fn killed(mut host: Host, crowd: &mut Crowd, stats: &JoinStats, nodes: u32) -> Result<(), BenchError> {
+    let calls = count_at(CALLER, nodes) as usize;
     stats.take();
     let begun = Instant::now();
     host.server.process.kill()?;
-    server.killed.cancel();
-    while !stats.has(nodes as usize, calls) && begun.elapsed() < START_TIMEOUT {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    crowd.begin(Phase::LeaderKilled)?;
+    wait_for(|| stats.has(nodes as usize, calls), begun + START_TIMEOUT).await;
     all_present(stats, nodes, begun + START_TIMEOUT).await?;
     let (all_back, seen) = (begun.elapsed(), stats.take());
     let seconds = |times: &[Instant], share| {
@@ -182,6 +218,7 @@ async fn killed(
         figure("away p50 s", seconds(&seen.returns, 0.5), 2),
         figure("away p99 s", seconds(&seen.returns, 0.99), 2),
         figure("all back after s", all_back.as_secs_f64(), 2),
+        figure("not back", (nodes as usize).saturating_sub(seen.returns.len()) as f64, 0),
         figure("connections kept", seen.resumed as f64, 0),
         figure(
             "refused as too many",
@@ -221,13 +258,23 @@ fn joins(
     ]
 }
 
-fn held(before: u64, now: u64, idle: f64, args: &JoinsArgs) -> Vec<Figure> {
-    vec![
+/// The figures of idle nodes, from the usage before the joins, and at the start and the end of `--hold`.
+fn held(empty: &Usage, start: &Usage, end: &Usage, args: &JoinsArgs) -> Vec<Figure> {
+    let growth = |from: u64, to: u64| to.saturating_sub(from) as f64 / f64::from(args.nodes);
+    let percent = |cpu: Duration| 100.0 * cpu.as_secs_f64() / args.hold;
+    let mut figures = vec![
         figure("connections", f64::from(args.nodes), 0),
-        figure("server resident MB", now as f64 / 1e6, 1),
-        figure("growth each, bytes", now.saturating_sub(before) as f64 / f64::from(args.nodes), 0),
-        figure("server CPU %", 100.0 * idle, 1),
-    ]
+        figure("server resident MB", end.resident as f64 / 1e6, 1),
+        figure("growth each, bytes", growth(empty.resident, end.resident), 0),
+        figure("server CPU %", percent(end.cpu - start.cpu), 1),
+    ];
+    if args.followers > 0 {
+        figures.extend([
+            figure("growth each, all servers", growth(empty.resident_of_all, end.resident_of_all), 0),
+            figure("CPU %, all servers", percent(end.cpu_of_all - start.cpu_of_all), 1),
+        ]);
+    }
+    figures
 }
 
 fn restarted(told: Instant, up: Instant, back: Instant, cost: Duration, args: &JoinsArgs) -> Vec<Figure> {
@@ -240,15 +287,33 @@ fn restarted(told: Instant, up: Instant, back: Instant, cost: Duration, args: &J
 
 /// Waits until `nodes` nodes are members.
 async fn all_present(stats: &JoinStats, nodes: u32, until: Instant) -> Result<(), BenchError> {
-    while stats.present() < nodes as usize {
+    if wait_for(|| stats.present() >= nodes as usize, until).await {
+        return Ok(());
+    }
+    let refused = stats.take().refused;
+    Err(BenchError::Unexpected(format!(
+        "{} of {nodes} nodes are there; refused: {refused:?}",
+        stats.present()
+    )))
+}
+
+/// Waits for a condition. False if it does not hold in time.
+async fn wait_for(holds: impl Fn() -> bool, until: Instant) -> bool {
+    while !holds() {
         if Instant::now() > until {
-            let (present, refused) = (stats.present(), stats.take().refused);
-            let detail = format!("{present} of {nodes} nodes are there; refused: {refused:?}");
-            return Err(BenchError::Unexpected(detail));
+            return false;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ok(())
+    true
+}
+
+/// CPU time and resident bytes, of the first server and of all together.
+struct Usage {
+    cpu: Duration,
+    resident: u64,
+    cpu_of_all: Duration,
+    resident_of_all: u64,
 }
 
 /// The server and its data.
@@ -271,10 +336,16 @@ impl Host {
         Ok(Self { meter: Meter::new(server.process.id())?, server, followers, data })
     }
 
-    /// The CPU time that this server and the others have used.
-    fn cpu_of_all(&self) -> Result<Duration, BenchError> {
-        let others = self.followers.iter().map(|server| Meter::new(server.process.id())?.cpu());
-        Ok(self.meter.cpu()? + others.sum::<Result<Duration, _>>()?)
+    fn usage(&self) -> Result<Usage, BenchError> {
+        let cpu = self.meter.cpu()?;
+        let resident = self.meter.resident_bytes()?;
+        let mut usage = Usage { cpu, resident, cpu_of_all: cpu, resident_of_all: resident };
+        for follower in &self.followers {
+            let meter = Meter::new(follower.process.id())?;
+            usage.cpu_of_all += meter.cpu()?;
+            usage.resident_of_all += meter.resident_bytes()?;
+        }
+        Ok(usage)
     }
 
     /// Restarts the server at the same address, with the same data.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ed25519_dalek::SigningKey;
 use futures_util::{SinkExt as _, StreamExt as _};
 use meetpoint_agent::{Agent, BackoffConfig, Config, Event, Input, Interface, Output, ServerRank};
-use meetpoint_proto::wire::{CONTROL_PATH, Pass, ServerMessage, decode_server, encode};
+use meetpoint_proto::wire::{CONTROL_PATH, ClientMessage, Pass, ServerMessage, decode_server, encode};
 use meetpoint_proto::{JoinToken, NodeId};
 use meetpoint_server::unverified_connector;
 use meetpoint_tests::passes;
@@ -20,7 +20,7 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tokio_util::sync::CancellationToken;
 
-use super::stats::JoinStats;
+use super::stats::{Report, Reporter};
 use crate::BenchError;
 
 /// Ten thousand nodes must not take the memory that the server's are measured in.
@@ -28,7 +28,13 @@ const BUFFER_BYTES: usize = 4 * 1024;
 
 /// One node in so many connects to the next one when the leader is killed.
 const NODES_PER_CALLER: u32 = 20;
-/// The port that these two name as their candidate. Nothing is sent to it.
+/// The place of the caller in each such group.
+pub(super) const CALLER: u32 = 0;
+/// The place of the node that asks for an introduction to the next one while all are connected.
+pub(super) const PROBER: u32 = 2;
+/// The time between the requests of two probers.
+pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(5);
+/// The port that these nodes and their peers name as their candidate. Nothing is sent to it.
 const CANDIDATE_PORT: u16 = 4000;
 /// As long as the certificate of a node with a token, so that neither is renewed during a run.
 const PASS_LIFETIME: Duration = Duration::from_secs(86_400);
@@ -40,6 +46,8 @@ pub(super) struct Server {
     /// Without a token, nodes join by passes.
     token: Option<JoinToken>,
     tls: Option<TlsConnector>,
+    /// Cancelled when the probers are to begin.
+    pub(super) probing: CancellationToken,
     /// Cancelled when the leader has been killed.
     pub(super) killed: CancellationToken,
 }
@@ -50,7 +58,7 @@ impl Server {
         let token = token.map(str::parse::<JoinToken>).transpose();
         let token = token.map_err(|error| BenchError::Unexpected(format!("the join token: {error}")))?;
         let tls = tls.then(unverified_connector).transpose().map_err(BenchError::io("TLS"))?;
-        Ok(Self { http, token, tls, killed: CancellationToken::new() })
+        Ok(Self { http, token, tls, probing: CancellationToken::new(), killed: CancellationToken::new() })
     }
 
     async fn connect(&self, source: Ipv4Addr, http: SocketAddr) -> Option<(Socket, SocketAddr)> {
@@ -90,6 +98,19 @@ pub(super) struct Node {
     socket: Option<Socket>,
     is_member: bool,
     call: Call,
+    probe: Probe,
+    number: u32,
+}
+
+/// A node's part in the introductions while all are connected. They bypass the agents, whose checks would fail and be repeated.
+#[derive(Clone, Copy)]
+enum Probe {
+    None,
+    Peer,
+    Planned,
+    Due(Instant),
+    /// The request that was due at this time is open.
+    Sent(Instant),
 }
 
 /// A node's connect to a peer when the leader is killed.
@@ -105,6 +126,8 @@ enum Next {
     Frame(Option<Message>),
     Alarm,
     LeaderKilled,
+    Probing,
+    ProbeDue(Instant),
 }
 
 impl Node {
@@ -119,39 +142,51 @@ impl Node {
         seed[31] = 2;
         let ranks = vec![ServerRank::default(); server.http.len()];
         let agent = Agent::with_servers(config, ranks, seed);
-        let mut node = Self { agent, source, server, socket: None, is_member: false, call: Call::None };
+        let place = number % NODES_PER_CALLER;
+        let probe = match place {
+            PROBER if number + 1 < count => Probe::Planned,
+            _ if place == PROBER + 1 => Probe::Peer,
+            _ => Probe::None,
+        };
+        let mut node =
+            Self { agent, source, server, socket: None, is_member: false, call: Call::None, probe, number };
         if pass.is_some() {
             node.feed(Input::Pass(pass));
         }
-        if number % NODES_PER_CALLER <= 1 {
+        if place <= PROBER + 1 {
             let list = vec![Interface { ip: source.into(), prefix_len: 8 }];
             node.feed(Input::Interfaces { list, port_v4: Some(CANDIDATE_PORT), port_v6: None });
         }
-        if number.is_multiple_of(NODES_PER_CALLER) && number + 1 < count {
+        if place == CALLER && number + 1 < count {
             node.call = Call::Planned(name(number + 1));
         }
         node
     }
 
-    /// Whether the node connects to a peer when the leader is killed.
-    pub(super) const fn is_caller(&self) -> bool {
-        matches!(self.call, Call::Planned(_))
-    }
-
     /// Joins when it is due, and stays until it is dropped or refused for good.
-    pub(super) async fn run(mut self, due: Instant, stats: Arc<JoinStats>) {
+    pub(super) async fn run(mut self, due: Instant, reporter: Reporter) {
         tokio::time::sleep_until(due.into()).await;
         self.agent.handle_timeout(Instant::now());
         let mut first = Some(due);
-        while self.perform(&stats, &mut first).await {
+        while self.perform(&reporter, &mut first).await {
             match self.next().await {
                 Next::Frame(Some(Message::Text(text))) => match decode_server(&text) {
-                    Ok(message) => self.take(message, &stats),
+                    Ok(message) => self.take(message, &reporter),
                     Err(_) => self.close(),
                 },
                 Next::Frame(Some(Message::Close(_)) | None) => self.close(),
                 Next::Frame(Some(_)) => {}
                 Next::Alarm => self.agent.handle_timeout(Instant::now()),
+                Next::Probing => {
+                    self.probe =
+                        Probe::Due(Instant::now() + PROBE_INTERVAL * (self.number / NODES_PER_CALLER));
+                }
+                Next::ProbeDue(at) => {
+                    self.probe = Probe::Sent(at);
+                    let peer = name(self.number + 1);
+                    self.send(&ClientMessage::Connect { request: 1, peer, wait: false, traceparent: None })
+                        .await;
+                }
                 Next::LeaderKilled => {
                     if let Call::Planned(peer) = std::mem::replace(&mut self.call, Call::Made) {
                         self.feed(Input::Connect { request: 1, peer, wait: false });
@@ -161,11 +196,21 @@ impl Node {
         }
     }
 
-    fn take(&mut self, message: ServerMessage, stats: &JoinStats) {
+    fn take(&mut self, message: ServerMessage, reporter: &Reporter) {
+        match (self.probe, &message) {
+            (Probe::Sent(due), ServerMessage::Introduction(_)) => {
+                return reporter.send(Report::Probed(due.elapsed()));
+            }
+            (Probe::Peer, ServerMessage::Introduction(_)) => return,
+            _ => {}
+        }
         match (&self.call, &message) {
-            (Call::Made, ServerMessage::Welcome(_) | ServerMessage::Resumed(_)) => stats.caller_served(),
+            (Call::Made, ServerMessage::Welcome(_) | ServerMessage::Resumed(_)) => {
+                reporter.send(Report::CallerServed);
+            }
             (Call::Made, ServerMessage::Introduction(_) | ServerMessage::ConnectFailed { .. }) => {
-                stats.call_answered(matches!(message, ServerMessage::Introduction(_)));
+                let is_introduced = matches!(message, ServerMessage::Introduction(_));
+                reporter.send(Report::CallAnswered { is_introduced });
                 self.call = Call::None;
             }
             _ => {}
@@ -174,36 +219,29 @@ impl Node {
     }
 
     /// Carries out the agent's outputs; false when the agent has ended.
-    async fn perform(&mut self, stats: &JoinStats, first: &mut Option<Instant>) -> bool {
+    async fn perform(&mut self, reporter: &Reporter, first: &mut Option<Instant>) -> bool {
         while let Some(output) = self.agent.poll_output() {
             match output {
-                Output::OpenControl { server } => self.open(server).await,
+                Output::OpenControl { server } => Box::pin(self.open(server)).await,
                 Output::CloseControl => self.socket = None,
-                Output::SendControl(message) => {
-                    let sent = match &mut self.socket {
-                        Some(socket) => socket.send(Message::text(encode(&message))).await.is_ok(),
-                        None => true,
-                    };
-                    if !sent {
-                        self.close();
-                    }
-                }
+                Output::SendControl(message) => self.send(&message).await,
                 Output::Event(Event::Joined { .. }) => {
-                    let was_member = std::mem::replace(&mut self.is_member, true);
-                    stats.joined(first.take().map(|due| due.elapsed()), was_member);
+                    let is_resumed = std::mem::replace(&mut self.is_member, true);
+                    let first_after = first.take().map(|due| due.elapsed());
+                    reporter.send(Report::Joined { first_after, is_resumed });
                 }
                 Output::Event(Event::Disconnected { refusal, .. }) => {
-                    stats.refused(refusal.as_ref());
+                    reporter.send(Report::from_refusal(refusal.as_ref()));
                     if std::mem::take(&mut self.is_member) {
-                        stats.left();
+                        reporter.send(Report::Left);
                     }
                 }
                 Output::Ended(ended) => {
                     if let meetpoint_agent::Ended::Rejected(refusal) = ended {
-                        stats.refused(Some(&refusal));
+                        reporter.send(Report::from_refusal(Some(&refusal)));
                     }
                     if self.is_member {
-                        stats.left();
+                        reporter.send(Report::Left);
                     }
                     return false;
                 }
@@ -214,14 +252,16 @@ impl Node {
         true
     }
 
+    async fn send(&mut self, message: &ClientMessage) {
+        let Some(socket) = &mut self.socket else { return };
+        if socket.send(Message::text(encode(message))).await.is_err() {
+            self.close();
+        }
+    }
+
     async fn next(&mut self) -> Next {
         let due = self.agent.poll_timeout();
-        let alarm = async {
-            match due {
-                Some(at) => tokio::time::sleep_until(at.into()).await,
-                None => std::future::pending().await,
-            }
-        };
+        let probe_due = if let Probe::Due(at) = self.probe { Some(at) } else { None };
         let frame = async {
             match &mut self.socket {
                 Some(socket) => socket.next().await.and_then(Result::ok),
@@ -230,7 +270,9 @@ impl Node {
         };
         tokio::select! {
             frame = frame => Next::Frame(frame),
-            () = alarm => Next::Alarm,
+            _ = alarm(due) => Next::Alarm,
+            at = alarm(probe_due) => Next::ProbeDue(at),
+            () = self.server.probing.cancelled(), if matches!(self.probe, Probe::Planned) => Next::Probing,
             () = self.server.killed.cancelled(), if matches!(self.call, Call::Planned(_)) => Next::LeaderKilled,
         }
     }
@@ -254,6 +296,18 @@ impl Node {
     fn feed(&mut self, input: Input<'_>) {
         self.agent.handle(Instant::now(), input);
     }
+}
+
+/// Waits until this time, and returns it. Without one it waits for ever.
+async fn alarm(due: Option<Instant>) -> Instant {
+    let Some(at) = due else { return std::future::pending().await };
+    tokio::time::sleep_until(at.into()).await;
+    at
+}
+
+/// The number of nodes at this place of their groups that have a next node.
+pub(super) const fn count_at(place: u32, nodes: u32) -> u32 {
+    nodes.saturating_sub(place + 1).div_ceil(NODES_PER_CALLER)
 }
 
 fn name(number: u32) -> String {

@@ -1,0 +1,16 @@
+//! `joins` over several load processes and servers.
+
+use std::process::Command;
+
+use meetpoint_tests::binary;
+
+#[test]
+fn nodes_of_all_processes_are_counted() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_meetpoint-bench"));
+    command.args("joins --tls --nodes 40 --hold 0.1 --processes 3 --followers 2 --spare-leader".split(' '));
+    let output = command.arg("--meetpoint").arg(binary::meetpoint()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    let answered = text.lines().find(|line| line.contains("requests answered")).unwrap();
+    assert!(answered.split_whitespace().any(|word| word == "2"), "{text}");
+}
