@@ -1,9 +1,12 @@
 //! Flags of `meetpoint seeds` and `meetpoint seed`.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 use meetpoint_proto::{NetworkType, SeedAddr, SeedName};
 use meetpoint_server::SeedArgs;
 
+use super::duration;
 use super::operator::ClusterArgs;
 
 /// `meetpoint seed`.
@@ -51,9 +54,20 @@ pub(crate) struct SeedChangeArgs {
     pub(crate) dry_run: bool,
 }
 
+/// The flags about a seed's relay.
+#[derive(Debug, Args)]
+pub(crate) struct PlacementArgs {
+    /// Region of the seed, by which a backend can ask for relays; `-` removes it. Default: unchanged.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) region: Option<String>,
+    /// Number of allocations at which the seed is full; 0 leaves only its own limit. Default: unchanged.
+    #[arg(long, value_name = "N")]
+    pub(crate) capacity: Option<u32>,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum SeedsCommand {
-    /// List the seeds and the results of their verification.
+    /// List the seeds, the results of their verification, and the state of their relays.
     List {
         #[command(flatten)]
         at: ClusterArgs,
@@ -69,6 +83,8 @@ pub(crate) enum SeedsCommand {
         /// that it presents at its first verification.
         #[arg(long, value_name = "KEY")]
         public_key: Option<meetpoint_proto::PublicKey>,
+        #[command(flatten)]
+        placement: PlacementArgs,
         /// Name and address of the seed.
         #[arg(value_name = "NAME@HOST:PORT")]
         seed: SeedAddr,
@@ -77,6 +93,8 @@ pub(crate) enum SeedsCommand {
     Invite {
         #[command(flatten)]
         at: ClusterArgs,
+        #[command(flatten)]
+        placement: PlacementArgs,
         /// Name of the seed, and the address at which the server dials it. Without one, the seed dials a public server.
         #[arg(value_name = "NAME[@HOST:PORT]", value_parser = invited_seed)]
         seed: InvitedSeed,
@@ -85,6 +103,26 @@ pub(crate) enum SeedsCommand {
     Approve {
         #[command(flatten)]
         change: SeedChangeArgs,
+        /// Name of the seed.
+        name: String,
+    },
+    /// Move a seed's nodes to other relays, and send it no new clients.
+    Drain {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Wait until the seed has no allocations.
+        #[arg(long)]
+        wait: bool,
+        /// Fail if the seed is not empty after this time. It goes on draining. Default: no limit.
+        #[arg(long, requires = "wait", value_name = "DURATION", value_parser = duration::parse)]
+        patience: Option<Duration>,
+        /// Name of the seed.
+        name: String,
+    },
+    /// Let a drained seed take nodes and clients again.
+    Undrain {
+        #[command(flatten)]
+        at: ClusterArgs,
         /// Name of the seed.
         name: String,
     },

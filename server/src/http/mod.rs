@@ -61,6 +61,7 @@ mod seeds;
 pub(crate) mod serve;
 mod servers;
 pub(crate) mod signed;
+mod sites;
 pub(crate) mod state;
 pub(crate) mod status;
 pub(crate) mod tls;
@@ -123,6 +124,7 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(clusters::get, clusters::change, clusters::remove))
         .routes(routes!(seeds::list, seeds::register))
         .routes(routes!(seeds::get, seeds::put, seeds::change, seeds::remove))
+        .routes(routes!(seeds::drain::begin, seeds::drain::end))
         .routes(routes!(seed_invitations::create))
         .routes(routes!(nodes::list, nodes::forget))
         .routes(routes!(nodes::get, nodes::rename, nodes::remove))
@@ -159,6 +161,7 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(servers::list))
         .routes(routes!(servers::remove))
         .routes(routes!(servers::restart))
+        .routes(routes!(sites::list))
         .routes(routes!(audit::list))
         .merge(access_api())
         .merge(relay_api())

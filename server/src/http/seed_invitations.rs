@@ -11,7 +11,7 @@ use super::App;
 use super::extract::{Admin, Body, Path};
 use super::invitations::address;
 use super::problem::Problem;
-use super::seeds::{invalid, seed_addr};
+use super::seeds::{invalid, placement, seed_addr};
 use crate::clock::UnixMs;
 use crate::config::DEFAULT_HTTP;
 use crate::invitation::Lines;
@@ -35,6 +35,13 @@ pub(super) struct NewSeedInvitation {
     #[serde(default = "default_port", deserialize_with = "number::required")]
     #[schema(minimum = 1, maximum = 65535, example = 8080)]
     port: u16,
+    /// The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+    #[schema(pattern = "^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$", example = "eu")]
+    region: Option<String>,
+    /// The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+    #[serde(default, deserialize_with = "number::whole")]
+    #[schema(example = 5000)]
+    capacity: Option<u32>,
 }
 
 const fn default_port() -> u16 {
@@ -77,12 +84,12 @@ pub(super) async fn create(
 ) -> Result<(StatusCode, Json<CreatedSeedInvitation>), Problem> {
     let cluster = app.service.cluster(&cluster)?;
     let sites = &app.links.linker.sites;
-    let is_home =
-        |seed: &&SeedRow| seed.approved && seed.is_public && (sites.is_own(seed) || sites.is_here(seed));
+    let is_home = |seed: &&SeedRow| seed.approved && seed.is_public && !sites.is_remote(seed);
     let known = cluster.seed(&body.name).filter(|seed| seed.is_public);
     if known.as_ref().is_some_and(is_home) {
         return Err(invalid("name", &"that seed is this server; choose another name"));
     }
+    let placement = placement(body.region, body.capacity)?;
     let given = body.host.map(|host| seed_addr(&body.name, &host, body.port)).transpose()?;
     let addr = given.or(known.map(|seed| seed.addr.clone()));
     let invitation = SeedInvitation {
@@ -101,7 +108,7 @@ pub(super) async fn create(
             address::find(&app, &cluster, Some(&url), &headers, app.keys.identity.fingerprint()).await?;
         install = Some(Lines::install_seed(server, &text).text());
     }
-    let token = app.service.invite_seed(UnixMs::now(), &actor, &invitation, addr).await?;
+    let token = app.service.invite_seed(UnixMs::now(), &actor, &invitation, addr, placement).await?;
     let created = CreatedSeedInvitation {
         id: token.id.to_string(),
         expires_unix_ms: token.expires_ms,

@@ -1,5 +1,6 @@
 //! REST: a cluster's seeds, and the registration of a server as a seed.
 
+pub(super) mod drain;
 mod effect;
 mod query;
 
@@ -12,7 +13,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::id::TokenId;
 use meetpoint_proto::vouch::Registration;
-use meetpoint_proto::{NetworkType, PublicKey, SeedAddr, SeedOrigin, Signature, number};
+use meetpoint_proto::{NetworkType, PublicKey, SeedAddr, SeedName, SeedOrigin, Signature, number};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -20,8 +21,9 @@ use super::App;
 use super::extract::{Admin, Body, Path, Query, Reader};
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
+use crate::seeds::relays::{DOWN, Relay, state_name};
 use crate::service::{NewSeed, SignedRegistration};
-use crate::store::seeds::SeedRow;
+use crate::store::seeds::{Placement, SeedRow};
 
 use effect::{Baseline, SeedEffect};
 use query::DryRunQuery;
@@ -65,6 +67,18 @@ pub(super) struct SeedView {
     verified_unix_ms: Option<i64>,
     /// When the seed was registered.
     created_unix_ms: i64,
+    /// The region of the seed's relay.
+    region: Option<String>,
+    /// The number of allocations at which the seed is full, if the operator has set one.
+    capacity: Option<u32>,
+    /// Whether the operator has the seed drained.
+    draining: bool,
+    /// The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if the seed is private, is not approved,
+    /// or is a server of this service.
+    #[schema(example = "open")]
+    state: Option<&'static str>,
+    /// The allocations at the seed's relay; `null` if it does not report them.
+    allocations: Option<u64>,
 }
 
 /// All seeds of a cluster.
@@ -105,6 +119,13 @@ pub(super) struct SeedBody {
     public_key: Option<String>,
     /// Whether the operator approves the seed; true if absent.
     approved: Option<bool>,
+    /// The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+    #[schema(pattern = "^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$", example = "eu")]
+    region: Option<String>,
+    /// The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+    #[serde(default, deserialize_with = "number::whole")]
+    #[schema(example = 5000)]
+    capacity: Option<u32>,
 }
 
 /// Changes to a seed.
@@ -146,8 +167,13 @@ pub(super) struct RegistrationBody {
     token_signature: String,
 }
 
-impl From<SeedRow> for SeedView {
-    fn from(row: SeedRow) -> Self {
+impl SeedView {
+    fn new(app: &App, cluster: &str, row: SeedRow) -> Self {
+        let sites = &app.links.linker.sites;
+        let cluster = app.service.cluster(cluster).ok();
+        let relay = cluster.and_then(|cluster| sites.relays.of_seed(&cluster.name, &row));
+        let state = relay.as_ref().map(|relay| state_name(relay.state));
+        let state = state.or_else(|| (row.approved && sites.is_remote(&row)).then_some(DOWN));
         Self {
             name: row.addr.name.to_string(),
             host: row.addr.host.to_string(),
@@ -162,14 +188,19 @@ impl From<SeedRow> for SeedView {
             hint: row.reason.map(meetpoint_proto::Code::hint),
             verified_unix_ms: row.verified_ms,
             created_unix_ms: row.created_ms,
+            region: row.placement.region,
+            capacity: row.placement.capacity,
+            draining: row.is_draining,
+            state,
+            allocations: relay.as_ref().and_then(Relay::allocations),
         }
     }
 }
 
 impl SeedChanged {
-    fn new(row: SeedRow, effect: SeedEffect, dry_run: bool) -> Self {
+    fn new(app: &App, cluster: &str, row: SeedRow, effect: SeedEffect, dry_run: bool) -> Self {
         let warning = (row.origin == SeedOrigin::Flag).then_some(FLAG_SEED_WARNING);
-        Self { seed: row.into(), warning, dry_run, effect }
+        Self { seed: SeedView::new(app, cluster, row), warning, dry_run, effect }
     }
 }
 
@@ -186,7 +217,7 @@ pub(super) async fn list(
     Path(cluster): Path<String>,
 ) -> Result<Json<SeedList>, Problem> {
     let seeds = app.service.seeds(&cluster)?;
-    Ok(Json(SeedList { items: seeds.into_iter().map(SeedView::from).collect() }))
+    Ok(Json(SeedList { items: seeds.into_iter().map(|row| SeedView::new(&app, &cluster, row)).collect() }))
 }
 
 /// Shows a seed.
@@ -202,7 +233,7 @@ pub(super) async fn get(
     State(app): State<App>,
     Path((cluster, name)): Path<(String, String)>,
 ) -> Result<Json<SeedView>, Problem> {
-    Ok(Json(app.service.seed(&cluster, &name)?.into()))
+    Ok(Json(SeedView::new(&app, &cluster, app.service.seed(&cluster, &name)?)))
 }
 
 /// Adds a seed or replaces one.
@@ -229,15 +260,19 @@ pub(super) async fn put(
         declared: network_type(body.network_type.as_deref())?,
         public_key: body.public_key.as_deref().map(public_key).transpose()?,
         approved: body.approved.unwrap_or(true),
+        placement: placement(body.region, body.capacity)?,
     };
     let baseline = Baseline::read(&app, &cluster).await?;
     if dry_run {
         let (row, effective) = app.service.preview_put_seed(UnixMs::now(), &cluster, new).await?;
-        return Ok((StatusCode::OK, Json(SeedChanged::new(row, baseline.effect(effective), dry_run))));
+        return Ok((
+            StatusCode::OK,
+            Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)),
+        ));
     }
     let (row, is_new) = app.service.put_seed(UnixMs::now(), &actor, &cluster, new).await?;
     let effect = baseline.effect(app.service.cluster(&cluster)?.effective);
-    Ok((created(is_new), Json(SeedChanged::new(row, effect, dry_run))))
+    Ok((created(is_new), Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))))
 }
 
 /// Approves a seed, or takes the approval back.
@@ -263,7 +298,7 @@ pub(super) async fn change(
         let row = app.service.approve_seed(UnixMs::now(), &actor, &cluster, &name, change.approved).await?;
         (row, app.service.cluster(&cluster)?.effective)
     };
-    Ok(Json(SeedChanged::new(row, baseline.effect(effective), dry_run)))
+    Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
 }
 
 /// Deletes a seed.
@@ -289,7 +324,7 @@ pub(super) async fn remove(
         let row = app.service.delete_seed(UnixMs::now(), &actor, &cluster, &name).await?;
         (row, app.service.cluster(&cluster)?.effective)
     };
-    Ok(Json(SeedChanged::new(row, baseline.effect(effective), dry_run)))
+    Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
 }
 
 /// A server registers itself as a seed.
@@ -315,7 +350,7 @@ pub(super) async fn register(
         body.read(&cluster, app.keys.seed_identity.public_key()).map_err(IntoResponse::into_response)?;
     let done = app.service.register_seed(UnixMs::now(), &cluster, source.ip(), signed).await;
     let (row, is_new) = done.map_err(|error| Problem::from(error).into_response())?;
-    Ok((created(is_new), Json(row.into())))
+    Ok((created(is_new), Json(SeedView::new(&app, &cluster, row))))
 }
 
 impl RegistrationBody {
@@ -354,6 +389,14 @@ pub(super) fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, P
         },
         port,
     })
+}
+
+pub(super) fn placement(region: Option<String>, capacity: Option<u32>) -> Result<Placement, Problem> {
+    // Regions have the syntax of names.
+    if let Some(region) = region.as_deref().filter(|region| !region.is_empty()) {
+        region.parse::<SeedName>().map_err(|error| invalid("region", &error))?;
+    }
+    Ok(Placement { region, capacity })
 }
 
 fn network_type(text: Option<&str>) -> Result<Option<NetworkType>, Problem> {

@@ -145,7 +145,7 @@ pub(super) struct ServerList {
 pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> {
     let servers = app.raft_group.servers.as_ref().map(|servers| servers.list()).unwrap_or_default();
     let troubles = app.raft_group.troubles.of_all.lock().clone();
-    let view = |ServerState { name, raft, role, behind, started_ms }| {
+    let view = |ServerState { name, raft, role, behind, started_ms, .. }| {
         let own = troubles.iter().filter(|(server, _)| *server == name).cloned();
         let warnings = own.map(|(server, trouble)| (&Warning::Server(server, trouble)).into()).collect();
         ServerView { name, raft_addr: raft, role, behind, started_unix_ms: started_ms, warnings }

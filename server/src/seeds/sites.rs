@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::link_table::LinkTable;
+use super::relays::Relays;
 use super::seed_identity::SeedIdentity;
 use crate::listen::listening_ips;
 use crate::relay::ListenAddrs;
@@ -38,6 +39,7 @@ pub(crate) struct Sites {
     resolved: Mutex<BTreeMap<String, Vec<IpAddr>>>,
     machine: Mutex<Machine>,
     pub(crate) links: LinkTable,
+    pub(crate) relays: Relays,
     /// Notified when [`Self::of`] may have another result.
     pub(crate) changed: Notify,
 }
@@ -69,12 +71,17 @@ impl Sites {
             resolved: Mutex::default(),
             machine: Mutex::new(Machine::read()),
             links: LinkTable::default(),
+            relays: Relays::default(),
             changed: Notify::new(),
         }
     }
 
-    /// Keeps the addresses up to date. Never returns.
+    /// Keeps the addresses and the relays' states up to date. Never returns.
     pub(crate) async fn follow(&self, service: &Service) {
+        tokio::join!(self.follow_addresses(service), self.relays.follow(service, &self.changed));
+    }
+
+    async fn follow_addresses(&self, service: &Service) {
         let mut clusters = service.cache().watch_clusters();
         let mut addresses = self.identity.addresses.subscribe();
         loop {
@@ -119,7 +126,12 @@ impl Sites {
     /// A cluster's seeds, as the broker needs them.
     pub(crate) fn of(&self, cluster: &Cluster) -> Seeds {
         let machine = self.machine.lock();
-        let linked = self.links.seeds(&cluster.name);
+        let mut linked = self.links.seeds(&cluster.name);
+        for seed in &mut linked {
+            if let Some(row) = cluster.seed(seed.name.as_str()) {
+                seed.state = self.relays.seed_state(&cluster.name, row);
+            }
+        }
         let listeners = self.listen_addrs.stun_servers(self.identity.addresses.now().external);
         let listeners = || listeners.iter().map(|listener| listener.primary.ip());
         let is_served = |ip: &IpAddr| {
@@ -157,6 +169,11 @@ impl Sites {
     /// Whether a seed is at an address that this server knows as its own.
     pub(crate) fn is_here(&self, seed: &SeedRow) -> bool {
         self.public_ips(seed).any(|ip| self.identity.is_at(SocketAddr::new(ip, seed.addr.port)))
+    }
+
+    /// Whether a seed is a public machine outside this service, and so may have a relay of its own.
+    pub(crate) fn is_remote(&self, seed: &SeedRow) -> bool {
+        seed.is_public && !self.is_own(seed) && !self.is_here(seed)
     }
 
     /// Whether clients reach this service by a public seed's address, through a NAT or a link.

@@ -21,7 +21,7 @@ use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
 use crate::seed_facts::{Checked, lookup};
-use crate::store::seeds::SeedRow;
+use crate::store::seeds::{Placement, SeedRow};
 use crate::store::{Tx, tokens};
 use crate::token_fault::TokenFault;
 
@@ -37,6 +37,8 @@ pub(crate) struct NewSeed {
     /// If absent, the first key that the seed proves is pinned.
     pub(crate) public_key: Option<PublicKey>,
     pub(crate) approved: bool,
+    /// An absent value keeps the present one. An empty region and a capacity of 0 remove it.
+    pub(crate) placement: Placement,
 }
 
 /// A server's registration as a seed, with its signatures.
@@ -63,6 +65,8 @@ impl AuditedEdit {
             "port": seed.map(|seed| seed.addr.port),
             "public": seed.map(|seed| seed.is_public),
             "approved": seed.map(|seed| seed.approved),
+            "region": seed.and_then(|seed| seed.placement.region.as_deref()),
+            "capacity": seed.and_then(|seed| seed.placement.capacity),
             "effective": edited.effective.as_str(),
         })
     }
@@ -117,6 +121,26 @@ impl Service {
         let name: SeedName = name.parse().map_err(|_| ServiceError::UnknownSeed)?;
         let act = AuditedEdit { actor: *actor, action: Action::SeedApprove, seed: name.clone() };
         self.edit_seeds(now, cluster, Some(act), move |seeds| approve(kind, seeds, &name, approved)).await
+    }
+
+    /// The operator begins or ends the draining of a seed.
+    pub(crate) async fn drain_seed(
+        &self,
+        now: UnixMs,
+        actor: &Actor,
+        cluster: &str,
+        name: &str,
+        is_draining: bool,
+    ) -> Result<SeedRow, ServiceError> {
+        let name = self.seed(cluster, name)?.addr.name;
+        let action = if is_draining { Action::SeedDrain } else { Action::SeedUndrain };
+        let act = AuditedEdit { actor: *actor, action, seed: name.clone() };
+        let edit = move |seeds: &mut Seeds| {
+            let seed = seeds.get_mut(&name).ok_or(ServiceError::UnknownSeed)?;
+            seed.is_draining = is_draining;
+            Ok(seed.clone())
+        };
+        self.edit_seeds(now, cluster, Some(act), edit).await
     }
 
     /// The operator deletes a seed. One of the flags comes back with the next start.

@@ -2,8 +2,9 @@
 
 use std::net::IpAddr;
 
+use meetpoint_proto::id::TokenId;
 use meetpoint_proto::{Code, NetworkType, PublicKey, SeedAddr, SeedName, SeedOrigin, SeedStatus};
-use sqlx::{SqliteConnection, SqliteExecutor};
+use sqlx::{FromRow, SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_rows, parse_text, with_name};
@@ -29,6 +30,23 @@ pub(crate) struct SeedRow {
     pub(crate) registered_from: Option<IpAddr>,
     /// When that message was signed.
     pub(crate) issued_ms: Option<i64>,
+    pub(crate) placement: Placement,
+    /// The operator wants the seed's relay to be emptied.
+    pub(crate) is_draining: bool,
+}
+
+/// Where a seed's relay is, and how much it should carry.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Placement {
+    pub(crate) region: Option<String>,
+    /// The number of allocations at which the seed is full.
+    pub(crate) capacity: Option<u32>,
+}
+
+impl Placement {
+    fn from_columns(region: Option<String>, capacity: Option<i64>) -> Self {
+        Self { region, capacity: capacity.and_then(|capacity| capacity.try_into().ok()) }
+    }
 }
 
 impl SeedRow {
@@ -38,6 +56,7 @@ impl SeedRow {
     }
 }
 
+#[derive(FromRow)]
 struct Raw {
     name: String,
     host: String,
@@ -53,6 +72,9 @@ struct Raw {
     verified_ms: Option<i64>,
     registered_from: Option<String>,
     issued_ms: Option<i64>,
+    region: Option<String>,
+    capacity: Option<i64>,
+    draining: i64,
 }
 
 impl TryFrom<Raw> for SeedRow {
@@ -82,62 +104,88 @@ impl TryFrom<Raw> for SeedRow {
                 .map(|text| parse_text("seeds.registered_from", &text))
                 .transpose()?,
             issued_ms: raw.issued_ms,
+            placement: Placement::from_columns(raw.region, raw.capacity),
+            is_draining: raw.draining != 0,
         })
     }
 }
 
 /// All seeds of a cluster, by name.
 pub(crate) async fn all(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Result<Vec<SeedRow>, StoreError> {
-    let rows = sqlx::query_as!(
-        Raw,
-        "SELECT name, host, port, is_public, created_ms, origin, approved, declared, public_key, status, reason,
-                verified_ms, registered_from, issued_ms
-         FROM seeds WHERE cluster_id = ? ORDER BY name",
-        cluster.0
-    )
-    .fetch_all(db)
-    .await?;
+    let sql = "SELECT name, host, port, is_public, created_ms, origin, approved, declared, public_key, status, reason,
+                      verified_ms, registered_from, issued_ms, region, capacity, draining
+               FROM seeds WHERE cluster_id = ? ORDER BY name";
+    let rows: Vec<Raw> = sqlx::query_as(sql).bind(cluster.0).fetch_all(db).await?;
     Ok(parse_rows(rows, |raw: &Raw| with_name("name", &raw.name)))
 }
 
 /// Adds a seed, or replaces a known one; the time of its creation stays.
 pub(crate) async fn put(tx: &mut Tx, cluster: ClusterId, row: &SeedRow) -> Result<(), StoreError> {
-    let (name, host) = (row.addr.name.as_str(), row.addr.host.to_string());
-    let (port, origin) = (i64::from(row.addr.port), row.origin.as_str());
-    let declared = row.declared.map(NetworkType::as_str);
-    let key = row.public_key.as_ref().map(|key| key.as_bytes().as_slice());
-    let (status, reason) = (row.status.as_str(), row.reason.map(Code::as_str));
-    let registered_from = row.registered_from.map(|ip| ip.to_string());
-    sqlx::query!(
+    sqlx::query(
         "INSERT INTO seeds (cluster_id, name, host, port, is_public, created_ms, origin, approved, declared,
-                            public_key, status, reason, verified_ms, registered_from, issued_ms)
-         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+                            public_key, status, reason, verified_ms, registered_from, issued_ms, region, capacity, draining)
+         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
          ON CONFLICT (cluster_id, name) DO UPDATE
          SET host = excluded.host, port = excluded.port, is_public = excluded.is_public,
              origin = excluded.origin, approved = excluded.approved, declared = excluded.declared,
              public_key = excluded.public_key, status = excluded.status, reason = excluded.reason,
              verified_ms = excluded.verified_ms, registered_from = excluded.registered_from,
-             issued_ms = excluded.issued_ms",
-        cluster.0,
-        name,
-        host,
-        port,
-        row.is_public,
-        row.created_ms,
-        origin,
-        row.approved,
-        declared,
-        key,
-        status,
-        reason,
-        row.verified_ms,
-        registered_from,
-        row.issued_ms
+             issued_ms = excluded.issued_ms, region = excluded.region, capacity = excluded.capacity,
+             draining = excluded.draining",
     )
+    .bind(cluster.0)
+    .bind(row.addr.name.as_str())
+    .bind(row.addr.host.to_string())
+    .bind(i64::from(row.addr.port))
+    .bind(row.is_public)
+    .bind(row.created_ms)
+    .bind(row.origin.as_str())
+    .bind(row.approved)
+    .bind(row.declared.map(NetworkType::as_str))
+    .bind(row.public_key.map(|key| key.as_bytes().to_vec()))
+    .bind(row.status.as_str())
+    .bind(row.reason.map(Code::as_str))
+    .bind(row.verified_ms)
+    .bind(row.registered_from.map(|ip| ip.to_string()))
+    .bind(row.issued_ms)
+    .bind(row.placement.region.as_deref())
+    .bind(row.placement.capacity)
+    .bind(row.is_draining)
     .execute(&mut **tx)
     .await?;
     tx.mark_changed(Change::Clusters);
     Ok(())
+}
+
+/// Stores the placement of the seed that a token invites.
+pub(crate) async fn set_invited_placement(
+    db: &mut SqliteConnection,
+    cluster: ClusterId,
+    token: &TokenId,
+    placement: Placement,
+) -> Result<(), StoreError> {
+    sqlx::query(
+        "UPDATE join_tokens SET seed_region = ?, seed_capacity = ? WHERE cluster_id = ? AND token_id = ?",
+    )
+    .bind(placement.region)
+    .bind(placement.capacity)
+    .bind(cluster.0)
+    .bind(token.as_bytes().as_slice())
+    .execute(db)
+    .await?;
+    Ok(())
+}
+
+/// The placement of the seed that a token invites.
+pub(crate) async fn invited_placement(
+    db: &mut SqliteConnection,
+    cluster: ClusterId,
+    token: &TokenId,
+) -> Result<Placement, StoreError> {
+    let sql = "SELECT seed_region, seed_capacity FROM join_tokens WHERE cluster_id = ? AND token_id = ?";
+    let (region, capacity): (Option<String>, Option<i64>) =
+        sqlx::query_as(sql).bind(cluster.0).bind(token.as_bytes().as_slice()).fetch_one(db).await?;
+    Ok(Placement::from_columns(region, capacity))
 }
 
 /// Removes a seed.

@@ -1,5 +1,7 @@
 //! `meetpoint seeds`: the rendezvous servers of a cluster.
 
+mod drain;
+
 use meetpoint_io::http::Method;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::url::segment;
@@ -9,7 +11,7 @@ use serde_json::{Value, json};
 use super::answer::parse;
 use super::client::{Access, Client};
 use super::{or_dash, show_answer};
-use crate::args::{ClusterArgs, InvitedSeed, SeedChangeArgs, SeedsArgs, SeedsCommand};
+use crate::args::{ClusterArgs, InvitedSeed, PlacementArgs, SeedChangeArgs, SeedsArgs, SeedsCommand};
 use crate::exit::Failure;
 use crate::output;
 use crate::output::table::Table;
@@ -24,6 +26,12 @@ pub(super) struct Seed {
     origin: String,
     status: String,
     reason: Option<String>,
+    region: Option<String>,
+    capacity: Option<u32>,
+    #[serde(default)]
+    draining: bool,
+    state: Option<String>,
+    allocations: Option<u64>,
 }
 
 /// The answer to a change. Earlier releases omit `dry_run` and `effect`.
@@ -56,7 +64,7 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
             let list = Client::new(&server, Access::Read)?.items(&path).await?;
             show_answer(&server, &list, table)?;
         }
-        SeedsCommand::Put { change, network_type, public_key, seed } => {
+        SeedsCommand::Put { change, network_type, public_key, placement, seed } => {
             let host = match &seed.host {
                 Host::Ip(ip) => ip.to_string(),
                 Host::Dns(name) => name.clone(),
@@ -67,10 +75,13 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
                 "network_type": network_type.map(meetpoint_proto::NetworkType::as_str),
                 "public_key": public_key.map(|key| key.to_string()),
             });
+            let body = with_placement(body, placement);
             let answer = send(&change, Method::PUT, seed.name.as_str(), Some(&body)).await?;
             changed(&change, "put", &answer)?;
         }
-        SeedsCommand::Invite { at, seed } => invite(&at, seed).await?,
+        SeedsCommand::Invite { at, placement, seed } => invite(&at, seed, placement).await?,
+        SeedsCommand::Drain { at, wait, patience, name } => drain::begin(&at, &name, wait, patience).await?,
+        SeedsCommand::Undrain { at, name } => drain::end(&at, &name).await?,
         SeedsCommand::Approve { change, name } => {
             let answer = send(&change, Method::PATCH, &name, Some(&json!({ "approved": true }))).await?;
             changed(&change, "approved", &answer)?;
@@ -81,6 +92,17 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Adds only the flags that are given, because earlier releases refuse these members.
+fn with_placement(mut body: Value, placement: PlacementArgs) -> Value {
+    if let Some(region) = placement.region {
+        body["region"] = if region == "-" { "".into() } else { region.into() };
+    }
+    if let Some(capacity) = placement.capacity {
+        body["capacity"] = capacity.into();
+    }
+    body
 }
 
 /// Sends a change of the seed with this name.
@@ -103,7 +125,11 @@ async fn send(
 }
 
 /// Prints the line for the seed's machine, and the other ways beside it on stderr.
-async fn invite(ClusterArgs { server, cluster }: &ClusterArgs, seed: InvitedSeed) -> Result<(), Failure> {
+async fn invite(
+    ClusterArgs { server, cluster }: &ClusterArgs,
+    seed: InvitedSeed,
+    placement: PlacementArgs,
+) -> Result<(), Failure> {
     let name = match &seed {
         InvitedSeed::Named(name) => name.as_str(),
         InvitedSeed::At(seed) => seed.name.as_str(),
@@ -112,6 +138,7 @@ async fn invite(ClusterArgs { server, cluster }: &ClusterArgs, seed: InvitedSeed
         InvitedSeed::Named(_) => json!({ "name": name }),
         InvitedSeed::At(seed) => json!({ "name": name, "host": seed.host.to_string(), "port": seed.port }),
     };
+    let body = with_placement(body, placement);
     let made = Client::new(server, Access::Change)?.post(&path(cluster, "invitations"), &body).await?;
     if server.json {
         return output::print(made);
@@ -148,8 +175,11 @@ fn changed(change: &SeedChangeArgs, what: &str, answer: &Value) -> Result<(), Fa
 }
 
 fn table(seeds: Vec<Seed>) -> String {
-    let mut table = Table::new(&["NAME", "HOST", "PORT", "PUBLIC", "APPROVED", "ORIGIN", "STATUS", "REASON"]);
+    let mut table = Table::new(&[
+        "NAME", "HOST", "PORT", "PUBLIC", "APPROVED", "ORIGIN", "STATUS", "REASON", "REGION", "RELAY", "LOAD",
+    ]);
     for seed in seeds {
+        let capacity = seed.capacity.map(|capacity| format!("/{capacity}")).unwrap_or_default();
         table.row([
             seed.name,
             seed.host,
@@ -159,6 +189,9 @@ fn table(seeds: Vec<Seed>) -> String {
             seed.origin,
             seed.status,
             or_dash(seed.reason),
+            or_dash(seed.region),
+            or_dash(seed.state),
+            format!("{}{capacity}", or_dash(seed.allocations)),
         ]);
     }
     table.to_string()

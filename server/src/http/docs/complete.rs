@@ -52,6 +52,7 @@ const IDS: &[(&str, &str)] = &[
     ("/blocks/{block}", "films/1"),
     ("/leases/{name}", "scheduler"),
     ("/seeds/{name}", "seed1"),
+    ("/seeds/{name}/drain", "seed1"),
     ("/relay/users/{name}", "alice"),
     ("/clusters/{name}", "fleet"),
 ];
@@ -189,7 +190,8 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
 fn of_seeds(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
-        "get_seed" => &[P::UnknownSeed, P::ForeignCluster],
+        "drain_seed" => &[P::UnknownSeed, P::NotDrainable, P::ForeignCluster],
+        "get_seed" | "undrain_seed" => &[P::UnknownSeed, P::ForeignCluster],
         "put_seed" => &[
             P::SeedAddressTaken,
             P::SeedAddressRefused,

@@ -1,6 +1,8 @@
 //! REST: time-limited credentials, for the bearer of a token or a pass.
 
-use axum::extract::{FromRequestParts, Request, State};
+use std::net::{IpAddr, SocketAddr};
+
+use axum::extract::{ConnectInfo, FromRequestParts, Request, State};
 use axum::http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_ORIGIN, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
@@ -9,13 +11,14 @@ use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use utoipa::openapi::schema::{AnyOfBuilder, ObjectBuilder, SchemaFormat, Type};
 
-use super::ice::{self, IceServer};
-use super::relay;
+use super::ice::{self, Client, IceServer};
 use crate::api_tokens::VerifiedToken;
 use crate::broker_channel::Via;
 use crate::clock::UnixMs;
 use crate::http::extract::{Admin, Body, Caller, Denied, bearer, whole};
+use crate::http::missing_relay::has_relay;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::{App, scopes};
 use crate::service::{Actor, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
@@ -39,6 +42,24 @@ pub(in crate::http) struct NewCredentials {
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 604_800, example = 43_200)]
     lifetime_s: Option<u64>,
+    /// The region whose relays come first in `iceServers`. One without an open relay is ignored.
+    #[schema(example = "eu")]
+    region: Option<String>,
+    #[schema(value_type = Option<String>, schema_with = client_ip_schema)]
+    client_ip: Option<IpAddr>,
+}
+
+fn client_ip_schema() -> AnyOfBuilder {
+    let address = |format: &str| {
+        ObjectBuilder::new().schema_type(Type::String).format(Some(SchemaFormat::Custom(format.to_owned())))
+    };
+    let description = "The client's public address, so that it gets the relays nearest to the nodes of its network. With a pass it is \
+                       ignored: the caller's address counts.";
+    AnyOfBuilder::new()
+        .item(address("ipv4"))
+        .item(address("ipv6"))
+        .item(ObjectBuilder::new().schema_type(Type::Null))
+        .description(Some(description))
 }
 
 /// Credentials for STUN and TURN.
@@ -47,11 +68,11 @@ pub(in crate::http) struct Credentials {
     /// Expiry and user, for the TURN client.
     #[schema(example = "1800000000:alice")]
     username: String,
-    /// The password. It is shown only here, and is not stored.
+    /// The password for the servers' relays. It is shown only here, and is not stored.
     password: String,
     /// When the credentials expire.
     expires_unix_ms: i64,
-    /// The relay's addresses with these credentials, for `new RTCPeerConnection({iceServers})`.
+    /// The two best relays among servers and seeds, each with its credentials, for `new RTCPeerConnection({iceServers})`.
     #[serde(rename = "iceServers")]
     ice_servers: Vec<IceServer>,
 }
@@ -91,16 +112,20 @@ impl FromRequestParts<App> for Requester {
 pub(in crate::http) async fn create(
     requester: Requester,
     State(app): State<App>,
+    ConnectInfo(source): ConnectInfo<SocketAddr>,
     via: Option<Extension<Via>>,
     Body(body): Body<NewCredentials>,
 ) -> Result<Json<Credentials>, Problem> {
-    relay(&app)?;
+    if !has_any_relay(&app) {
+        return Err(Problem::new(ProblemCode::RelayOff, "neither this server nor a linked seed relays"));
+    }
     let lifetime_s = body.lifetime_s.unwrap_or(DEFAULT_LIFETIME_S);
     if !(1..=MAX_LIFETIME_S).contains(&lifetime_s) {
         return Err(Problem::new(ProblemCode::Invalid, "lifetime_s: from 1 to 604800 (a week)"));
     }
     let now = UnixMs::now();
     let wanted_unix_s = now.unsigned() / 1000 + lifetime_s;
+    let ip = if matches!(requester, Requester::Pass(_)) { Some(source.ip()) } else { body.client_ip };
     let ((username, password), expires_unix_s) = match requester {
         Requester::Operator(actor, token) => {
             check_user(&body.user)?;
@@ -110,8 +135,22 @@ pub(in crate::http) async fn create(
         Requester::Pass(pass) => app.service.mint_for_pass(now, &pass, wanted_unix_s).await?,
     };
     let expires_unix_ms = i64::try_from(expires_unix_s * 1000).unwrap_or(i64::MAX);
-    let ice_servers = ice::servers(&app, via.as_ref().map(|via| &*via.site), &username, &password);
+    let client = Client { username: &username, password: &password, region: body.region.as_deref(), ip };
+    let ice_servers = ice::servers(&app, via.as_deref(), &client).await?;
     Ok(Json(Credentials { username, password, expires_unix_ms, ice_servers }))
+}
+
+fn has_any_relay(app: &App) -> bool {
+    app.stun.is_relaying
+        || app.service.cache().clusters().keys().any(|cluster| has_relay(app, cluster))
+        || app
+            .links
+            .linker
+            .sites
+            .relays
+            .of_servers()
+            .iter()
+            .any(|relay| !relay.report.site.relay.ips.is_empty())
 }
 
 /// Middleware: lets pages of any origin ask for credentials (CORS). The right is in a header that no browser adds by itself.

@@ -83,6 +83,7 @@ const GROUPS: &[Group] = &[
             ("GET", "/v1/relay/users"),
             ("GET", "/v1/scoped-tokens"),
             ("GET", "/v1/servers"),
+            ("GET", "/v1/sites"),
         ],
     },
     Group {
@@ -108,7 +109,11 @@ const GROUPS: &[Group] = &[
     Group {
         scopes: &[Seeds],
         reach: Reach::Cluster,
-        routes: &[("POST", "/seeds/invitations"), ("PUT PATCH DELETE", "/seeds/{name}")],
+        routes: &[
+            ("POST", "/seeds/invitations"),
+            ("PUT PATCH DELETE", "/seeds/{name}"),
+            ("PUT DELETE", "/seeds/{name}/drain"),
+        ],
     },
     Group {
         scopes: &[Read, Nodes],

@@ -21,7 +21,7 @@ use crate::seed_facts::{Checked, class, describe};
 use crate::service::ServiceError;
 use crate::store::Tx;
 use crate::store::clusters::ClusterId;
-use crate::store::seeds::{self, SeedRow};
+use crate::store::seeds::{self, Placement, SeedRow};
 
 /// Seeds of one cluster that wait for approval. They are counted separately, so that the holder of a token can't use up the
 /// operator's share.
@@ -118,6 +118,16 @@ pub(in crate::service) fn fresh(addr: SeedAddr, before: Option<&SeedRow>, now: U
         verified_ms: None,
         registered_from: None,
         issued_ms: before.and_then(|before| before.issued_ms),
+        placement: before.map(|before| before.placement.clone()).unwrap_or_default(),
+        is_draining: before.is_some_and(|before| before.is_draining),
+    }
+}
+
+/// A placement after a change, as [`NewSeed::placement`] describes it.
+pub(super) fn placed(before: Placement, change: Placement) -> Placement {
+    Placement {
+        region: change.region.or(before.region).filter(|region| !region.is_empty()),
+        capacity: change.capacity.or(before.capacity).filter(|capacity| *capacity > 0),
     }
 }
 
@@ -132,7 +142,7 @@ pub(super) fn put(
     ips: &[IpAddr],
     now: UnixMs,
 ) -> Result<(SeedRow, bool), ServiceError> {
-    let NewSeed { mut addr, declared, public_key, approved } = new;
+    let NewSeed { mut addr, declared, public_key, approved, placement } = new;
     addr.name = registered_name(seeds, &addr.name);
     check_address(seeds, &addr)?;
     let facts = check_seed(&addr, declared, ips)?;
@@ -146,6 +156,7 @@ pub(super) fn put(
     row.declared = declared;
     row.is_public = facts.public;
     row.approved = approved;
+    row.placement = placed(row.placement, placement);
     check_candidate(kind, seeds, &row, ips)?;
     seeds.insert(row.addr.name.clone(), row.clone());
     check_count(seeds)?;

@@ -15,7 +15,7 @@ use meetpoint_proto::{
     ClusterNetwork, Code, NetworkType, PublicKey, SeedAddr, SeedName, SeedStatus, TokenScope, addr,
 };
 
-use super::edit::{Seeds, apply, check_address, check_count, fresh, put, registered_name};
+use super::edit::{Seeds, apply, check_address, check_count, fresh, placed, put, registered_name};
 use super::{AuditedEdit, NewSeed};
 use crate::clock::UnixMs;
 use crate::seed_facts::lookup;
@@ -28,7 +28,7 @@ use crate::service::tokens::{MAX_TOKENS, add};
 use crate::service::{NewToken, Service, ServiceError};
 use crate::store::Tx;
 use crate::store::clusters::{ClusterId, ClusterLimits};
-use crate::store::seeds::SeedRow;
+use crate::store::seeds::{Placement, SeedRow, invited_placement, set_invited_placement};
 use crate::store::tokens::{self, TokenRow};
 
 /// The label that marks a token as an invitation. Only the operator can choose labels.
@@ -55,6 +55,7 @@ impl Service {
         actor: &Actor,
         invitation: &SeedInvitation,
         addr: Option<SeedAddr>,
+        placement: Placement,
     ) -> Result<TokenRow, ServiceError> {
         let cluster = self.cluster(invitation.cluster.as_str())?;
         if cluster.kind == ClusterNetwork::Private {
@@ -79,9 +80,11 @@ impl Service {
                 withdraw(tx, cluster.id, &act.seed, now).await?;
                 add(tx, now, &act.actor, &cluster, &row, Attributes::default()).await?;
                 if let Some(addr) = addr {
-                    let edit = |seeds: &mut Seeds| list(cluster.kind, seeds, addr, &ips, now);
+                    let edit = |seeds: &mut Seeds| list(cluster.kind, seeds, addr, placement, &ips, now);
                     let detail = act.detail(&apply(tx, cluster.id, cluster.kind, now, edit).await?);
                     act.record(tx, now, &cluster.name, detail).await?;
+                } else {
+                    set_invited_placement(tx, cluster.id, &row.id, placement).await?;
                 }
                 Ok(row)
             })
@@ -99,8 +102,9 @@ impl Service {
         let cluster = self.cluster(cluster)?;
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
-                let invited = redeem(tx, cluster.id, &request, now).await?;
-                let edit = |seeds: &mut Seeds| link(seeds, &request, invited.as_ref(), now);
+                let (invited, placement) = redeem(tx, cluster.id, &request, now).await?.unzip();
+                let placement = placement.unwrap_or_default();
+                let edit = |seeds: &mut Seeds| link(seeds, &request, invited.as_ref(), placement, now);
                 let edited = apply(tx, cluster.id, cluster.kind, now, edit).await?;
                 let row = edited.value.clone();
                 let has_moved = cluster.seeds.iter().all(|known| known.addr != row.addr);
@@ -152,13 +156,13 @@ pub(super) async fn withdraw(
     Ok(())
 }
 
-/// Uses up the invitation that a seed has proven, and returns the name in it.
+/// Uses up the invitation that a seed has proven, and returns the name and the placement in it.
 async fn redeem(
     tx: &mut Tx,
     cluster: ClusterId,
     request: &LinkRequest,
     now: UnixMs,
-) -> Result<Option<SeedName>, ServiceError> {
+) -> Result<Option<(SeedName, Placement)>, ServiceError> {
     let Some(Enrolment { token: id, signature, .. }) = &request.enrolment else { return Ok(None) };
     let is_proven =
         |token: &TokenRow| LinkKey::Invitation.verify(&token.public_key, &request.binding, signature);
@@ -167,10 +171,9 @@ async fn redeem(
     };
     let token = tokens::find(&mut **tx, cluster, id).await?.filter(is_proven);
     let name = token.and_then(|token| invited_name(&token, now)).filter(is_expected);
-    if name.is_some() {
-        tokens::count_uses(tx, cluster, id, 1).await?;
-    }
-    Ok(name)
+    let Some(name) = name else { return Ok(None) };
+    tokens::count_uses(tx, cluster, id, 1).await?;
+    Ok(Some((name, invited_placement(tx, cluster, id).await?)))
 }
 
 /// Adds an invited seed to the list. If it replaces a public seed, the old key and public status remain for
@@ -179,13 +182,20 @@ fn list(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
     addr: SeedAddr,
+    placement: Placement,
     ips: &[IpAddr],
     now: UnixMs,
 ) -> Result<(), ServiceError> {
     let replaced =
         seeds.get(&registered_name(seeds, &addr.name)).filter(|seed| seed.approved && seed.is_public);
     let public_key = replaced.and_then(|seed| seed.public_key);
-    let new = NewSeed { addr, declared: Some(NetworkType::Public), public_key, approved: replaced.is_some() };
+    let new = NewSeed {
+        addr,
+        declared: Some(NetworkType::Public),
+        public_key,
+        approved: replaced.is_some(),
+        placement,
+    };
     let (row, _) = put(kind, seeds, new, ips, now)?;
     if !row.approved {
         let invited = SeedRow { status: SeedStatus::Unverified, reason: Some(Code::SeedInvited), ..row };
@@ -199,6 +209,7 @@ fn link(
     seeds: &mut Seeds,
     request: &LinkRequest,
     invited: Option<&SeedName>,
+    of_invitation: Placement,
     now: UnixMs,
 ) -> Result<SeedRow, ServiceError> {
     let known = match (&request.dialled, invited) {
@@ -216,6 +227,7 @@ fn link(
     let addr = address(name, known.map(|seed| &seed.addr), request)
         .ok_or(ServiceError::ClusterRule(Code::SeedAddressRefused))?;
     check_address(seeds, &addr)?;
+    let row = fresh(addr, known, now);
     let row = SeedRow {
         is_public: true,
         approved: true,
@@ -223,7 +235,8 @@ fn link(
         status: SeedStatus::Up,
         reason: None,
         verified_ms: Some(now.0),
-        ..fresh(addr, known, now)
+        placement: placed(of_invitation, row.placement),
+        ..row
     };
     seeds.insert(row.addr.name.clone(), row.clone());
     check_count(seeds)?;

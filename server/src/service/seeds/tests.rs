@@ -35,7 +35,13 @@ async fn fresh_service(kind: ClusterNetwork) -> (Service, TempDir) {
 }
 
 fn new_seed(text: &str) -> NewSeed {
-    NewSeed { addr: text.parse().unwrap(), declared: None, public_key: None, approved: true }
+    NewSeed {
+        addr: text.parse().unwrap(),
+        declared: None,
+        public_key: None,
+        approved: true,
+        placement: Placement::default(),
+    }
 }
 
 async fn put(service: &Service, new: NewSeed) -> Result<(SeedRow, bool), ServiceError> {
