@@ -14,11 +14,11 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::{AnyOfBuilder, ObjectBuilder, SchemaFormat, Type};
 
 use super::ice::{self, Client, IceServer};
+use super::relay;
 use crate::api_tokens::VerifiedToken;
 use crate::broker_channel::Via;
 use crate::clock::UnixMs;
 use crate::http::extract::{Admin, Body, Caller, Denied, bearer, whole};
-use crate::http::missing_relay::has_relay;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::{App, scopes};
 use crate::service::{Actor, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
@@ -116,9 +116,7 @@ pub(in crate::http) async fn create(
     via: Option<Extension<Via>>,
     Body(body): Body<NewCredentials>,
 ) -> Result<Json<Credentials>, Problem> {
-    if !has_any_relay(&app) {
-        return Err(Problem::new(ProblemCode::RelayOff, "neither this server nor a linked seed relays"));
-    }
+    relay(&app)?;
     let lifetime_s = body.lifetime_s.unwrap_or(DEFAULT_LIFETIME_S);
     if !(1..=MAX_LIFETIME_S).contains(&lifetime_s) {
         return Err(Problem::new(ProblemCode::Invalid, "lifetime_s: from 1 to 604800 (a week)"));
@@ -138,19 +136,6 @@ pub(in crate::http) async fn create(
     let client = Client { username: &username, password: &password, region: body.region.as_deref(), ip };
     let ice_servers = ice::servers(&app, via.as_deref(), &client).await?;
     Ok(Json(Credentials { username, password, expires_unix_ms, ice_servers }))
-}
-
-fn has_any_relay(app: &App) -> bool {
-    app.stun.is_relaying
-        || app.service.cache().clusters().keys().any(|cluster| has_relay(app, cluster))
-        || app
-            .links
-            .linker
-            .sites
-            .relays
-            .of_servers()
-            .iter()
-            .any(|relay| !relay.report.site.relay.ips.is_empty())
 }
 
 /// Middleware: lets pages of any origin ask for credentials (CORS). The right is in a header that no browser adds by itself.
