@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use meetpoint_proto::addr;
 use meetpoint_relay::{RelayKeys, StunChannels, StunObservation};
-use meetpoint_turn::{Secret, Secrets, Users};
+use meetpoint_turn::{Secrets, Users};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -24,11 +24,12 @@ use tracing::warn;
 use crate::addresses::AddressWatch;
 use crate::config::{ConfigError, SeedArgs};
 use crate::data_dir::DataDir;
+use crate::fleet::Responder;
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, shown};
 use crate::relay::{self, TurnServer, TurnSockets};
 use crate::secrets::{self, SecretsError};
-use crate::seed_link::homes::{Homes, credential_secret};
+use crate::seed_link::homes::{Homes, guest_secret};
 use crate::seed_link::invitation::SeedInvitation;
 use crate::server::{RunError, StartError};
 use crate::shell;
@@ -86,13 +87,15 @@ impl Seed {
         let data = open_data(&config.data, &invitation)?;
         let key = secrets::seed_key(&data)?;
         let identity = Arc::new(Identity::load_or_make(&data)?);
-        let secret = Secret::new(credential_secret(&key, &invitation.cluster_key).as_bytes());
+        let secret = guest_secret(&key, &invitation.cluster_key);
         let secrets = secret.and_then(|secret| Secrets::new(vec![secret])).map_err(SecretsError::from)?;
         let keys =
             watch::Sender::new(RelayKeys { secrets, users: Users::default(), restrictions: Arc::default() });
         let (turn, ends) = TurnServer::new(&config, http, sockets, &identity, keys.subscribe(), &addresses)?;
         let StunChannels { observations, requests } = ends.channels;
-        let homes = Homes { key, identity, listen_addrs, addresses, requests, table: Arc::default() };
+        let responder = Responder::new(&config, &ends.handle, &listen_addrs, &addresses);
+        let homes =
+            Homes { key, identity, listen_addrs, addresses, requests, responder, table: Arc::default() };
         let home = Arc::new(Home::new(homes, invitation, http.port(), config.external_ip.is_some()));
         let listener =
             Listener::new(TcpListener::from_std(socket)?, &home, ends.handle, &config.access_limits)?;

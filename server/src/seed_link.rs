@@ -15,6 +15,7 @@ pub(crate) mod handshake;
 pub(crate) mod homes;
 pub(crate) mod invitation;
 pub(crate) mod messages;
+mod repeats;
 pub(crate) mod transport;
 
 use std::io;

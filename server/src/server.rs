@@ -7,6 +7,7 @@ mod info;
 mod leader_context;
 mod links;
 mod relay_usage;
+mod relays;
 mod reloads;
 mod sockets;
 mod start;
@@ -144,7 +145,7 @@ impl Server {
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let access = Access::new(&config.access_limits);
         let linker = links::linker(&service, &handle, &keys, &listen_addrs, &access, &raft_group);
-        let (links, stun) = links::connect(linker, &keys, &listen_addrs, channels);
+        let (links, stun) = links::connect(&config, linker, &keys, &listen_addrs, &machines, channels);
         let broker = broker(&config, &service, requests, stun, relay, &tasks)?;
 
         let probe_addr = probe_address(&listen_addrs);

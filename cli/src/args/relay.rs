@@ -117,7 +117,7 @@ pub(crate) enum SecretsCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SessionsCommand {
-    /// List the current allocations.
+    /// List the current allocations of all servers and seeds.
     List {
         #[command(flatten)]
         server: ServerArgs,

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::leader_proxy::{HEAD_TIMEOUT, mux_config, receive_client, site_of};
 use super::stun_router::StunRouter;
 use crate::broker_channel::Via;
+use crate::fleet::{Request, Responder};
 use crate::http::control::link::ControlLink;
 use crate::http::process::Process;
 use crate::http::raft_group::{RaftGroup, RemoveError, ServerState, Servers};
@@ -22,6 +23,7 @@ pub(super) struct PeerHandler {
     pub(super) raft_group: RaftGroup,
     pub(super) stun_router: StunRouter,
     pub(super) process: Process,
+    pub(super) responder: Responder,
     pub(super) tasks: Tasks,
 }
 
@@ -67,13 +69,23 @@ impl Handler for PeerHandler {
     }
 
     fn process<'a>(&'a self, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>> {
-        Box::pin(async move { self.process.tell(path).await.map_err(io::Error::other) })
+        Box::pin(async move {
+            let Some(request) = Request::from_path(path) else {
+                return self.process.tell(path).await.map_err(io::Error::other);
+            };
+            let body = self.responder.answer(request).await.to_string().into_bytes();
+            Ok(ProcessResponse { status: 200, media_type: "application/json".to_owned(), body })
+        })
     }
 }
 
 impl Servers for Consensus {
     fn list(&self) -> Vec<ServerState> {
         self.servers()
+    }
+
+    fn own(&self) -> u64 {
+        self.own_id()
     }
 
     fn others(&self) -> Vec<u64> {
@@ -85,7 +97,7 @@ impl Servers for Consensus {
         self.confirm_leadership().boxed()
     }
 
-    fn ask_process(&self, server: u64, path: &'static str) -> BoxFuture<'_, io::Result<ProcessResponse>> {
+    fn ask_process<'a>(&'a self, server: u64, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>> {
         Consensus::ask_process(self, server, path).boxed()
     }
 

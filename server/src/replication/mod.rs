@@ -51,6 +51,7 @@ use crate::addresses::AddressWatch;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
+use crate::fleet::Responder;
 use crate::http::control::link::HeldConnections;
 use crate::http::process::{self, Process};
 use crate::http::raft_group::RaftGroup;
@@ -135,10 +136,12 @@ impl RaftServer {
         let logs = stores.following_logs(&consensus)?;
         let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone(), turn, logs));
         let raft_group = RaftGroup { troubles, ..stores.raft_group(&consensus)? };
+        let RunningTurn { handle, listen_addrs, addresses, .. } = &relay.running;
         let handler = PeerHandler {
             raft_group: raft_group.clone(),
             stun_router: relay.stun_router.clone(),
             process: process.clone(),
+            responder: Responder::new(&config, handle, listen_addrs, addresses),
             tasks: tasks.clone(),
         };
         consensus.listen(listener, TlsAcceptor::from(identity.server_config(&[ALPN])?), Arc::new(handler));

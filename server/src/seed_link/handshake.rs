@@ -47,6 +47,9 @@ pub(crate) struct SeedHello {
     pub(crate) fingerprint: Fingerprint,
     /// Absent for a foreign server, which admits nodes itself and passes none on.
     pub(crate) enrolment: Option<Enrolment>,
+    /// The seed answers the requests of the fleet. One of an earlier release does not.
+    #[serde(default)]
+    pub(crate) joins_fleet: bool,
 }
 
 /// The part of a hello that only an invited seed has.
@@ -146,6 +149,7 @@ mod tests {
             secret: String::new(),
             fingerprint: identity.fingerprint(),
             enrolment: None,
+            joins_fleet: true,
         };
         let expected = PublicKey::from(&key(1));
         let (home, seed) =

@@ -4,36 +4,46 @@
 //! presences, and receives only their observations. An observation may precede its claim, so the latest
 //! unclaimed ones are kept.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use data_encoding::HEXLOWER;
 use ed25519_dalek::SigningKey;
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::vouch::LinkKey;
 use meetpoint_proto::{PresenceId, PublicKey, addr};
 use meetpoint_relay::{STUN_QUEUE, StunObservation, StunRequest};
+use meetpoint_turn::{Secret, SecretError};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::io::AsyncRead;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::handshake::{Enrolment, HANDSHAKE_TIMEOUT, Secured, SeedHello};
-use super::messages::{MAX_QUEUED, ToHome, ToSeed, receive, send, send_all};
+use super::messages::{MAX_QUEUED, SEED_HEARTBEAT_INTERVAL, ToHome, ToSeed, receive, send, send_all};
+use super::repeats::RepeatFilter;
 use super::transport::Transport;
 use super::{LinkError, mux_config};
 use crate::addresses::AddressWatch;
+use crate::fleet::{Request, Responder};
 use crate::identity::Identity;
 use crate::mux::StreamOpener;
 use crate::relay::ListenAddrs;
 use crate::uplink::uplink_ips;
 
-/// Presences that one home server can claim: more than it can have.
-const MAX_CLAIMS: usize = 1 << 16;
+/// Presences that one home server can claim.
+const MAX_CLAIMS: usize = 1 << 18;
+/// Observations that are kept for a presence without a claim.
+const MAX_UNCLAIMED: usize = 4;
+/// Requests of a home server's fleet at once. Each takes time from the relay's threads.
+const REQUEST_BURST: u32 = 256;
+/// The interval between these after the burst.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest time for which a home server can introduce two nodes.
 const MAX_PAIR_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
@@ -45,6 +55,7 @@ pub(crate) struct Homes {
     pub(crate) addresses: AddressWatch,
     /// The queue to this machine's STUN server.
     pub(crate) requests: mpsc::Sender<StunRequest>,
+    pub(crate) responder: Responder,
     pub(crate) table: Arc<HomeTable>,
 }
 
@@ -55,7 +66,8 @@ pub(crate) struct HomeTable(Mutex<Table>);
 #[derive(Default)]
 struct Table {
     links: Vec<Link>,
-    unclaimed: VecDeque<StunObservation>,
+    /// The older and the newer generation of unclaimed observations.
+    unclaimed: [BTreeMap<PresenceId, Vec<StunObservation>>; 2],
 }
 
 struct Link {
@@ -64,7 +76,7 @@ struct Link {
     /// Dropping it ends the link.
     queue: mpsc::Sender<ToHome>,
     opener: StreamOpener,
-    claims: BTreeSet<PresenceId>,
+    claims: BTreeMap<PresenceId, RepeatFilter>,
 }
 
 /// A link after its handshake.
@@ -76,9 +88,14 @@ pub(crate) struct Greeted {
 }
 
 /// The secret of the credentials that a seed accepts from one home server. It outlasts a restart, and tells nothing about the key.
-pub(crate) fn credential_secret(key: &SigningKey, home: &PublicKey) -> String {
+fn credential_secret(key: &SigningKey, home: &PublicKey) -> String {
     let hash = Sha256::new_with_prefix("meetpoint/v1/seed/credentials");
     HEXLOWER.encode(&hash.chain_update(key.as_bytes()).chain_update(home.as_bytes()).finalize())
+}
+
+/// That secret, as the relay takes it.
+pub(crate) fn guest_secret(key: &SigningKey, home: &PublicKey) -> Result<Secret, SecretError> {
+    Secret::new(credential_secret(key, home).as_bytes()).map(Secret::for_guest)
 }
 
 impl Homes {
@@ -95,6 +112,7 @@ impl Homes {
             secret: credential_secret(&self.key, &home),
             fingerprint: self.identity.fingerprint(),
             enrolment: enrolment(binding),
+            joins_fleet: true,
         };
         let tls = self.identity.server_config(&[]).map_err(io::Error::other)?;
         let secured = timeout(HANDSHAKE_TIMEOUT, Secured::as_seed(transport, tls, &home, hello));
@@ -112,15 +130,18 @@ impl Homes {
             // this stream first.
             send(&mut writer, &self.site(seen_at)).await?;
             let (queue, queued) = mpsc::channel(MAX_QUEUED);
-            self.table.insert(Link { home, queue, opener: opener.clone(), claims: BTreeSet::new() });
+            self.table.insert(Link { home, queue, opener: opener.clone(), claims: BTreeMap::new() });
             let moves = async {
                 while addresses.changed().await.is_ok() {
                     self.table.send(&home, self.site(seen_at));
                 }
             };
+            let (ask, asked) = mpsc::channel(1);
+            let (answers, answered) = mpsc::channel(1);
             tokio::select! {
-                ended = send_all(writer, queued) => ended,
-                ended = self.read(reader, &home) => ended,
+                ended = send_all(writer, queued, answered, SEED_HEARTBEAT_INTERVAL) => ended,
+                ended = self.read(reader, &home, ask) => ended,
+                ended = self.answer(&home, asked, answers) => ended,
                 () = moves => Ok(()),
             }
         };
@@ -130,12 +151,41 @@ impl Homes {
         }
     }
 
-    async fn read(&self, mut reader: impl AsyncRead + Unpin, home: &PublicKey) -> io::Result<()> {
+    async fn read(
+        &self,
+        mut reader: impl AsyncRead + Unpin,
+        home: &PublicKey,
+        ask: mpsc::Sender<Request>,
+    ) -> io::Result<()> {
         loop {
-            if let Some(request) = self.table.take(home, receive(&mut reader).await?) {
+            let message = receive(&mut reader).await?;
+            if let ToSeed::Fleet { request } = message {
+                ask.try_send(request).map_err(io::Error::other)?;
+            } else if let Some(request) = self.table.take(home, &message) {
                 self.requests.send(request).await.map_err(io::Error::other)?;
             }
         }
+    }
+
+    /// Answers the requests of a home server's fleet.
+    async fn answer(
+        &self,
+        home: &PublicKey,
+        mut asked: mpsc::Receiver<Request>,
+        answers: mpsc::Sender<ToHome>,
+    ) -> io::Result<()> {
+        let guest = guest_secret(&self.key, home).map_err(io::Error::other)?.id();
+        let mut responder = self.responder.for_guest(guest);
+        let mut pace = TokenBucket::new(REQUEST_BURST, REQUEST_INTERVAL);
+        while let Some(request) = asked.recv().await {
+            let delay = pace.delay(Instant::now());
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            let answer = responder.answer(request).await;
+            answers.send(ToHome::Fleet { answer }).await.map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     /// This machine's addresses. A listener on all addresses is named by the one that the home server knows, or else by the uplink's.
@@ -165,11 +215,24 @@ impl HomeTable {
     pub(crate) fn observed(&self, observation: &StunObservation) {
         let Table { links, unclaimed } = &mut *self.0.lock();
         links.retain(|link| !link.queue.is_closed());
-        if let Some(link) = links.iter().find(|link| link.claims.contains(&presence_of(observation))) {
+        if let Some(link) = links.iter_mut().find(|link| link.claims.contains_key(&presence_of(observation)))
+        {
+            if let StunObservation::Observed { presence, source } = observation
+                && link.claims.get_mut(presence).is_some_and(|filter| !filter.passes(Instant::now(), *source))
+            {
+                return;
+            }
             link.send(ToHome::Observation { observation: observation.clone() });
         } else if !links.is_empty() {
-            unclaimed.truncate(STUN_QUEUE - 1);
-            unclaimed.push_front(observation.clone());
+            let [older, newer] = unclaimed;
+            if newer.len() >= STUN_QUEUE {
+                *older = std::mem::take(newer);
+            }
+            let kept = newer.entry(presence_of(observation)).or_default();
+            if kept.len() >= MAX_UNCLAIMED {
+                kept.remove(0);
+            }
+            kept.push(observation.clone());
         }
     }
 
@@ -186,20 +249,19 @@ impl HomeTable {
     }
 
     /// Takes a message of a home server. Returns the request for the STUN server, if the home server may make it.
-    fn take(&self, home: &PublicKey, message: ToSeed) -> Option<StunRequest> {
+    fn take(&self, home: &PublicKey, message: &ToSeed) -> Option<StunRequest> {
         let Table { links, unclaimed } = &mut *self.0.lock();
         let link = links.iter_mut().find(|link| link.home == *home)?;
-        match message {
+        match *message {
             ToSeed::Claim { presence } if link.claims.len() < MAX_CLAIMS => {
-                link.claims.insert(presence);
-                for early in unclaimed.iter().rev().filter(|early| presence_of(early) == presence) {
-                    link.send(ToHome::Observation { observation: early.clone() });
+                link.claims.insert(presence, RepeatFilter::default());
+                for observation in unclaimed.iter_mut().filter_map(|kept| kept.remove(&presence)).flatten() {
+                    link.send(ToHome::Observation { observation });
                 }
-                unclaimed.retain(|early| presence_of(early) != presence);
                 None
             }
             ToSeed::Request { request } => link.check(request),
-            ToSeed::Claim { .. } | ToSeed::Unknown => None,
+            ToSeed::Claim { .. } | ToSeed::Fleet { .. } | ToSeed::Unknown => None,
         }
     }
 }
@@ -217,14 +279,14 @@ impl Link {
                 addr::is_public(to.ip()).then_some(StunRequest::DialBack { server: None, to, nonce })
             }
             StunRequest::Introduced { a, b, lifetime } => {
-                let are_claimed = self.claims.contains(&a) && self.claims.contains(&b);
+                let are_claimed = self.claims.contains_key(&a) && self.claims.contains_key(&b);
                 are_claimed.then_some(StunRequest::Introduced {
                     a,
                     b,
                     lifetime: lifetime.min(MAX_PAIR_LIFETIME),
                 })
             }
-            StunRequest::Ended { presence } => self.claims.remove(&presence).then_some(request),
+            StunRequest::Ended { presence } => self.claims.remove(&presence).map(|_| request),
         }
     }
 }
@@ -246,7 +308,7 @@ mod tests {
             let home = PublicKey::from_bytes([byte; 32]);
             let (queue, queued) = mpsc::channel(8);
             let opener = StreamOpener::new(tokio::io::empty(), mux_config()).0;
-            table.insert(Link { home, queue, opener, claims: BTreeSet::new() });
+            table.insert(Link { home, queue, opener, claims: BTreeMap::new() });
             (home, queued)
         });
         let [a, b] = [1, 2].map(|byte| PresenceId::from_bytes([byte; 16]));
@@ -254,7 +316,7 @@ mod tests {
         table.observed(&StunObservation::Observed { presence: a, source });
         assert!(heard.try_recv().is_err());
         for presence in [a, b] {
-            table.take(&home, ToSeed::Claim { presence });
+            table.take(&home, &ToSeed::Claim { presence });
         }
         table.observed(&StunObservation::Observed { presence: b, source });
         assert_eq!(heard.len(), 2);
@@ -262,12 +324,12 @@ mod tests {
 
         let pair = ToSeed::Request { request: StunRequest::Introduced { a, b, lifetime: Duration::MAX } };
         assert!(matches!(
-            table.take(&home, pair),
+            table.take(&home, &pair),
             Some(StunRequest::Introduced { lifetime: MAX_PAIR_LIFETIME, .. })
         ));
-        assert!(table.take(&other, pair).is_none());
+        assert!(table.take(&other, &pair).is_none());
         assert!(
-            table.take(&other, ToSeed::Request { request: StunRequest::Ended { presence: a } }).is_none()
+            table.take(&other, &ToSeed::Request { request: StunRequest::Ended { presence: a } }).is_none()
         );
     }
 }

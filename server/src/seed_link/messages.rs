@@ -9,19 +9,26 @@ use meetpoint_proto::wire::StunServer;
 use meetpoint_relay::{StunObservation, StunRequest};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// Silence after which a side sends a heartbeat.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+use crate::fleet::Request;
+
+/// Silence after which a home server, or a seed of an earlier release, sends a heartbeat.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// Silence after which a seed sends a heartbeat.
+pub(crate) const SEED_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// Silence after which the other side counts as gone.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(12);
-/// Messages that wait to be sent: a few for each node of a full server.
-pub(crate) const MAX_QUEUED: usize = 1 << 16;
+/// Messages that wait to be sent: a few for each of 100,000 nodes.
+pub(crate) const MAX_QUEUED: usize = 1 << 19;
+/// Waiting messages are joined into one write up to this size.
+const BATCH_BYTES: usize = 8 * 1024;
 
 /// A message of the home server.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum ToSeed {
     /// This presence is the home server's, and has a credential for the seed.
@@ -30,6 +37,10 @@ pub(crate) enum ToSeed {
     },
     Request {
         request: StunRequest,
+    },
+    /// The next one follows only after the answer.
+    Fleet {
+        request: Request,
     },
     #[serde(other)]
     Unknown,
@@ -49,17 +60,25 @@ pub(crate) enum ToHome {
     Observation {
         observation: StunObservation,
     },
+    Fleet {
+        answer: Value,
+    },
     #[serde(other)]
     Unknown,
 }
 
 pub(crate) async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
-    write_frame(stream, &serde_json::to_vec(message)?).await
+    write(stream, &frame(message)?).await
 }
 
-async fn write_frame(stream: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
-    let len = u16::try_from(frame.len()).map_err(io::Error::other)?;
-    stream.write_all(&[&len.to_be_bytes(), frame].concat()).await?;
+fn frame(message: &impl Serialize) -> io::Result<Vec<u8>> {
+    let json = serde_json::to_vec(message)?;
+    let len = u16::try_from(json.len()).map_err(io::Error::other)?;
+    Ok([&len.to_be_bytes(), json.as_slice()].concat())
+}
+
+async fn write(stream: &mut (impl AsyncWrite + Unpin), frames: &[u8]) -> io::Result<()> {
+    stream.write_all(frames).await?;
     stream.flush().await
 }
 
@@ -74,17 +93,29 @@ pub(crate) async fn receive<T: DeserializeOwned>(stream: &mut (impl AsyncRead + 
     }
 }
 
-/// Sends the messages of a queue, and heartbeats between them, until its sender is dropped.
+/// Sends the messages of a queue, and heartbeats between them, until its sender is dropped. Those of `urgent` go first.
 pub(crate) async fn send_all<T: Serialize>(
     mut stream: impl AsyncWrite + Unpin,
     mut queue: mpsc::Receiver<T>,
+    mut urgent: mpsc::Receiver<T>,
+    heartbeat: Duration,
 ) -> io::Result<()> {
     loop {
-        match timeout(HEARTBEAT_INTERVAL, queue.recv()).await {
-            Ok(Some(message)) => send(&mut stream, &message).await?,
-            Ok(None) => return Ok(()),
-            Err(_) => write_frame(&mut stream, &[]).await?,
+        let mut frames = tokio::select! {
+            biased;
+            Some(message) = urgent.recv() => frame(&message)?,
+            next = timeout(heartbeat, queue.recv()) => match next {
+                Ok(Some(message)) => frame(&message)?,
+                Ok(None) => return Ok(()),
+                Err(_) => vec![0; 2],
+            },
+        };
+        while frames.len() < BATCH_BYTES
+            && let Ok(message) = queue.try_recv()
+        {
+            frames.extend(frame(&message)?);
         }
+        write(&mut stream, &frames).await?;
     }
 }
 
@@ -96,8 +127,9 @@ mod tests {
     async fn an_idle_link_lasts_and_a_silent_one_ends() {
         let (mut near, mut far) = tokio::io::duplex(64);
         let (_sender, queue) = mpsc::channel::<ToSeed>(1);
+        let sending = send_all(&mut far, queue, mpsc::channel(1).1, HEARTBEAT_INTERVAL);
         tokio::select! {
-            sent = timeout(IDLE_TIMEOUT * 10, send_all(&mut far, queue)) => assert!(sent.is_err()),
+            sent = timeout(IDLE_TIMEOUT * 10, sending) => assert!(sent.is_err()),
             received = receive::<ToSeed>(&mut near) => panic!("{received:?}"),
         }
         assert_eq!(receive::<ToSeed>(&mut near).await.unwrap_err().kind(), io::ErrorKind::TimedOut);

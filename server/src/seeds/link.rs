@@ -3,6 +3,8 @@
 //! Nothing that a seed says is trusted beyond what a seed is for. It names only public addresses, for itself, for nodes and for the
 //! clients that it passes on: a private one would give a client the rights of a proxy or of this machine.
 
+mod relay;
+
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -10,13 +12,15 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt as _, stream};
 use meetpoint_broker::{Input, LinkedSeed, RelayAccess, Site};
 use meetpoint_proto::rate::TokenBucket;
-use meetpoint_proto::wire::{Refusal, StunServer};
+use meetpoint_proto::wire::{Refusal, RelayState, StunServer};
 use meetpoint_proto::{ClusterName, Code, SeedAddr, addr};
 use meetpoint_relay::StunObservation;
 use meetpoint_turn::{Secret, Secrets};
+use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+use tokio_util::io::InspectReader;
 use tracing::{info, warn};
 
 use super::link_table::Link;
@@ -25,17 +29,18 @@ use crate::clock::UnixMs;
 use crate::mux::{self, Stream};
 use crate::seed_facts::Checked;
 use crate::seed_link::handshake::{HANDSHAKE_TIMEOUT, Secured, SeedHello};
-use crate::seed_link::messages::{MAX_QUEUED, ToHome, ToSeed, receive, send_all};
+use crate::seed_link::messages::{HEARTBEAT_INTERVAL, MAX_QUEUED, ToHome, ToSeed, receive, send_all};
 use crate::seed_link::transport::Transport;
 use crate::seed_link::{LinkError, MAX_CLIENTS, mux_config};
 use crate::service::{LinkRequest, ServiceError};
 use crate::store::seeds::SeedRow;
 use crate::trusted_proxies::TrustedProxies;
+use relay::SeedRelay;
 
-/// Observations of one seed at once: both families of all nodes of a full server.
-const OBSERVATION_BURST: u32 = 1 << 16;
-/// The interval between observations after the burst.
-const OBSERVATION_INTERVAL: Duration = Duration::from_micros(250);
+/// Observations of one seed at once: a few for each of 100,000 nodes.
+const OBSERVATION_BURST: u32 = 1 << 19;
+/// The interval between observations after the burst. A seed of an earlier release passes on every keep-alive.
+const OBSERVATION_INTERVAL: Duration = Duration::from_micros(50);
 /// Changes of a seed's addresses at once. Each is a message to all nodes.
 const MOVE_BURST: u32 = 8;
 /// The interval between these after the burst.
@@ -52,6 +57,7 @@ struct OpenLink<'a> {
     seed: SeedRow,
     /// The address of the link's other end.
     ip: IpAddr,
+    relay: SeedRelay,
 }
 
 impl Linker {
@@ -69,7 +75,7 @@ impl Linker {
         let served = self.service.cluster(cluster.as_str()).map_err(io::Error::other)?;
         let greeting = Secured::as_home(transport, ip, |binding| served.prove_link(binding));
         let (mut secured, hello) = timeout(HANDSHAKE_TIMEOUT, greeting).await.map_err(io::Error::from)??;
-        let SeedHello { key, secret, fingerprint, enrolment, .. } = hello;
+        let SeedHello { key, secret, fingerprint, enrolment, joins_fleet, .. } = hello;
         let secrets = Secret::new(secret.as_bytes()).and_then(|secret| Secrets::new(vec![secret]));
         let secrets = secrets.map_err(io::Error::other)?;
         let forwards = enrolment.is_some();
@@ -86,9 +92,12 @@ impl Linker {
             site: Site::default(),
             fingerprint,
             since: Instant::now(),
+            state: RelayState::Open,
         };
+        let relay =
+            SeedRelay::join(&self.service, &served, &seed.addr.name, &key, secrets.clone(), joins_fleet);
         self.sites.links.insert(cluster, Link { seed: linked, secrets, queue, forwards });
-        let link = OpenLink { linker: self, cluster, seed, ip };
+        let link = OpenLink { linker: self, cluster, seed, ip, relay };
         let ended = link.run(secured, queued).await;
         link.close(ended).await;
         Ok(())
@@ -109,16 +118,19 @@ fn refusal(error: &ServiceError) -> Refusal {
 impl OpenLink<'_> {
     async fn run(&self, secured: Secured<Transport>, queued: mpsc::Receiver<ToSeed>) -> io::Result<()> {
         let (opened, mut streams) = mpsc::channel(MAX_CLIENTS);
-        let multiplexer =
-            mux::accept(secured.stream, mux_config(), move |stream| drop(opened.try_send(stream)));
+        let transport = InspectReader::new(secured.stream, |_: &[u8]| self.relay.member.heard());
+        let multiplexer = mux::accept(transport, mux_config(), move |stream| drop(opened.try_send(stream)));
         let streams = async {
             let first =
                 timeout(HANDSHAKE_TIMEOUT, streams.recv()).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
             let (reader, writer) = tokio::io::split(first);
             let clients = stream::poll_fn(|cx| streams.poll_recv(cx));
+            let (ask, asked) = mpsc::channel(1);
+            let (answers, answered) = mpsc::channel(1);
             tokio::select! {
-                ended = self.read(reader) => ended,
-                ended = send_all(writer, queued) => ended,
+                ended = self.read(reader, answers) => ended,
+                ended = send_all(writer, queued, asked, HEARTBEAT_INTERVAL) => ended,
+                () = self.relay.run(&self.linker.service, ask, answered) => Ok(()),
                 () = clients.for_each_concurrent(MAX_OPENING_CLIENTS, |client| self.pass_on(client)) => Ok(()),
             }
         };
@@ -130,7 +142,8 @@ impl OpenLink<'_> {
     }
 
     async fn close(self, ended: io::Result<()>) {
-        let Self { linker, cluster, seed, .. } = self;
+        let Self { linker, cluster, seed, relay, .. } = self;
+        drop(relay);
         linker.sites.links.prune();
         linker.sites.changed.notify_one();
         if let Err(error) = ended
@@ -153,7 +166,7 @@ impl OpenLink<'_> {
         let _ = service.cache().watch_clusters().wait_for(is_withdrawn).await;
     }
 
-    async fn read(&self, mut reader: impl AsyncRead + Unpin) -> io::Result<()> {
+    async fn read(&self, mut reader: impl AsyncRead + Unpin, answers: mpsc::Sender<Value>) -> io::Result<()> {
         let mut observations = TokenBucket::new(OBSERVATION_BURST, OBSERVATION_INTERVAL);
         let mut moves = TokenBucket::new(MOVE_BURST, MOVE_INTERVAL);
         let flood = || io::Error::other("the seed sends too many messages");
@@ -162,6 +175,7 @@ impl OpenLink<'_> {
                 ToHome::Site { stun, relay, tcp, tls } => {
                     moves.pass(Instant::now()).ok_or_else(flood)?;
                     let site = public_site(stun, RelayAccess { ips: relay, tcp, tls });
+                    self.relay.member.set_site(site.clone());
                     let sites = &self.linker.sites;
                     sites
                         .links
@@ -173,6 +187,7 @@ impl OpenLink<'_> {
                     // This fails only if the broker's task has ended, which stops the server.
                     let _ = self.linker.broker.tell(vec![self.input(observation)]).await;
                 }
+                ToHome::Fleet { answer } => answers.try_send(answer).map_err(|_| flood())?,
                 ToHome::Unknown => {}
             }
         }

@@ -6,6 +6,7 @@ use futures_util::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 
 use super::address_notifier::AddressNotifier;
+use super::relays::ServerRelays;
 use super::start::{own_seed, registrar};
 use super::tasks::Supervisor;
 use super::upkeep::Upkeep;
@@ -25,6 +26,7 @@ use crate::seeds::verifier::Verifier;
 pub(super) struct Background {
     address_notifier: AddressNotifier,
     upkeep: Upkeep,
+    relays: ServerRelays,
     certificate_reloader: Reloader,
     verifier: Verifier,
     linker: Arc<Linker>,
@@ -54,6 +56,7 @@ impl Background {
                 broker: app.broker.clone(),
             },
             upkeep: Upkeep { app: app.clone(), started, audit_retention: config.audit_retention },
+            relays: ServerRelays::new(app),
             certificate_reloader: Reloader {
                 identity: Arc::clone(&app.keys.identity),
                 data: Arc::clone(data),
@@ -76,6 +79,8 @@ impl Background {
         supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
         supervisor.spawn("watch over the certificate", self.certificate_reloader.run(stop.clone()));
         supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));
+        let relays = stop.clone().run_until_cancelled_owned(self.relays.run());
+        supervisor.spawn("watch over the relays", relays.map(drop));
         let links = Arc::clone(&self.linker).run(self.seed_timing.settle);
         supervisor.spawn("links to seeds", stop.clone().run_until_cancelled_owned(links).map(drop));
         let lookups = async move { self.linker.sites.follow(&self.linker.service).await };

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use meetpoint_relay::StunChannels;
+use meetpoint_relay::{RelayHandle, StunChannels};
 use parking_lot::Mutex;
 
 use crate::broker_channel::BrokerHandle;
 use crate::broker_task::StunEnds;
+use crate::config::ServeConfig;
+use crate::fleet::Responder;
 use crate::http::raft_group::RaftGroup;
 use crate::http::seed_links::{Links, accept_client};
 use crate::http::state::{Access, Keys};
@@ -36,9 +38,11 @@ pub(super) fn linker(
 
 /// Connects the links with this server's STUN server. Returns the ends for HTTP and for the broker.
 pub(super) fn connect(
+    config: &ServeConfig,
     linker: Linker,
     keys: &Keys,
     listen_addrs: &ListenAddrs,
+    relay: &RelayHandle,
     channels: StunChannels,
 ) -> (Links, StunEnds) {
     let homes = Homes {
@@ -47,6 +51,7 @@ pub(super) fn connect(
         listen_addrs: listen_addrs.clone(),
         addresses: keys.seed_identity.addresses.clone(),
         requests: channels.requests.clone(),
+        responder: Responder::new(config, relay, listen_addrs, &keys.seed_identity.addresses),
         table: Arc::default(),
     };
     let stun = StunEnds { channels, sites: Arc::clone(&linker.sites), homes: Arc::clone(&homes.table) };

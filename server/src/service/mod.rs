@@ -76,6 +76,7 @@ use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
 use crate::data_dir::DataDir;
 use crate::events::Hub;
+use crate::fleet::Fleet;
 use crate::store::{Change, Store};
 use crate::util::random;
 use publisher::Publisher;
@@ -104,6 +105,7 @@ pub(crate) struct Service {
     act_budgets: node_acts::Budgets,
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
+    fleet: Fleet,
     /// One backup at a time: each takes as much disk space as the registry.
     backups: Arc<Semaphore>,
     /// The damage that the check of the registry has found.
@@ -200,6 +202,7 @@ impl Service {
             act_budgets: node_acts::Budgets::default(),
             recent_decisions: Arc::default(),
             events,
+            fleet: Fleet::default(),
             backups: Arc::new(Semaphore::new(1)),
             registry_fault: OnceLock::new(),
             publisher_ended,
@@ -219,6 +222,11 @@ impl Service {
     /// The registry, for the use cases of add-ons.
     pub(crate) fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// The relays of all servers and seeds.
+    pub(crate) fn fleet(&self) -> &Fleet {
+        &self.fleet
     }
 
     /// The hub of the event stream.

@@ -168,6 +168,11 @@ impl Credential {
         self.secret
     }
 
+    /// The guest that has minted the credential.
+    pub(crate) fn guest(&self) -> Option<SecretId> {
+        self.secret.filter(|secret| secret.is_guest)
+    }
+
     /// True if both are the same credential, and not two of one user.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.username == other.username

@@ -43,8 +43,11 @@ pub enum SecretError {
 
 /// Identifies a secret, so that keys derived from it stay valid when the list changes and it is still there. It is a MAC
 /// over the empty username, which no credentials have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SecretId(u64);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SecretId {
+    mac: [u8; 8],
+    pub(crate) is_guest: bool,
+}
 
 /// A credential secret. Only a prepared HMAC is kept, not the bytes.
 #[derive(Clone)]
@@ -70,10 +73,19 @@ impl Secret {
         }
         let mac: Hmac<Sha1> = keyed(bytes);
         let [a, b, c, d, e, f, g, h, ..] = <[u8; 20]>::from(mac.clone().finalize().into_bytes());
-        Ok(Self { mac, id: SecretId(u64::from_be_bytes([a, b, c, d, e, f, g, h])) })
+        Ok(Self { mac, id: SecretId { mac: [a, b, c, d, e, f, g, h], is_guest: false } })
     }
 
-    pub(crate) const fn id(&self) -> SecretId {
+    /// This secret as that of a guest: another service, whose users are counted and restricted apart from the relay's own.
+    #[must_use]
+    pub fn for_guest(mut self) -> Self {
+        self.id.is_guest = true;
+        self
+    }
+
+    /// The secret's id.
+    #[must_use]
+    pub const fn id(&self) -> SecretId {
         self.id
     }
 

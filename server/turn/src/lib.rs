@@ -95,14 +95,14 @@ pub use counters::{
     BindingCounters, Counters, DialBackCounters, DropCounters, ErrorCounters, LoginCounters, MethodErrors,
     QuotaCounters, RelayCounters, RelayDropCounters, Traffic,
 };
-pub use credentials::{Secret, SecretError, Secrets};
+pub use credentials::{Secret, SecretError, SecretId, Secrets};
 pub use holder::{Holder, is_node_user, node_presence, node_user};
 pub use io::{Input, Output};
 pub use meetpoint_stun::{
     Family, IntegrityKey, IntegrityKind, Payload, Writer, attr, frame, message, read_xor_address,
 };
 pub use relay::{
-    Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair,
+    Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair, Load,
     MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota, QuotaRefusal,
     RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage, Usage,
 };

@@ -1,8 +1,10 @@
 //! The users whom the relay refuses although their credentials are genuine. Requests are checked, and packets are not.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::auth::Credential;
+use crate::credentials::SecretId;
 use crate::response::TurnError;
 
 /// Revoked credentials and exhausted quotas, by user. They do not apply to nodes.
@@ -18,10 +20,28 @@ pub struct Restrictions {
 impl Restrictions {
     /// The error for requests with this credential, if it is refused.
     pub(crate) fn refusal(&self, credential: &Credential, unix_s: u64) -> Option<TurnError> {
-        let user = credential.account()?;
+        self.refusal_of(credential.account()?, credential, unix_s)
+    }
+
+    fn refusal_of(&self, user: &str, credential: &Credential, unix_s: u64) -> Option<TurnError> {
         if self.revoked_unix_ms.get(user).is_some_and(|revoked| credential.is_issued_before(*revoked)) {
             return Some(TurnError::Forbidden);
         }
         (unix_s < *self.exhausted_until_unix_s.get(user)?).then_some(TurnError::AllocationQuotaReached)
+    }
+}
+
+/// The restrictions of each guest, see [`crate::StunServer::restrict_guest`].
+#[derive(Clone, Default)]
+pub(crate) struct GuestRestrictions(pub(crate) BTreeMap<SecretId, Arc<Restrictions>>);
+
+impl GuestRestrictions {
+    /// The error for requests with this credential, if its guest refuses it.
+    pub(crate) fn refusal(&self, credential: &Credential, unix_s: u64) -> Option<TurnError> {
+        let guest = credential.guest()?;
+        let user = credential.account()?.split('/').next()?;
+        self.0
+            .get(&guest)
+            .map_or(Some(TurnError::Forbidden), |known| known.refusal_of(user, credential, unix_s))
     }
 }

@@ -26,7 +26,7 @@ use crate::relay::{
     RelayId, ShardMessage, is_turn_request,
 };
 use crate::response::{FailedLogin, Request, TurnError};
-use crate::restrictions::Restrictions;
+use crate::restrictions::{GuestRestrictions, Restrictions};
 use crate::shared::{ShardId, Shared};
 
 /// Outputs that wait for the shell. A batch of 512 datagrams fits, each with a response and an observation. A shell that
@@ -49,6 +49,7 @@ pub struct StunServer {
     pub(crate) listeners: Listeners,
     pub(crate) auth: Authenticator,
     pub(crate) restrictions: Arc<Restrictions>,
+    pub(crate) guests: GuestRestrictions,
     pub(crate) budgets: Budgets,
     pub(crate) counters: Counters,
     pub(crate) last_refusal: Option<QuotaRefusal>,
@@ -85,6 +86,7 @@ impl StunServer {
             listeners: Listeners::new(&config.listeners, &config.streams)?,
             auth: Authenticator::new(config.realm, config.secrets, shared.nonce_key()),
             restrictions: Arc::default(),
+            guests: GuestRestrictions::default(),
             budgets: Budgets::new(shared.clone()),
             counters: Counters::default(),
             last_refusal: None,

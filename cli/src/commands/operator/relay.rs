@@ -1,9 +1,11 @@
 //! `meetpoint relay`: static users, credential secrets and allocations.
 
+use std::collections::BTreeSet;
+
 use meetpoint_proto::url::segment;
 use meetpoint_server::date;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::client::{Access, Client};
 use super::{PAGE_SIZE, or_dash, show, show_answer};
@@ -11,6 +13,7 @@ use crate::args::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, User
 use crate::exit::Failure;
 use crate::input::secret_file;
 use crate::output::table::Table;
+use crate::output::warn;
 
 mod limits;
 
@@ -48,12 +51,20 @@ struct CreatedSecret {
 #[derive(Deserialize)]
 struct Session {
     id: String,
+    /// A server of an earlier release names none.
+    relay: Option<String>,
     user: String,
     client: String,
     relayed: Vec<String>,
     lifetime_left_s: u64,
     to_peer: Traffic,
     to_client: Traffic,
+}
+
+#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+struct MissingRelay {
+    relay: String,
+    reason: String,
 }
 
 #[derive(Deserialize)]
@@ -122,7 +133,14 @@ async fn secrets(command: SecretsCommand) -> Result<(), Failure> {
 async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
     match command {
         SessionsCommand::List { server } => {
-            let list = Client::new(&server, Access::Read)?.list(SESSIONS, PAGE_SIZE).await?;
+            let mut missing = BTreeSet::new();
+            let note = |page: &Value| {
+                missing.extend(Vec::<MissingRelay>::deserialize(&page["missing"]).unwrap_or_default())
+            };
+            let list = Client::new(&server, Access::Read)?.list_pages(SESSIONS, PAGE_SIZE, note).await?;
+            for MissingRelay { relay, reason } in missing {
+                warn(format!("the list lacks the allocations of {relay}, which is {reason}"));
+            }
             show_answer(&server, &list, session_table)?;
         }
         SessionsCommand::End { server, id } => {
@@ -151,8 +169,16 @@ fn secret_table(secrets: Vec<Secret>) -> String {
 }
 
 fn session_table(sessions: Vec<Session>) -> String {
-    let mut table =
-        Table::new(&["ID", "USER", "CLIENT", "RELAYED", "LEFT_S", "BYTES_TO_PEER", "BYTES_TO_CLIENT"]);
+    let mut table = Table::new(&[
+        "ID",
+        "USER",
+        "CLIENT",
+        "RELAYED",
+        "LEFT_S",
+        "BYTES_TO_PEER",
+        "BYTES_TO_CLIENT",
+        "RELAY",
+    ]);
     for session in sessions {
         table.row([
             session.id,
@@ -162,6 +188,7 @@ fn session_table(sessions: Vec<Session>) -> String {
             session.lifetime_left_s.to_string(),
             session.to_peer.bytes.to_string(),
             session.to_client.bytes.to_string(),
+            or_dash(session.relay),
         ]);
     }
     table.to_string()

@@ -2,8 +2,9 @@
 //! inboxes, and is answered by the shards' threads.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use meetpoint_turn::{AllocationId, RelayPolicy, Usage};
+use meetpoint_turn::{AllocationId, Load, RelayPolicy, Restrictions, SecretId, Usage};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
 
@@ -17,11 +18,40 @@ use crate::sockets::StreamKind;
 pub struct RelayHandle {
     inboxes: Inboxes,
     adopted: mpsc::Sender<Adopted>,
+    guest: Option<SecretId>,
 }
 
 impl RelayHandle {
     pub(crate) fn new(inboxes: Inboxes, adopted: mpsc::Sender<Adopted>) -> Self {
-        Self { inboxes, adopted }
+        Self { inboxes, adopted, guest: None }
+    }
+
+    /// A handle whose allocations, usage and load are only those of one guest.
+    #[must_use]
+    pub fn for_guest(&self, guest: SecretId) -> Self {
+        Self { guest: Some(guest), ..self.clone() }
+    }
+
+    /// Replaces the restrictions of this handle's guest, if it has one.
+    pub async fn restrict_guest(&self, restrictions: Arc<Restrictions>) {
+        let Some(guest) = self.guest else { return };
+        for inbox in self.inboxes.iter() {
+            let restrictions = Arc::clone(&restrictions);
+            ask(inbox, |reply| Query::Restrict { guest, restrictions, reply }).await;
+        }
+    }
+
+    /// The load of all shards together. `None` if the server is ending.
+    pub async fn load(&self) -> Option<Load> {
+        let mut all = Load::default();
+        for inbox in self.inboxes.iter() {
+            let load = ask(inbox, |reply| Query::Load { guest: self.guest, reply }).await?;
+            all.allocations += load.allocations;
+            all.other_allocations += load.other_allocations;
+            all.relayed_bytes += load.relayed_bytes;
+            all.limit = load.limit;
+        }
+        Some(all)
     }
 
     /// Takes over the connection of a STUN or TURN client that has come to the HTTP port. The limits of the other connections apply.
@@ -39,7 +69,7 @@ impl RelayHandle {
     pub async fn allocations(&self, after: Option<u64>, limit: usize) -> Option<Vec<AllocationSnapshot>> {
         let mut all = Vec::new();
         for inbox in self.inboxes.iter() {
-            let query = |reply| Query::Allocations { after, limit, reply };
+            let query = |reply| Query::Allocations { guest: self.guest, after, limit, reply };
             all.extend(ask(inbox, query).await?);
         }
         all.sort_unstable_by_key(|allocation: &AllocationSnapshot| allocation.id);
@@ -60,7 +90,7 @@ impl RelayHandle {
     pub async fn take_usage(&self) -> Usage {
         let mut all = Usage::new();
         for inbox in self.inboxes.iter() {
-            let usage = ask(inbox, |reply| Query::Usage { reply }).await;
+            let usage = ask(inbox, |reply| Query::Usage { guest: self.guest, reply }).await;
             for (user, [to_peer, to_client]) in usage.unwrap_or_default() {
                 let sums = all.entry(user).or_default();
                 sums[0] += to_peer;
@@ -81,7 +111,7 @@ impl RelayHandle {
     /// Ends an allocation, and returns whether it existed. `None` if the server is ending.
     pub async fn end(&self, id: u64) -> Option<bool> {
         match self.inboxes.at(AllocationId::from_number(id).shard()) {
-            Some(inbox) => ask(inbox, |reply| Query::End { id, reply }).await,
+            Some(inbox) => ask(inbox, |reply| Query::End { guest: self.guest, id, reply }).await,
             None => Some(false),
         }
     }

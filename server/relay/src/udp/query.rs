@@ -1,11 +1,12 @@
 //! The queries that a shard's thread answers, and their results.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_turn::{
-    AllocationId, AllocationInfo, Counters, FailedLogin, Input, QuotaRefusal, StunServer, Traffic, Transport,
-    Usage,
+    AllocationId, AllocationInfo, Counters, FailedLogin, Input, Load, QuotaRefusal, Restrictions, SecretId,
+    StunServer, Traffic, Transport, Usage,
 };
 use tokio::sync::oneshot;
 
@@ -58,15 +59,24 @@ impl From<AllocationInfo<'_>> for AllocationSnapshot {
     }
 }
 
-/// A query to a shard, with the channel for its answer.
+/// A query to a shard, with the channel for its answer. With a `guest` it concerns only that one's allocations.
 #[derive(Debug)]
 pub(crate) enum Query {
     /// List at most `limit` allocations whose numbers are greater than `after`.
-    Allocations { after: Option<u64>, limit: usize, reply: oneshot::Sender<Vec<AllocationSnapshot>> },
+    Allocations {
+        guest: Option<SecretId>,
+        after: Option<u64>,
+        limit: usize,
+        reply: oneshot::Sender<Vec<AllocationSnapshot>>,
+    },
     /// End an allocation. The answer says whether it existed.
-    End { id: u64, reply: oneshot::Sender<bool> },
+    End { guest: Option<SecretId>, id: u64, reply: oneshot::Sender<bool> },
     /// Take the bytes that were relayed since the last such query.
-    Usage { reply: oneshot::Sender<Usage> },
+    Usage { guest: Option<SecretId>, reply: oneshot::Sender<Usage> },
+    /// Read the load.
+    Load { guest: Option<SecretId>, reply: oneshot::Sender<Load> },
+    /// Replace the restrictions of a guest.
+    Restrict { guest: SecretId, restrictions: Arc<Restrictions>, reply: oneshot::Sender<()> },
     /// Read the counters.
     State { reply: oneshot::Sender<ShardState> },
 }
@@ -76,9 +86,10 @@ impl Query {
     pub(super) fn answer(self, machine: &mut StunServer) {
         let now = Instant::now();
         match self {
-            Self::Allocations { after, limit, reply } => {
+            Self::Allocations { guest, after, limit, reply } => {
                 let is_behind = |allocation: &AllocationInfo<'_>| {
                     after.is_none_or(|after| allocation.id.number() > after)
+                        && is_visible(machine, guest, allocation.id)
                 };
                 let mut ids: Vec<_> =
                     machine.allocations(now).filter(is_behind).map(|allocation| allocation.id).collect();
@@ -92,13 +103,23 @@ impl Query {
                 page.sort_unstable_by_key(|allocation| allocation.id);
                 let _ = reply.send(page);
             }
-            Self::End { id, reply } => {
+            Self::End { guest, id, reply } => {
+                let id = AllocationId::from_number(id);
                 let before = machine.counters().relay.ended;
-                machine.handle(now, Input::EndAllocation(AllocationId::from_number(id)));
+                if is_visible(machine, guest, id) {
+                    machine.handle(now, Input::EndAllocation(id));
+                }
                 let _ = reply.send(machine.counters().relay.ended > before);
             }
-            Self::Usage { reply } => {
-                let _ = reply.send(machine.take_usage(now));
+            Self::Usage { guest, reply } => {
+                let _ = reply.send(machine.take_usage_of(now, guest));
+            }
+            Self::Load { guest, reply } => {
+                let _ = reply.send(machine.load(guest));
+            }
+            Self::Restrict { guest, restrictions, reply } => {
+                machine.restrict_guest(now, guest, restrictions);
+                let _ = reply.send(());
             }
             Self::State { reply } => {
                 let [allocations, ..] = machine.relay_sizes();
@@ -111,4 +132,8 @@ impl Query {
             }
         }
     }
+}
+
+fn is_visible(machine: &StunServer, guest: Option<SecretId>, id: AllocationId) -> bool {
+    guest.is_none() || machine.guest_of(id) == guest
 }

@@ -9,7 +9,7 @@
 //! * `introductions` knows which nodes may exchange packets between their relayed addresses;
 //! * `data` relays packets. It looks up one hash table and two short lists, takes no lock and allocates nothing;
 //! * `offload` lets the shell relay busy channels by itself;
-//! * `usage` sums relayed bytes by user;
+//! * `usage` sums relayed bytes by user, and `guests` keeps other services apart;
 //! * `icmp` passes ICMP messages on;
 //! * `shard_messages` has the messages between shards, for example to hand over a reserved port;
 //! * `mobility` lets an allocation follow its client to another address (RFC 8016).
@@ -32,6 +32,7 @@ mod allocation;
 mod cidr;
 mod config;
 mod data;
+mod guests;
 mod hash;
 mod icmp;
 mod introductions;
@@ -59,6 +60,7 @@ use siphasher::sip::SipHasher13;
 
 pub use cidr::{Cidr, ParseCidrError};
 pub use config::{Addresses, DEFAULT_PORTS, MAX_PEER_BLOCKS, RelayConfig, RelayIp, RelayLimits, RelayPolicy};
+pub use guests::Load;
 pub(crate) use hash::ClientHasher;
 pub(crate) use icmp::Icmp;
 pub use offload::{Allowance, InsidePair, Offload, OffloadId, OffloadTraffic, RENEWAL_INTERVAL};

@@ -59,7 +59,8 @@ impl StunServer {
         let Some(login) = self.authenticated(request) else { return };
         let credential = login.credential();
         let unix_s = self.unix_s(request.now).unwrap_or_default();
-        if let Some(error) = self.restrictions.refusal(&credential, unix_s) {
+        let of_guest = self.guests.refusal(&credential, unix_s);
+        if let Some(error) = self.restrictions.refusal(&credential, unix_s).or(of_guest) {
             return self.fail(request, Some(&login), Failure::Turn(error));
         }
         let Some(relay) = &mut self.relay else { return };

@@ -19,6 +19,10 @@ impl StunServer {
     /// Accepts only these secrets from now on.
     pub(crate) fn set_secrets(&mut self, secrets: Secrets) {
         self.revoke(|allocation| allocation.credential.secret().is_some_and(|secret| !secrets.holds(secret)));
+        self.guests.0.retain(|guest, _| secrets.holds(*guest));
+        if let Some(relay) = &mut self.relay {
+            relay.ledger.0.retain(|guest, _| guest.is_none_or(|guest| secrets.holds(guest)));
+        }
         self.auth.set_secrets(secrets);
     }
 
@@ -35,7 +39,10 @@ impl StunServer {
     pub(crate) fn enforce_restrictions(&mut self, now: Instant) {
         let Some(unix_s) = self.unix_s(now) else { return };
         let restrictions = Arc::clone(&self.restrictions);
-        self.revoke(|allocation| restrictions.refusal(&allocation.credential, unix_s).is_some());
+        let guests = self.guests.clone();
+        self.revoke(|Allocation { credential, .. }| {
+            restrictions.refusal(credential, unix_s).or(guests.refusal(credential, unix_s)).is_some()
+        });
     }
 
     /// Relays nothing for this presence from now on.

@@ -1,0 +1,123 @@
+//! The relays of a service as its leader sees them: its own, those of the other servers, and those of the linked seeds.
+//!
+//! The leader sends every relay the same [`messages`], one request at a time, and the relay's [`responder`] answers. Only the transport
+//! differs: a call, a connection between servers, or a seed's link. A [`member`] follows one relay, and [`sessions`] asks all of them.
+//!
+//! Servers read revocations and quotas from their registry. A seed has none, and gets them under pseudonyms ([`seed_users`]).
+
+mod member;
+mod messages;
+mod responder;
+mod seed_users;
+mod sessions;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use meetpoint_broker::{Site, server_relay_id};
+use meetpoint_proto::ClusterName;
+use parking_lot::Mutex;
+use sha2::{Digest as _, Sha256};
+use tokio::sync::watch;
+
+use member::Relay;
+pub(crate) use member::{Fault, Member, REPORT_INTERVAL};
+pub(crate) use messages::Request;
+pub(crate) use responder::{GuestResponder, Responder};
+pub(crate) use seed_users::SeedUsers;
+pub(crate) use sessions::{Listed, Missing};
+
+/// The relays of a service. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Fleet(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    /// By [`RelayName::number`].
+    relays: Mutex<BTreeMap<u64, Arc<Relay>>>,
+    changes: watch::Sender<()>,
+    relayed_bytes: AtomicU64,
+}
+
+/// Identifies a relay. Seeds of different clusters may have the same id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RelayName {
+    pub(crate) id: String,
+    /// A seed's cluster.
+    pub(crate) cluster: Option<ClusterName>,
+}
+
+/// The last known state of a relay. A seed's figures cover only this cluster's use of it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RelayReport {
+    pub(crate) id: String,
+    /// A seed's cluster.
+    pub(crate) cluster: Option<ClusterName>,
+    /// Empty if the relay has not reported: its link is new, or it is of an earlier release. Its figures are 0 then.
+    pub(crate) version: String,
+    /// A server's region.
+    pub(crate) region: Option<String>,
+    /// The round trip from the leader; `None` for the leader itself.
+    pub(crate) link_rtt: Option<Duration>,
+    pub(crate) allocations: u64,
+    /// 0 if the relay is off or drains.
+    pub(crate) max_allocations: u64,
+    /// Payload bytes in both directions since the relay's start.
+    pub(crate) relayed_bytes: u64,
+    pub(crate) disk_free_bytes: Option<u64>,
+    pub(crate) is_responsive: bool,
+    pub(crate) site: Site,
+}
+
+impl RelayName {
+    pub(crate) fn of_server(server: Option<u64>) -> Self {
+        Self { id: server_relay_id(server), cluster: None }
+    }
+
+    /// A number of 61 bits that every leader computes alike: 0 for a single server, and lower for servers than for seeds.
+    fn number(&self) -> u64 {
+        if *self == Self::of_server(None) {
+            return 0;
+        }
+        let cluster = self.cluster.as_ref().map_or("", ClusterName::as_str);
+        let hash = Sha256::digest(format!("{cluster}/{}", self.id));
+        let bits = hash.iter().take(8).fold(0_u64, |bits, byte| (bits << 8) | u64::from(*byte));
+        (u64::from(self.cluster.is_some()) << 60) | (bits >> 4)
+    }
+}
+
+impl Fleet {
+    /// This server, the other servers that have reported, and all linked seeds.
+    pub(crate) fn reports(&self) -> Vec<RelayReport> {
+        let relays = self.0.relays.lock();
+        let reports = relays.values().map(|relay| relay.report.lock().clone());
+        reports.filter(|report| report.cluster.is_some() || !report.version.is_empty()).collect()
+    }
+
+    /// A receiver that is notified when [`Self::reports`] may have another result.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.0.changes.subscribe()
+    }
+
+    /// The bytes that all relays have relayed since this server leads. It never falls.
+    pub(crate) fn relayed_bytes(&self) -> u64 {
+        self.0.relayed_bytes.load(Ordering::Relaxed)
+    }
+
+    /// A client's username and password for a seed. `username` is that of the credential which the service has minted: the seed's has
+    /// the same user, expiry and issue time, so one revocation ends both.
+    ///
+    /// `None` for a server, which takes the service's credential, and for a seed that has not confirmed the revocations and quotas.
+    pub(crate) fn client_credential(&self, report: &RelayReport, username: &str) -> Option<(String, String)> {
+        let name = RelayName { id: report.id.clone(), cluster: report.cluster.clone() };
+        self.relay(name.number())?.users.as_ref()?.credential(username)
+    }
+
+    fn relay(&self, number: u64) -> Option<Arc<Relay>> {
+        self.0.relays.lock().get(&number).cloned()
+    }
+}

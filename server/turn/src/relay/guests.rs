@@ -1,0 +1,60 @@
+//! Guests: other services that use this relay, each with a secret of its own ([`crate::Secret::for_guest`]).
+//!
+//! A guest's allocations, bytes and restrictions are kept apart from those of the relay's own service, and of other guests.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::credentials::SecretId;
+use crate::relay::AllocationId;
+use crate::restrictions::Restrictions;
+use crate::server::StunServer;
+
+/// How much a relay is used.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Load {
+    /// The current allocations.
+    pub allocations: u32,
+    /// In a guest's load: the allocations of all others.
+    pub other_allocations: u32,
+    /// The limit of allocations for all shards together; 0 if the relay is off or drains.
+    pub limit: u32,
+    /// Payload bytes in both directions since the start.
+    pub relayed_bytes: u64,
+}
+
+impl StunServer {
+    /// The guest whose credential an allocation has.
+    #[must_use]
+    pub fn guest_of(&self, id: AllocationId) -> Option<SecretId> {
+        self.relay.as_ref()?.slab.get(id.key())?.credential.guest()
+    }
+
+    /// Replaces the restrictions of a guest's users, which name a user by the part before its first slash. Before the first call only
+    /// the guest's nodes are served, so a restart brings no revoked credential back.
+    pub fn restrict_guest(&mut self, now: Instant, guest: SecretId, restrictions: Arc<Restrictions>) {
+        self.guests.0.insert(guest, restrictions);
+        self.enforce_restrictions(now);
+    }
+
+    /// The load of this shard: all of it, or that of one guest.
+    #[must_use]
+    pub fn load(&self, guest: Option<SecretId>) -> Load {
+        let Some(relay) = &self.relay else { return Load::default() };
+        let mut load = Load { limit: relay.limits.allocations, ..Load::default() };
+        if guest.is_none() {
+            let relayed_bytes = self.counters.relay.to_peer.bytes + self.counters.relay.to_client.bytes;
+            return Load { allocations: relay.slab.len() as u32, relayed_bytes, ..load };
+        }
+        load.relayed_bytes = relay.ledger.0.get(&guest).map_or(0, |sums| sums.total);
+        for (_, allocation) in relay.slab.iter() {
+            if allocation.credential.guest() == guest {
+                load.allocations += 1;
+                load.relayed_bytes += allocation.unreported_bytes().iter().sum::<u64>();
+            } else {
+                load.other_allocations += 1;
+            }
+        }
+        load
+    }
+}
