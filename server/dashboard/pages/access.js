@@ -1,3 +1,4 @@
+// @ts-check
 // Who may reach whom: the cluster's access rules, the issuers of passes, and the users who are locked out.
 
 import { addIssuer, isSegment, lockUser, removeIssuer, unlockUser } from '../actions/access.js';
@@ -8,28 +9,34 @@ import { actionColumn, asking, atHomeOnly, head, withActions } from '../parts.js
 import { table } from '../table.js';
 import { rulesEditor } from './rules.js';
 
+/** @typedef {import('../actions/access.js').Store} Store */
+/** @typedef {import('../actions/access.js').Issuer} Issuer */
+/** @typedef {import('../actions/access.js').Lockout} Lockout */
+
 /** Lock-outs that are read: each reading has to stay within the rate limit. */
 const MAX_LOCKOUTS = 2000;
 
+/** @type {(store: Store) => object} */
 export function access(store) {
   if (store.cluster.foreign) return atHomeOnly('Access');
+  /** @type {Issuer[]} */
   let known = [];
   const notes = h('div', {});
   const rules = rulesEditor(store);
   const more = h('p', { class: 'soft', hidden: true }, `These are the first ${count(MAX_LOCKOUTS)}. `, h('code', {}, 'meetpoint users list'), ' lists all.');
   const issuers = table('Issuers', [
-    { title: 'Name', cut: true, cell: (one) => h('b', {}, one.name) },
-    { title: 'Claim iss', long: true, cell: (one) => one.issuer },
-    { title: 'Claim aud', long: true, cell: (one) => one.audience },
+    { title: 'Name', cut: true, cell: (/** @type {Issuer} */ one) => h('b', {}, one.name) },
+    { title: 'Claim iss', long: true, cell: (/** @type {Issuer} */ one) => one.issuer },
+    { title: 'Claim aud', long: true, cell: (/** @type {Issuer} */ one) => one.audience },
     { title: 'Keys', long: true, cell: keys },
-    actionColumn(store, (one) => action(store, 'Remove', () => removeIssuer(store, one), { about: one.name })),
+    actionColumn(store, (/** @type {Issuer} */ one) => action(store, 'Remove', () => removeIssuer(store, one), { about: one.name })),
   ], 'No backend may sign passes.');
   const lockouts = table('Locked-out users', [
-    { title: 'User', cut: true, cell: (one) => h('b', { title: one.owner }, one.owner), value: (one) => one.owner },
-    { title: 'Locked out', cell: (one) => ago(one.since_unix_ms, store.skew), value: (one) => one.since_unix_ms },
-    actionColumn(store, (one) => isSegment(one.owner) && action(store, 'Unlock', () => unlockUser(store, one), { about: one.owner })),
+    { title: 'User', cut: true, cell: (/** @type {Lockout} */ one) => h('b', { title: one.owner }, one.owner), value: (/** @type {Lockout} */ one) => one.owner },
+    { title: 'Locked out', cell: (/** @type {Lockout} */ one) => ago(one.since_unix_ms, store.skew), value: (/** @type {Lockout} */ one) => one.since_unix_ms },
+    actionColumn(store, (/** @type {Lockout} */ one) => isSegment(one.owner) && action(store, 'Unlock', () => unlockUser(store, one), { about: one.owner })),
   ], 'Nobody is locked out.');
-  const end = asking(store, notes, async (signal) => {
+  const end = asking(store, notes, async (/** @type {AbortSignal} */ signal) => {
     const base = store.base();
     const [stored, found, locked] = await Promise.all([get(`${base}/rules`, signal).catch(unlessGone), get(`${base}/issuers`, signal), all(`${base}/lockouts`, signal, MAX_LOCKOUTS)]);
     known = found.items;
@@ -43,19 +50,24 @@ export function access(store) {
   return { title: 'Access', element, end };
 }
 
+/** @type {(issuer: Issuer) => HTMLElement} */
 function keys(issuer) {
   const algorithms = issuer.keys.map((key) => key.algorithm).join(', ') || 'none yet';
   return h('span', {}, algorithms, issuer.jwks_url && ` from ${issuer.jwks_url}`, issuer.jwks_error && h('span', { class: 'wrong' }, ` (${issuer.jwks_error})`));
 }
 
-/** The card that names the saved rules by which one node may reach another. */
+/**
+ * The card that names the saved rules by which one node may reach another.
+ * @type {(store: Store) => HTMLElement}
+ */
 function explanation(store) {
   const answer = h('div', { role: 'status' });
   let asked = 0;
+  /** @type {(event: Event & { target: HTMLFormElement }) => Promise<void>} */
   async function onsubmit(event) {
     event.preventDefault();
     const own = ++asked;
-    const [from, to] = [...new FormData(event.target).values()].map((name) => name.trim());
+    const [from, to] = [...new FormData(event.target).values()].map((name) => String(name).trim());
     const lines = await get(`${store.base()}/rules/explain?${new URLSearchParams({ from, to })}`).then((found) => sentences(found, `${from} reach ${to}`), (error) => [error.message]);
     if (own === asked) set(answer, lines.map((line) => h('p', {}, line)));
   }
@@ -63,6 +75,7 @@ function explanation(store) {
     field('from', 'From node', { required: true }), field('to', 'To node', { required: true }), h('div', {}, h('button', { type: 'submit' }, 'Explain')), answer));
 }
 
+/** @type {(found: { has_rules: boolean, rules: { index: number, name?: string, allow: string[] }[] }, reach: string) => string[]} */
 function sentences({ has_rules: hasRules, rules }, reach) {
   if (!hasRules) return [`The cluster has no rules, and so lets ${reach}.`];
   if (rules.length === 0) return [`No rule lets ${reach}.`];

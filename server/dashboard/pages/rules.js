@@ -1,9 +1,13 @@
+// @ts-check
 // The editor of a cluster's access rules. The server gets the unchanged text, so its line numbers are the editor's.
 
 import { removeRules, saveRules } from '../actions/access.js';
 import { change } from '../api.js';
 import { action } from '../dialog.js';
 import { card, h, plural, sentence, set } from '../dom.js';
+
+/** @typedef {import('../actions/access.js').Store} Store */
+/** @typedef {import('../actions/access.js').Rules} Rules */
 
 const EXAMPLE = {
   rules: [{ name: 'own devices', from: ['*'], to: ['same-owner'], allow: ['*'] }],
@@ -12,7 +16,10 @@ const EXAMPLE = {
 /** Each cluster's edited `text`, and the `base` from which the edit began. They outlast a visit to another page. */
 const drafts = new Map();
 
-/** The card, and `show`, which takes the server's rules or `null`. It leaves an edited text alone. */
+/**
+ * The card, and `show`, which takes the server's rules or `null`. It leaves an edited text alone.
+ * @type {(store: Store) => { element: HTMLElement, show: (rules: Rules | null) => void }}
+ */
 export function rulesEditor(store) {
   const draft = (store.mayChange() && drafts.get(store.cluster.name)) || { base: '', text: '' };
   drafts.set(store.cluster.name, draft);
@@ -27,6 +34,7 @@ export function rulesEditor(store) {
     input.value = draft.text = draft.base = stored;
     set(verdict);
   }
+  /** @type {(rules: Rules | null) => void} */
   function show(rules) {
     stored = format(rules ?? EXAMPLE);
     if (draft.text === draft.base && draft.base !== stored) reset();
@@ -44,7 +52,7 @@ export function rulesEditor(store) {
       return answer;
     }
     const range = locate(text, answer.message);
-    set(verdict, h('span', { class: 'wrong' }, range && `Line ${select(input, range)}: `, answer.problem ? sentence(answer.message) : 'The server did not answer.'));
+    set(verdict, h('span', { class: 'wrong' }, range && `Line ${select(input, range)}: `, 'problem' in answer && answer.problem ? sentence(answer.message) : 'The server did not answer.'));
     return null;
   }
   async function save() {
@@ -54,22 +62,30 @@ export function rulesEditor(store) {
   return { element: card('Rules', about, body), show };
 }
 
-/** JSON with one line for each rule and test. */
+/**
+ * JSON with one line for each rule and test.
+ * @type {(rules: Rules) => string}
+ */
 function format(rules) {
+  /** @type {(entry: object) => string} */
   const line = (entry) => `\n    ${JSON.stringify(entry, null, 1).replace(/,\n */g, ', ').replace(/\n */g, '')}`;
   return `{\n${Object.entries(rules).map(([name, list]) => `  "${name}": [${list.map(line).join()}\n  ]`).join(',\n')}\n}\n`;
 }
 
-/** The start and end of what the server's message names: a line, or a place such as `rules[2].to[0]`. */
+/**
+ * The start and end of what the server's message names: a line, or a place such as `rules[2].to[0]`.
+ * @type {(text: string, message: string) => number[] | null}
+ */
 function locate(text, message) {
   const line = / at line (\d+) column \d+$/.exec(message);
   if (line) {
-    const lines = text.split('\n').slice(0, Math.max(1, line[1]));
+    const lines = text.split('\n').slice(0, Math.max(1, Number(line[1])));
     const end = lines.join('\n').length;
-    return [end - lines.at(-1).length, end];
+    return [end - lines[lines.length - 1].length, end];
   }
   const wanted = message.split(':')[0].match(/\w+/g)?.join();
   // An index for each open array, and a key for each open object: `null` until it is read.
+  /** @type {(string | number | null)[]} */
   const path = [];
   for (const { 0: token, index } of text.matchAll(/"(?:[^"\\]|\\.)*"|[{}[\],]/g)) {
     const last = path.length - 1;
@@ -82,7 +98,10 @@ function locate(text, message) {
   return null;
 }
 
-/** Selects a range, and returns the number of its line. */
+/**
+ * Selects a range, and returns the number of its line.
+ * @type {(input: HTMLTextAreaElement, range: number[]) => number}
+ */
 function select(input, [start, end]) {
   // Browsers scroll to the caret when a field gets the focus, but not to a selection.
   input.blur();
