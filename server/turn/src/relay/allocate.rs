@@ -46,6 +46,12 @@ impl StunServer {
         self.refuse_for_ports(refused);
     }
 
+    /// No file descriptor was left for a relay socket. If no allocation can be evicted, the Allocate is refused.
+    pub(crate) fn out_of_descriptors(&mut self, now: Instant, id: RelayId) {
+        let refused = self.relay.as_mut().and_then(|relay| relay.out_of_descriptors(now, id));
+        self.refuse_for_ports(refused);
+    }
+
     /// Goes on opening sockets for an allocation.
     pub(crate) fn open_sockets(&mut self, now: Instant, key: Key) {
         let Some(relay) = &mut self.relay else { return };
@@ -127,13 +133,13 @@ impl AllocationTable {
             Requested::ReservedPort(token) => Some(self.find_reserved(token, credential.user())?),
             Requested::NewPorts { .. } => None,
         };
-        let now_ns = self.shared.nanos(request.now);
-        let share = self.quotas.take(credential.named_user(), request.source, now_ns, &self.limits)?;
+        let share = self.take_share(request, credential.named_user())?;
         let new = NewAllocation {
             tuple: request.tuple,
             transport: request.listener.transport,
             credential,
             holder,
+            created: request.now,
             transaction_id: message.transaction_id(),
             has_fingerprint: message.has_fingerprint(),
             lifetime_s: lifetime.clamp(DEFAULT_LIFETIME, MAX_LIFETIME).as_secs() as u32,

@@ -40,6 +40,7 @@ pub(crate) struct Allocation {
     pub(crate) transport: Transport,
     pub(crate) credential: Credential,
     pub(crate) holder: Holder,
+    pub(crate) created: Instant,
     /// The transaction id of the Allocate request, so that a retransmission gets the same response.
     pub(crate) transaction_id: TransactionId,
     pub(crate) has_fingerprint: bool,
@@ -82,6 +83,7 @@ pub(crate) struct NewAllocation {
     pub(crate) transport: Transport,
     pub(crate) credential: Credential,
     pub(crate) holder: Holder,
+    pub(crate) created: Instant,
     pub(crate) transaction_id: TransactionId,
     pub(crate) has_fingerprint: bool,
     pub(crate) lifetime_s: u32,
@@ -96,6 +98,7 @@ impl Allocation {
             transport: new.transport,
             credential: new.credential,
             holder: new.holder,
+            created: new.created,
             transaction_id: new.transaction_id,
             has_fingerprint: new.has_fingerprint,
             opening: None,
@@ -117,6 +120,11 @@ impl Allocation {
             icmp_empty_ns: 0,
             share,
         }
+    }
+
+    /// True for a node's allocation that has no permission.
+    pub(crate) fn is_evictable(&self) -> bool {
+        self.holder != Holder::Other && self.opening.is_none() && self.permissions.is_empty()
     }
 
     /// Charges the allocation to another source's quotas, unless those are used up.

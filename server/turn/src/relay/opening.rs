@@ -22,6 +22,8 @@ use crate::response::TurnError;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Ports that are tried for an allocation before the packets of others are handled.
 const MAX_ATTEMPTS_PER_CALL: u32 = 8;
+/// The most evictions for one allocation. One may not be enough: another client can take the port, or its parity is wrong.
+const MAX_EVICTIONS: u8 = 4;
 /// How long a reserved port waits for its client (RFC 8656, section 7.2: at least 30 seconds).
 const RESERVATION_LIFETIME: Duration = Duration::from_secs(30);
 
@@ -39,8 +41,9 @@ pub(crate) enum Opening {
 pub(crate) struct OpeningSockets {
     /// Sockets that are not open yet. If 0, the next attempt waits for the allocation's timer.
     waiting: u8,
-    /// Attempts that failed because another program had the port.
+    /// Attempts that failed.
     failed: u32,
+    evictions: u8,
     wanted: WantedPorts,
     /// The port behind an even one, which is reserved once both are open.
     pub(super) spare: Option<RelayId>,
@@ -68,17 +71,18 @@ impl AllocationTable {
         wanted: WantedPorts,
         random: &mut ChaCha20Rng,
     ) -> Result<(), Quota> {
-        self.try_ports(now, key, wanted, 0, random)
+        let opening = OpeningSockets { waiting: 0, failed: 0, evictions: 0, wanted, spare: None };
+        self.try_ports(now, key, opening, random)
     }
 
     fn try_ports(
         &mut self,
         now: Instant,
         key: Key,
-        wanted: WantedPorts,
-        failed: u32,
+        opening: OpeningSockets,
         random: &mut ChaCha20Rng,
     ) -> Result<(), Quota> {
+        let wanted = opening.wanted;
         let now_ns = self.shared.nanos(now);
         let mut sockets = [None; 2];
         let mut spare = None;
@@ -91,6 +95,12 @@ impl AllocationTable {
                     sockets[family.index()] = Some(socket);
                     spare = spare.or(next);
                 }
+                None if ip.is_some() && self.wait_for_eviction(now, key, opening, Some(family)) => {
+                    for id in sockets.into_iter().chain([spare]).flatten() {
+                        self.ports.remove(id);
+                    }
+                    return Ok(());
+                }
                 None => address_error = Some((family, TurnError::InsufficientCapacity)),
             }
         }
@@ -102,8 +112,41 @@ impl AllocationTable {
         let allocation = self.slab.get_mut(key).ok_or(Quota::Ports)?;
         allocation.sockets = sockets;
         allocation.address_error = allocation.address_error.or(address_error);
-        allocation.opening = Some(Opening::Sockets(OpeningSockets { waiting, failed, wanted, spare }));
+        allocation.opening = Some(Opening::Sockets(OpeningSockets { waiting, spare, ..opening }));
         if waiting == 0 { Err(Quota::Ports) } else { Ok(()) }
+    }
+
+    /// Pauses an allocation without sockets until an idle one has been evicted. False if none can be.
+    fn wait_for_eviction(
+        &mut self,
+        now: Instant,
+        key: Key,
+        opening: OpeningSockets,
+        family: Option<Family>,
+    ) -> bool {
+        let Some(allocation) = self.slab.get_mut(key) else { return false };
+        let evictions = opening.evictions + 1;
+        allocation.opening = Some(Opening::Sockets(OpeningSockets { evictions, ..opening }));
+        evictions <= MAX_EVICTIONS && self.evict_oldest(now, family, Some(key))
+    }
+
+    /// No file descriptor was left for a socket. Returns its allocation if no other can be evicted.
+    pub(super) fn out_of_descriptors(&mut self, now: Instant, id: RelayId) -> Option<Allocation> {
+        let key = self.ports.get(id)?.owner?;
+        let opening = self.abandon_attempt(key)?;
+        if self.wait_for_eviction(now, key, opening, None) { None } else { self.remove(key) }
+    }
+
+    /// Closes the sockets of a failed attempt, and returns the state for the next one.
+    fn abandon_attempt(&mut self, key: Key) -> Option<OpeningSockets> {
+        let allocation = self.slab.get_mut(key)?;
+        let Some(Opening::Sockets(opening)) = allocation.opening else { return None };
+        let paused = OpeningSockets { waiting: 0, failed: opening.failed + 1, spare: None, ..opening };
+        allocation.opening = Some(Opening::Sockets(paused));
+        for id in std::mem::take(&mut allocation.sockets).into_iter().chain([opening.spare]).flatten() {
+            self.close(id);
+        }
+        Some(paused)
     }
 
     /// Goes on with an allocation whose next attempt waited for its timer. Returns it if no port is left.
@@ -114,7 +157,7 @@ impl AllocationTable {
         random: &mut ChaCha20Rng,
     ) -> Option<Allocation> {
         let Some(Opening::Sockets(opening)) = self.slab.get(key)?.opening else { return None };
-        let is_tried = self.try_ports(now, key, opening.wanted, opening.failed, random).is_ok();
+        let is_tried = self.try_ports(now, key, opening, random).is_ok();
         if is_tried { None } else { self.remove(key) }
     }
 
@@ -151,22 +194,12 @@ impl AllocationTable {
         random: &mut ChaCha20Rng,
     ) -> Option<Allocation> {
         let key = self.ports.get(id)?.owner?;
-        let allocation = self.slab.get_mut(key)?;
-        let Some(Opening::Sockets(opening)) = allocation.opening else { return None };
+        let Some(Opening::Sockets(_)) = self.slab.get(key)?.opening else { return None };
         if !is_port_taken {
             return self.remove(key);
         }
-        let failed = opening.failed + 1;
-        let paused = OpeningSockets { waiting: 0, failed, spare: None, ..opening };
-        allocation.opening = Some(Opening::Sockets(paused));
-        let sockets = std::mem::take(&mut allocation.sockets);
-        if let Some(port) = self.ports.get_mut(id) {
-            port.lease.set_aside();
-        }
-        for id in sockets.into_iter().chain([opening.spare]).flatten() {
-            self.close(id);
-        }
-        if failed.is_multiple_of(MAX_ATTEMPTS_PER_CALL) {
+        self.ports.get_mut(id)?.lease.set_aside();
+        if self.abandon_attempt(key)?.failed.is_multiple_of(MAX_ATTEMPTS_PER_CALL) {
             self.set_due(key, now);
             return None;
         }

@@ -12,6 +12,7 @@ use crate::auth::Credential;
 use crate::five_tuple::FiveTuple;
 use crate::io::Output;
 use crate::relay::allocation::Allocation;
+use crate::relay::eviction::IdleAllocations;
 use crate::relay::hash::{self, ClientHasher};
 use crate::relay::introductions::Introductions;
 use crate::relay::offload::{Offload, OffloadId, Offloads};
@@ -62,6 +63,7 @@ pub(super) enum Order {
     StartOffload { id: OffloadId, offload: Box<Offload> },
     StopOffload { id: OffloadId },
     CloseStream(FiveTuple),
+    ToShard { shard: ShardId, message: ShardMessage },
 }
 
 /// The allocations of a shard.
@@ -69,6 +71,9 @@ pub(crate) struct AllocationTable {
     pub(super) shard: ShardId,
     pub(super) shared: Shared,
     pub(super) quotas: Arc<Quotas>,
+    pub(super) idle: Arc<IdleAllocations>,
+    /// Evictions that the counters do not include yet.
+    pub(super) uncounted_evictions: u64,
     /// Can be changed while the server runs.
     pub(super) limits: RelayLimits,
     pub(super) meters: Meters,
@@ -103,6 +108,8 @@ impl AllocationTable {
             shard,
             shared: shared.clone(),
             quotas: Arc::clone(&relay.quotas),
+            idle: Arc::clone(&relay.idle),
+            uncounted_evictions: 0,
             limits: *relay.quotas.limits(),
             meters: Meters::new(relay.quotas.limits(), Prepaid::default()),
             ports: Ports::new(shard, Arc::clone(&relay.ports)),
@@ -141,8 +148,9 @@ impl AllocationTable {
         self.rules.set_addresses(addresses);
     }
 
-    /// The shell's next command. The shell has carried out all earlier ones.
-    pub(crate) fn poll_order(&mut self) -> Option<Output> {
+    /// The shell's next command. The shell has carried out all earlier ones. Adds evicted allocations to `ended`.
+    pub(crate) fn poll_order(&mut self, ended: &mut u64) -> Option<Output> {
+        *ended += std::mem::take(&mut self.uncounted_evictions);
         self.closing = None;
         Some(match self.orders.pop_front()? {
             Order::Open { id, bind } => Output::OpenRelay { id, bind },
@@ -151,6 +159,7 @@ impl AllocationTable {
                 Output::CloseRelay { id }
             }
             Order::HandOver { id, shard, message } => Output::HandOver { id, shard, message },
+            Order::ToShard { shard, message } => Output::ToShard { shard, message },
             Order::StartOffload { id, offload } => Output::StartOffload { id, offload },
             Order::StopOffload { id } => Output::StopOffload { id },
             Order::CloseStream(FiveTuple { listener, client, .. }) => {
@@ -230,6 +239,7 @@ impl AllocationTable {
     /// Removes an allocation, but none of its ports.
     fn take(&mut self, key: Key) -> Option<Allocation> {
         let mut allocation = self.slab.remove(key)?;
+        self.remove_idle(key, &allocation);
         allocation.report_last(&mut self.usage_of_ended);
         self.stop_offloads(key);
         let hash = self.hasher.hash(&allocation.tuple);
@@ -260,8 +270,9 @@ impl AllocationTable {
         Some(allocation)
     }
 
-    /// Sets the allocation's timer to when something of it expires next.
+    /// Sets the allocation's timer to when something of it expires next, and records whether it is idle.
     pub(super) fn reschedule(&mut self, key: Key) {
+        self.update_idle(key);
         if let Some(due) = self.slab.get(key).map(Allocation::next_due) {
             self.set_due(key, due);
         }
