@@ -75,6 +75,11 @@ pub enum Input<'a> {
         /// Another program has the port, so that another port is worth trying.
         is_port_taken: bool,
     },
+    /// Like [`Input::RelayFailed`], but closing another socket would help.
+    OutOfDescriptors {
+        /// The socket.
+        id: RelayId,
+    },
     /// The offload of an [`Output::StopOffload`] relays nothing any more.
     OffloadStopped {
         /// The offload.

@@ -110,6 +110,7 @@ impl StunServer {
                 }
             }
             Input::RelayOpened { id } => self.relay_opened(now, id),
+            Input::OutOfDescriptors { id } => self.out_of_descriptors(now, id),
             Input::RelayFailed { id, is_port_taken } => self.relay_failed(now, id, is_port_taken),
             Input::OffloadStopped { id, traffic } => {
                 if let Some(relay) = &mut self.relay {
@@ -199,7 +200,7 @@ impl StunServer {
     /// The next output, oldest first. Call it until it returns `None`.
     pub fn poll_output(&mut self) -> Option<Output> {
         // Sockets first: a client sends to its relayed address as soon as it knows it.
-        let order = self.relay.as_mut().and_then(AllocationTable::poll_order);
+        let order = self.relay.as_mut().and_then(|relay| relay.poll_order(&mut self.counters.relay.ended));
         order.or_else(|| self.outputs.pop_front())
     }
 

@@ -3,6 +3,7 @@
 //! * `allocate` handles Allocate, `request` handles Refresh, CreatePermission and ChannelBind;
 //! * `table` has a shard's allocations and their timers, `allocation` one allocation with its permissions and channels;
 //! * `opening` orders the sockets of new allocations and reserves ports;
+//! * `eviction` ends idle allocations of nodes when the relay is full;
 //! * `quota` counts allocations, permissions and channels, and `rate` counts bytes, over all shards;
 //! * `port_pool` knows which ports are free and which shard has which, `ports` the relay sockets of one shard;
 //! * `peers` decides which addresses may be peers;
@@ -32,6 +33,7 @@ mod allocation;
 mod cidr;
 mod config;
 mod data;
+mod eviction;
 mod hash;
 mod icmp;
 mod introductions;
@@ -98,6 +100,7 @@ const MAX_ALLOCATIONS: u32 = 1 << INDEX_BITS;
 pub(crate) struct SharedRelay {
     pub(crate) ports: Arc<PortPool>,
     quotas: Arc<Quotas>,
+    idle: Arc<eviction::IdleAllocations>,
     rules: PeerRules,
 }
 
@@ -111,7 +114,7 @@ impl SharedRelay {
         let ports = Arc::new(PortPool::new(config));
         let rules = PeerRules::new(config, listeners, Arc::clone(&ports));
         rules.listening_ports().for_each(|port| ports.withhold(port));
-        Self { ports, quotas: Arc::new(Quotas::new(limits, hasher)), rules }
+        Self { ports, quotas: Arc::new(Quotas::new(limits, hasher)), idle: Arc::default(), rules }
     }
 }
 

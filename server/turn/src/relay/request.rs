@@ -202,6 +202,7 @@ impl AllocationTable {
                 allocation.sockets = allocation.sockets.map(|id| id.filter(|id| *id != socket));
                 self.stop_offloads(key);
                 self.close(socket);
+                self.update_idle(key);
             }
             None => *ended += u64::from(self.remove(key).is_some()),
         }

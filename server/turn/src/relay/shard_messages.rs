@@ -53,6 +53,10 @@ pub(crate) enum Message {
     Moved(Box<Moved>),
     /// The second socket of the allocation that is at this 5-tuple now.
     MovedToo { tuple: FiveTuple, lease: PortLease },
+    /// Another shard needs the place of an idle allocation.
+    Evict { victim: Key, by: ShardId, waiting: Option<Key> },
+    /// The allocation that waited for an eviction can try again.
+    Evicted { waiting: Key },
     /// A packet for a client of another shard, if the shell uses only outputs.
     Datagram(Box<Datagram>),
 }
@@ -103,6 +107,8 @@ impl StunServer {
             | Message::Refused { .. }
             | Message::Follow(_)
             | Message::Stayed { .. }
+            | Message::Evict { .. }
+            | Message::Evicted { .. }
             | Message::Datagram(_) => None,
         }
     }
@@ -128,6 +134,14 @@ impl StunServer {
                 if let Some(relay) = self.from_shard(now, from, holder, to, &payload) {
                     self.push_relay(&relay);
                 }
+            }
+            Message::Evict { victim, by, waiting } => {
+                let Some(relay) = &mut self.relay else { return };
+                relay.evict(now, victim, by, waiting);
+            }
+            Message::Evicted { waiting } => {
+                let Some(relay) = &mut self.relay else { return };
+                relay.resume_opening(now, waiting);
             }
             Message::Follow(follow) => self.follow_from_shard(now, follow),
             Message::Stayed { follow, denial } => self.stayed(now, &follow, denial),

@@ -11,6 +11,7 @@ mod credentials;
 mod dial_back;
 mod discovery;
 mod errors;
+mod eviction;
 mod expiry;
 mod floods;
 mod icmp;
