@@ -105,13 +105,25 @@ impl Receiver {
         mut take: impl FnMut(Option<IpAddr>, SocketAddr, &[u8]),
     ) -> io::Result<usize> {
         for count in 0..MAX_DATAGRAMS_PER_CALL {
-            match socket.recv_from(&mut self.0) {
-                Ok((len, source)) => take(None, source, &self.0[..len]),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(count),
-                Err(error) => return Err(error),
+            if self.receive_one(socket, &mut take)? == 0 {
+                return Ok(count);
             }
         }
         Ok(MAX_DATAGRAMS_PER_CALL)
+    }
+
+    /// Like [`Self::receive`], but for one datagram.
+    pub(super) fn receive_one(
+        &mut self,
+        socket: &UdpSocket,
+        take: impl FnOnce(Option<IpAddr>, SocketAddr, &[u8]),
+    ) -> io::Result<usize> {
+        match socket.recv_from(&mut self.0) {
+            Ok((len, source)) => take(None, source, &self.0[..len]),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(0),
+            Err(error) => return Err(error),
+        }
+        Ok(1)
     }
 }
 

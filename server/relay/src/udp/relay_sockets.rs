@@ -1,25 +1,44 @@
 //! The relay's sockets, one for each relayed address.
 
-use std::net::UdpSocket;
+use std::io;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use meetpoint_turn::RelayId;
 use tracing::debug;
 
 use super::socket_types::SocketKind;
-use super::system;
+use super::system::{self, Receiver};
+
+/// After this many reads without a burst, a socket is read one datagram at a time, which is cheaper.
+const SPARSE_AFTER_READS: u32 = 32;
+/// One in this many reads of such a socket still asks for a batch, to detect bursts.
+const BATCH_EVERY_READS: u32 = 8;
 
 /// A relay socket.
 pub(super) struct RelaySocket {
     id: RelayId,
     pub(super) socket: UdpSocket,
     is_ipv6: bool,
+    reads_since_burst: u32,
     /// The socket's current setting. Linux has this option for a socket, not for a datagram.
     dont_fragment: bool,
 }
 
 impl RelaySocket {
-    pub(super) const fn kind(&self) -> SocketKind {
-        SocketKind { is_ipv6: self.is_ipv6, has_local: false }
+    /// Calls `take` for some of the waiting datagrams. The poller reports the socket again if any are left.
+    pub(super) fn receive(
+        &mut self,
+        receiver: &mut Receiver,
+        take: impl FnMut(Option<IpAddr>, SocketAddr, &[u8]),
+    ) -> io::Result<()> {
+        let reads = self.reads_since_burst;
+        let count = if reads < SPARSE_AFTER_READS || reads.is_multiple_of(BATCH_EVERY_READS) {
+            receiver.receive(&self.socket, SocketKind { is_ipv6: self.is_ipv6, has_local: false }, take)?
+        } else {
+            receiver.receive_one(&self.socket, take)?
+        };
+        self.reads_since_burst = if count > 1 { 0 } else { reads.wrapping_add(1) };
+        Ok(())
     }
 
     /// Sets whether datagrams may be fragmented (RFC 8656, sections 12 and 15).
@@ -43,7 +62,7 @@ impl RelaySockets {
     pub(super) fn insert(&mut self, id: RelayId, socket: UdpSocket) {
         let is_ipv6 = socket.local_addr().is_ok_and(|addr| addr.is_ipv6());
         // Linux begins with path MTU discovery, which sets DF on small datagrams only.
-        let mut relay = RelaySocket { id, socket, is_ipv6, dont_fragment: true };
+        let mut relay = RelaySocket { id, socket, is_ipv6, reads_since_burst: 0, dont_fragment: true };
         relay.set_dont_fragment(false);
         if let Err(error) = system::ask_for_errors(&relay.socket, is_ipv6) {
             debug!(%error, "a relay socket does not report errors");
@@ -61,8 +80,8 @@ impl RelaySockets {
         Some(relay.socket)
     }
 
-    pub(super) fn at(&self, index: usize) -> Option<(RelayId, &RelaySocket)> {
-        let relay = self.0.get(index)?.as_ref()?;
+    pub(super) fn at(&mut self, index: usize) -> Option<(RelayId, &mut RelaySocket)> {
+        let relay = self.0.get_mut(index)?.as_mut()?;
         Some((relay.id, relay))
     }
 

@@ -32,6 +32,8 @@ const MAX_ERRORS_PER_ROUND: usize = 16;
 const WALL_INTERVAL: Duration = Duration::from_millis(500);
 /// A pause after an error of the poller, which could return at once again and again.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
+/// WSAEMFILE, or ENFILE and EMFILE. The standard library has no stable error kind for them.
+const OUT_OF_DESCRIPTORS: &[i32] = if cfg!(windows) { &[10_024] } else { &[23, 24] };
 
 /// A token of the poller is a listener's index, `INBOX_TOKEN`, or a relay socket's index with `RELAY_TOKEN_BIT` set.
 const INBOX_TOKEN: u64 = 1 << 32;
@@ -230,7 +232,7 @@ impl RunningShard {
         let Self { machine, receiver, sockets, .. } = self;
         let Some((id, relay)) = sockets.relays.at(index) else { return };
         let out = &mut sockets.out;
-        let received = receiver.receive(&relay.socket, relay.kind(), |_, peer, payload| {
+        let received = relay.receive(receiver, |_, peer, payload| {
             if let Some(relay) = machine.relayed(now, id, peer, payload) {
                 out.relay(&relay);
             }
@@ -376,7 +378,11 @@ impl RunningShard {
             Ok(()) => Input::RelayOpened { id },
             Err(error) => {
                 debug!(%error, %bind, "a relay socket was not opened");
-                Input::RelayFailed { id, is_port_taken: error.kind() == io::ErrorKind::AddrInUse }
+                if error.raw_os_error().is_some_and(|code| OUT_OF_DESCRIPTORS.contains(&code)) {
+                    Input::OutOfDescriptors { id }
+                } else {
+                    Input::RelayFailed { id, is_port_taken: error.kind() == io::ErrorKind::AddrInUse }
+                }
             }
         };
         self.machine.handle(now, input);

@@ -10,6 +10,7 @@ use std::os::fd::AsRawFd;
 use nix::errno::Errno;
 use nix::libc::{in_pktinfo, in6_pktinfo};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg};
+use rustix::net::{RecvFlags, recvfrom};
 
 use crate::udp::socket_types::{MAX_DATAGRAM_BYTES, MAX_DATAGRAMS_PER_CALL, SocketKind};
 
@@ -65,6 +66,24 @@ impl Receiver {
             buffer[..ETHERNET_MTU_BYTES].fill(1);
         }
         Self { buffers, headers: SocketKind::ALL.map(headers), batch_len: MIN_DATAGRAMS_PER_CALL }
+    }
+
+    /// Like [`Self::receive`], but for one datagram and without its local address. This saves the message headers, and the second read by
+    /// which `recvmmsg` finds the socket empty.
+    pub(in crate::udp) fn receive_one(
+        &mut self,
+        socket: &UdpSocket,
+        take: impl FnOnce(Option<IpAddr>, SocketAddr, &[u8]),
+    ) -> io::Result<usize> {
+        let (len, _, source) =
+            match recvfrom(socket, &mut self.buffers[..MAX_DATAGRAM_BYTES], RecvFlags::DONTWAIT) {
+                Err(rustix::io::Errno::AGAIN) => return Ok(0),
+                received => received?,
+            };
+        if let Some(source) = source.and_then(|source| source.try_into().ok()) {
+            take(None, source, &self.buffers[..len]);
+        }
+        Ok(1)
     }
 
     /// Receives one batch, and calls `take` for each datagram: with the local address that it was sent to (if the socket reports that), its
@@ -129,6 +148,26 @@ fn local_address(message: &RecvMsg<'_, '_, SockaddrStorage>) -> Option<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_single_read_takes_one_whole_datagram_and_never_waits() {
+        let mut receiver = Receiver::new();
+        for bind in ["127.0.0.1:0", "[::1]:0"] {
+            let socket = UdpSocket::bind(bind).unwrap();
+            let addr = socket.local_addr().unwrap();
+            let sent = [vec![], vec![7; 60_000]].map(|payload| (addr, payload));
+            for (to, payload) in &sent {
+                socket.send_to(payload, to).unwrap();
+            }
+            let mut arrived = Vec::new();
+            for count in [1, 1, 0] {
+                let read =
+                    receiver.receive_one(&socket, |_, from, payload| arrived.push((from, payload.to_vec())));
+                assert_eq!(read.unwrap(), count);
+            }
+            assert_eq!(arrived, sent);
+        }
+    }
 
     #[test]
     fn an_ipv6_source_is_read_whole_after_an_ipv4_one() {

@@ -17,6 +17,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use nix::errno::Errno;
 use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
 use nix::sys::socket::{ControlMessage, MsgFlags, MultiHeaders, SockaddrStorage, sendmmsg, sendmsg};
+use rustix::net::{SendFlags, sendto};
 use tracing::{debug, trace};
 
 use crate::udp::socket_types::Packet;
@@ -85,6 +86,12 @@ impl Sender {
         arena: &[u8],
         group: &[Packet],
     ) {
+        // `sendto` copies no message header. After an error, the general path tries again.
+        if let ([packet], None) = (group, local)
+            && sendto(socket, &arena[packet.start..][..packet.len], SendFlags::DONTWAIT, &packet.to).is_ok()
+        {
+            return;
+        }
         let origin = Origin { socket: socket.as_raw_fd(), local };
         let slice = |packet: &Packet| IoSlice::new(&arena[packet.start..packet.start + packet.len]);
         let slices: Vec<_> = group.iter().map(slice).collect();
