@@ -144,9 +144,9 @@ pub struct MeasureArgs {
 }
 
 impl MeasureArgs {
-    /// The workloads to measure.
-    pub fn workloads(&self) -> &[Workload] {
-        if self.only.is_empty() { &Workload::ALL } else { &self.only }
+    /// The workloads to measure: those of `--only`, or else `all`.
+    pub fn workloads(&self, all: &'static [Workload]) -> &[Workload] {
+        if self.only.is_empty() { all } else { &self.only }
     }
 
     /// The settings for the workloads.
@@ -198,7 +198,7 @@ pub struct RunArgs {
     /// Address of the peers, on this machine and not the server's own. Default: that of the clients.
     #[arg(long, value_name = "IP")]
     pub peer: Option<Ipv4Addr>,
-    /// idle, flood: further addresses of this machine to send from, the first and how many: for example
+    /// crowd, paced, idle, flood: further addresses of this machine to send from, the first and how many: for example
     /// 127.1.0.1+8192.
     #[arg(long, value_name = "IP+COUNT", value_parser = sources)]
     pub sources: Option<Sources>,

@@ -1,7 +1,9 @@
 //! Measures several servers in turn, round by round, so that changes on the machine affect all of them alike.
 
+mod nodes;
+
 use super::BenchError;
-use super::servers::{Contestant, MeasuredServer};
+use super::servers::{Contestant, Kind, MeasuredServer};
 use super::workload::{Figure, Settings, Workload, measure};
 
 /// One server's results in all rounds of one workload.
@@ -20,7 +22,7 @@ pub fn compare(
     settings: &Settings,
     say: &mut dyn FnMut(usize, &str, &[Figure]),
 ) -> Result<Vec<Series>, BenchError> {
-    let suited = contestants.iter().filter(|contestant| contestant.relays() || workload.suits_an_echo());
+    let suited = contestants.iter().filter(|contestant| contestant.can_run(workload));
     let mut series: Vec<_> = suited
         .map(|contestant| (contestant, Series { name: contestant.name.clone(), rounds: vec![] }))
         .collect();
@@ -28,12 +30,18 @@ pub fn compare(
         let mut settings = *settings;
         for (contestant, series) in &mut series {
             let data = tempfile::tempdir().map_err(BenchError::io("a directory for the server"))?;
-            let server = MeasuredServer::new(contestant, workload, data.path())?;
-            if workload == Workload::Latency && settings.per_s.is_none() {
-                let closed = server.run(|target| measure(Workload::Channel, target, &settings))?;
-                settings.per_s = closed.first().map(|trips| trips.value / 2.0);
-            }
-            let figures = server.run(|target| measure(workload, target, &settings))?;
+            let figures = if let (Workload::Nodes, Kind::Meetpoint { program, args, .. }) =
+                (workload, &contestant.kind)
+            {
+                nodes::measure(program, args, data.path(), settings.span)?
+            } else {
+                let server = MeasuredServer::new(contestant, workload, data.path())?;
+                if workload == Workload::Latency && settings.per_s.is_none() {
+                    let closed = server.run(|target| measure(Workload::Channel, target, &settings))?;
+                    settings.per_s = closed.first().map(|trips| trips.value / 2.0);
+                }
+                server.run(|target| measure(workload, target, &settings))?
+            };
             say(round, &series.name, &figures);
             series.rounds.push(figures);
         }

@@ -179,7 +179,8 @@ impl<E: Exchange> Engine<E> {
     ) -> Result<Tally, BenchError> {
         let window = match load_model {
             LoadModel::Closed { window } => window,
-            LoadModel::Open { .. } => OPEN_WINDOW,
+            // The requests of one second. Sweeping more slots of many clients would add to the latency.
+            LoadModel::Open { per_s } => ((per_s / self.wires.len() as f64) as u16).clamp(1, OPEN_WINDOW),
         };
         let wires = std::mem::take(&mut self.wires);
         let mut lanes: Vec<_> = wires.into_iter().map(|wire| Lane::new(wire, window)).collect();

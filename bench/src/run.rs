@@ -1,5 +1,6 @@
 //! The commands `run` and `compare`.
 
+use clap::ValueEnum as _;
 use nix::sys::prctl::set_timerslack;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
@@ -9,7 +10,7 @@ use super::compare;
 use super::meter::machine;
 use super::servers::{COTURN_FLAGS, UNBOUNDED_FLAGS};
 use super::table::{line, list, table};
-use super::workload::measure;
+use super::workload::{Workload, measure};
 
 /// Measures one server and prints what was found.
 pub fn run(args: &RunArgs) -> Result<(), BenchError> {
@@ -17,7 +18,7 @@ pub fn run(args: &RunArgs) -> Result<(), BenchError> {
     let target = args.target()?;
     let settings = args.measure.settings()?;
     println!("{}", machine());
-    for workload in args.measure.workloads() {
+    for workload in args.measure.workloads(&Workload::ALL) {
         let figures = measure(*workload, &target, &settings)?;
         println!("\n{}\n{}", workload.title(), list(&figures));
     }
@@ -32,7 +33,7 @@ pub fn compare(args: &CompareArgs) -> Result<(), BenchError> {
     println!("{}; medians of {} rounds of {} s\n", machine(), args.rounds, args.measure.seconds);
     println!("coturn with {}", COTURN_FLAGS.join(" "));
     println!("Meetpoint, but for the flood, with {}\n", UNBOUNDED_FLAGS.join(" "));
-    for workload in args.measure.workloads() {
+    for workload in args.measure.workloads(Workload::value_variants()) {
         let mut say = |round: usize, name: &str, figures: &[_]| {
             eprintln!("{workload:?} {}/{} {name}: {}", round + 1, args.rounds, line(figures));
         };

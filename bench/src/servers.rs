@@ -83,9 +83,13 @@ pub enum Kind {
 }
 
 impl Contestant {
-    /// Whether it is a TURN server.
-    pub const fn relays(&self) -> bool {
-        !matches!(self.kind, Kind::Echo)
+    /// Whether it can be measured with this workload.
+    pub fn can_run(&self, workload: Workload) -> bool {
+        match self.kind {
+            Kind::Echo => workload.suits_an_echo(),
+            Kind::Meetpoint { in_kernel: false, .. } => true,
+            Kind::Meetpoint { .. } | Kind::Coturn { .. } => workload != Workload::Nodes,
+        }
     }
 
     fn command(&self, workload: Workload, host: &Host, data: &Path) -> Result<Command, BenchError> {

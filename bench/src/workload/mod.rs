@@ -16,6 +16,8 @@ use super::meter::Meter;
 use super::socket::{BatchSocket, open};
 use super::turn::Credentials;
 
+pub(crate) use trips::{AUDIO_LEN, figures_of};
+
 /// A kind of work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Workload {
@@ -23,6 +25,14 @@ pub enum Workload {
     Binding,
     /// 120 bytes to a peer through a channel, and back: 8 clients with a peer each, 16 under way for each.
     Channel,
+    /// Like `channel`, with 1,200 bytes.
+    Large,
+    /// Like `channel`, with 200 clients and one packet in flight for each.
+    Crowd,
+    /// Like `crowd`, with 50 packets a second from each client.
+    Paced,
+    /// 120 bytes between two relayed nodes, and back. Only in `compare`.
+    Nodes,
     /// 120 bytes to a peer and back, as in `channel`, but by Send and Data indications.
     Send,
     /// The whole life of an allocation: challenge, success, release. 8 sockets, one cycle at a time on each.
@@ -36,15 +46,29 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// All, in the order in which they are measured.
-    pub const ALL: [Self; 7] =
-        [Self::Binding, Self::Channel, Self::Send, Self::Cycle, Self::Idle, Self::Flood, Self::Latency];
+    /// All that any TURN server can run, in the order in which they are measured.
+    pub const ALL: [Self; 10] = [
+        Self::Binding,
+        Self::Channel,
+        Self::Large,
+        Self::Crowd,
+        Self::Paced,
+        Self::Send,
+        Self::Cycle,
+        Self::Idle,
+        Self::Flood,
+        Self::Latency,
+    ];
 
     /// A short title.
     pub const fn title(self) -> &'static str {
         match self {
             Self::Binding => "Binding, 4 sockets x window 32",
             Self::Channel => "Relay by ChannelData, 120 bytes, 8 clients x window 16, a peer each",
+            Self::Large => "Relay by ChannelData, 1,200 bytes, 8 clients x window 16, a peer each",
+            Self::Crowd => "Relay by ChannelData, 120 bytes, 200 clients x window 1, a peer each",
+            Self::Paced => "Relay by ChannelData, 120 bytes, 200 clients x 50 a second, a peer each",
+            Self::Nodes => "Relay between two nodes, QUIC datagrams of 120 bytes, window 1",
             Self::Send => "Relay by Send and Data indications, 120 bytes, 8 clients x window 16, a peer each",
             Self::Cycle => "Allocation cycle: 401, success, Refresh 0; 8 sockets",
             Self::Idle => "Idle allocations, each with a permission and a channel",
@@ -150,7 +174,14 @@ pub(super) const fn figure(name: &'static str, value: f64, decimals: usize) -> F
 /// The figure by which servers are compared.
 pub const fn key_figure(workload: Workload) -> &'static str {
     match workload {
-        Workload::Binding | Workload::Channel | Workload::Send | Workload::Cycle => trips::CPU,
+        Workload::Binding
+        | Workload::Channel
+        | Workload::Large
+        | Workload::Crowd
+        | Workload::Paced
+        | Workload::Nodes
+        | Workload::Send
+        | Workload::Cycle => trips::CPU,
         Workload::Idle => idle::BYTES_PER_ALLOCATION,
         Workload::Flood => flood::SLOWDOWN,
         Workload::Latency => trips::P99,
@@ -162,6 +193,12 @@ pub fn measure(workload: Workload, target: &Target, settings: &Settings) -> Resu
     match workload {
         Workload::Binding => trips::binding(target, settings),
         Workload::Channel => trips::channel(target, settings),
+        Workload::Large => trips::LARGE.measure(target, settings),
+        Workload::Crowd => trips::CROWD.measure(target, settings),
+        Workload::Paced => trips::PACED.measure(target, settings),
+        Workload::Nodes => {
+            Err(BenchError::Unexpected("`nodes` starts its own server: use `compare`".to_owned()))
+        }
         Workload::Send => trips::indication(target, settings),
         Workload::Latency => trips::latency(target, settings),
         Workload::Cycle => cycle::measure(target, settings),

@@ -22,7 +22,32 @@ const BINDING_LEN: usize = 20;
 const RELAY_CLIENTS: usize = 8;
 const RELAY_WINDOW: u16 = 16;
 /// About what an audio packet has.
-const RELAY_LEN: usize = 120;
+pub(crate) const AUDIO_LEN: usize = 120;
+
+pub(super) const LARGE: ChannelLoad =
+    ChannelLoad { clients: RELAY_CLIENTS, len: 1200, model: LoadModel::Closed { window: RELAY_WINDOW } };
+pub(super) const CROWD: ChannelLoad =
+    ChannelLoad { clients: 200, len: AUDIO_LEN, model: LoadModel::Closed { window: 1 } };
+pub(super) const PACED: ChannelLoad =
+    ChannelLoad { model: LoadModel::Open { per_s: 50.0 * CROWD.clients as f64 }, ..CROWD };
+
+/// A load of ChannelData.
+pub(super) struct ChannelLoad {
+    clients: usize,
+    len: usize,
+    model: LoadModel,
+}
+
+impl ChannelLoad {
+    pub(super) fn measure(&self, target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+        report(&self.run(target, settings, settings.span)?, target)
+    }
+
+    fn run(&self, target: &Target, settings: &Settings, span: Span) -> Result<Tally, BenchError> {
+        let relayed = Relayed::new(target, self.clients, true)?;
+        relayed.run(Channel { len: self.len }, self.model, span, settings.tamper, target.meter.as_ref())
+    }
+}
 
 pub(super) fn binding(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
     let load_model = LoadModel::Closed { window: BINDING_WINDOW };
@@ -44,7 +69,7 @@ pub(super) fn channel(target: &Target, settings: &Settings) -> Result<Vec<Figure
 fn closed_channel(target: &Target, settings: &Settings) -> Result<Tally, BenchError> {
     let load_model = LoadModel::Closed { window: RELAY_WINDOW };
     if target.credentials.is_none() {
-        let engine = Engine::new(Plain { len: RELAY_LEN }, target.wires(RELAY_CLIENTS)?);
+        let engine = Engine::new(Plain { len: AUDIO_LEN }, target.wires(RELAY_CLIENTS)?);
         return engine.run(load_model, settings.span, target.meter.as_ref());
     }
     through_channels(target, settings, load_model, settings.span)
@@ -57,13 +82,12 @@ pub(super) fn through_channels(
     load_model: LoadModel,
     span: Span,
 ) -> Result<Tally, BenchError> {
-    let relayed = Relayed::new(target, true)?;
-    relayed.run(Channel { len: RELAY_LEN }, load_model, span, settings.tamper, target.meter.as_ref())
+    ChannelLoad { clients: RELAY_CLIENTS, len: AUDIO_LEN, model: load_model }.run(target, settings, span)
 }
 
 pub(super) fn indication(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
-    let relayed = Relayed::new(target, false)?;
-    let exchange = Indication { len: RELAY_LEN, peers: relayed.peer_addrs.clone() };
+    let relayed = Relayed::new(target, RELAY_CLIENTS, false)?;
+    let exchange = Indication { len: AUDIO_LEN, peers: relayed.peer_addrs.clone() };
     let load_model = LoadModel::Closed { window: RELAY_WINDOW };
     let tally = relayed.run(exchange, load_model, settings.span, settings.tamper, target.meter.as_ref())?;
     report(&tally, target)
@@ -86,11 +110,14 @@ struct Relayed {
 }
 
 impl Relayed {
-    fn new(target: &Target, by_channel: bool) -> Result<Self, BenchError> {
+    fn new(target: &Target, clients: usize, by_channel: bool) -> Result<Self, BenchError> {
         let credentials = target.credentials()?;
         let mut relayed = Self { clients: vec![], peers: vec![], peer_addrs: vec![] };
-        for number in 0..RELAY_CLIENTS {
-            let mut client = Client::allocate(target.socket(target.local)?, credentials.of(number))?;
+        // A crowd at one address would exceed a server's limits for one source.
+        let sources = target.sources.filter(|_| clients > RELAY_CLIENTS);
+        for number in 0..clients {
+            let local = sources.map_or(target.local, |sources| sources.nth(number as u32));
+            let mut client = Client::allocate(target.socket(local)?, credentials.of(number))?;
             let peer = open(SocketAddrV4::new(target.peer, 0))?;
             let peer_addr = local_addr(&peer)?;
             peer.connect(client.relayed).map_err(BenchError::io("connecting to a relayed address"))?;
@@ -130,8 +157,12 @@ fn flip_a_bit(datagram: &mut [u8]) {
     }
 }
 
-/// The figures of a tally. Lost and wrong answers are listed even if there are none, because the other figures depend on that.
 pub(super) fn report(tally: &Tally, target: &Target) -> Result<Vec<Figure>, BenchError> {
+    figures_of(tally, target.meter.as_ref())
+}
+
+/// The figures of a tally. Lost and wrong answers are listed even if there are none, because the other figures depend on that.
+pub(crate) fn figures_of(tally: &Tally, meter: Option<&Meter>) -> Result<Vec<Figure>, BenchError> {
     // At least one, to avoid a division by zero.
     let trips = tally.latency.total().max(1) as f64;
     let micros = |time: Duration| time.as_secs_f64() * 1e6;
@@ -143,7 +174,7 @@ pub(super) fn report(tally: &Tally, target: &Target) -> Result<Vec<Figure>, Benc
     for (name, share) in [("p50 us", 0.5), (P99, 0.99), ("p99.9 us", 0.999)] {
         figures.push(figure(name, micros(tally.quantile(share)), 0));
     }
-    if let Some(meter) = &target.meter {
+    if let Some(meter) = meter {
         figures.push(figure("resident MiB", meter.resident_bytes()? as f64 / f64::from(1 << 20), 1));
     }
     figures.push(figure("client CPU us each", micros(tally.lap.own_cpu) / trips, 2));
