@@ -266,6 +266,11 @@ impl World {
 
     /// Checks the outputs of an input that is not a datagram: probes, and at most the response to a waiting Allocate.
     fn settle(&mut self) {
+        assert!(self.judge_outputs() <= 1, "one answer");
+    }
+
+    /// Checks probes and responses to Allocate, and returns the number of responses.
+    fn judge_outputs(&mut self) -> usize {
         let mut count = 0;
         for output in self.outputs() {
             match output {
@@ -280,7 +285,7 @@ impl World {
                 other => panic!("{other:?}"),
             }
         }
-        assert!(count <= 1, "one answer");
+        count
     }
 
     /// A probe leaves the alternate address, or the only one of its family, for a target that was named, three times at most.
@@ -309,7 +314,8 @@ impl World {
         let mut count = 0;
         while self.server.poll_timeout().is_some_and(|due| due <= self.now) {
             self.server.handle_timeout(self.now);
-            self.settle();
+            // Several Allocates may have waited for evictions.
+            self.judge_outputs();
             count += 1;
             assert!(count < 8, "what is due stays due");
         }
