@@ -68,8 +68,8 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  *
  * `name` and a right to join are enough: `join_token` or `cluster_secret`. The others: `server` (a URL), `seed`
  * (NAME@HOST:PORT), `cluster`, `membership`, `fingerprint`, `key`, `key_file`, `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE),
- * `node_addr` and `udp_addr` (IP:PORT), `network_type`, `expect_network`, `proxy`, `insecure_http` and `relay_only` (true or false),
- * and in seconds `start_timeout`, `give_up_after`, `linger`, `datagram_max_age` and `detours`.
+ * `node_addr` and `udp_addr` (IP:PORT), `network_type`, `expect_network`, `proxy`, `insecure_http`, `dormant` and `relay_only` (true or
+ * false), and in seconds `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`, `datagram_max_age` and `detours`.
  * Those of which there can be several may be repeated. */
 meetpoint_status meetpoint_node_start(const char *const settings[], meetpoint_node **node);
 
@@ -108,6 +108,15 @@ meetpoint_status meetpoint_node_connect_when_present(const meetpoint_node *node,
 
 /* The next connection of a peer. Waits; MEETPOINT_NODE_ENDED once the node has left. */
 meetpoint_status meetpoint_node_accept(const meetpoint_node *node, meetpoint_connection **connection);
+
+/* Tells the node that the system has reported another network. It checks its server and its paths at once. */
+meetpoint_status meetpoint_node_network_changed(const meetpoint_node *node);
+
+/* Takes the node offline until it is resumed. Its connections last for `path_loss_timeout`. */
+meetpoint_status meetpoint_node_suspend(const meetpoint_node *node);
+
+/* Lets a suspended node join again and restore the paths of its connections, in the background. */
+meetpoint_status meetpoint_node_resume(const meetpoint_node *node);
 
 /* Leaves the cluster: waits until the peers have acknowledged what was written (`linger`), closes all connections and says goodbye
  * to the server. Calls in other threads that wait for the node end with an error. exit() does the same, except on Windows. */

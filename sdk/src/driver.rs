@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use meetpoint_agent::{Agent, DataLoss, Ended, Input, Socket, Trial};
+use meetpoint_agent::{Agent, DataLoss, Ended, Input, Power, Socket, Trial};
 use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::wire::{Pass, ServerMessage};
 use meetpoint_proto::{NodeId, SeedAddr, addr};
@@ -21,6 +21,7 @@ mod idle;
 mod leases;
 mod meet;
 mod outputs;
+mod power;
 mod probe;
 mod relay_stream;
 mod routes;
@@ -105,6 +106,7 @@ pub(crate) struct Parts {
     pub(crate) maps_port: bool,
     /// The node sends no UDP, and offers no address.
     pub(crate) is_relay_only: bool,
+    pub(crate) allows_dormancy: bool,
     /// Paths may lead through other nodes, once that has been quicker for so long.
     pub(crate) detours: Option<Duration>,
     /// The application's backend, and its first pass.
@@ -211,13 +213,7 @@ impl Driver {
         })
     }
 
-    async fn event_loop(&mut self) {
-        let mut watch = interfaces::Watch::new();
-        let mut usage = Usage::default();
-        let mut readings = tokio::time::interval(usage::READ_INTERVAL);
-        readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut stun = Vec::with_capacity(STUN_BATCH);
-        let mut clocks = Clocks::now();
+    fn configure_agent(&mut self) {
         if self.parts.detours.is_some() {
             self.parts.mux.set_forwarding(true);
             self.feed(Input::Detours(self.parts.detours));
@@ -226,6 +222,19 @@ impl Driver {
             self.feed(Input::Pass(Some(first)));
         }
         self.feed(Input::ControlPortRelay);
+        if self.parts.allows_dormancy {
+            self.feed(Input::Power(Power::AllowDormancy));
+        }
+    }
+
+    async fn event_loop(&mut self) {
+        let mut watch = interfaces::Watch::new();
+        let mut usage = Usage::default();
+        let mut readings = tokio::time::interval(usage::READ_INTERVAL);
+        readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut stun = Vec::with_capacity(STUN_BATCH);
+        let mut clocks = Clocks::now();
+        self.configure_agent();
         // The agent opens the control channel as its first act.
         self.parts.agent.handle_timeout(Instant::now());
         self.perform();
@@ -493,6 +502,8 @@ impl Driver {
             Command::Offers(offers) => self.feed(Input::Offers(offers)),
             // An error means that the application no longer waits.
             Command::ObservedAddrs(reply) => drop(reply.send(self.parts.agent.observed_addrs())),
+            Command::IsDormant(reply) => _ = reply.send(self.parts.agent.is_dormant()),
+            Command::Power(power) => self.power(power),
             Command::TakeLease { lease, wish, reply } => self.take_lease(lease, wish, reply),
             Command::Decide { lease, wish, reply } => self.decide(lease, wish, reply),
             Command::WriteLease { lease, state, reply } => self.write_lease(lease, state, reply),

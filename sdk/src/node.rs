@@ -31,6 +31,7 @@ mod addons;
 pub(crate) mod builder;
 mod explain;
 mod first_join;
+mod power;
 mod shutdown;
 pub(crate) mod start_error;
 #[cfg(test)]

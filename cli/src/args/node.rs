@@ -62,6 +62,9 @@ pub(crate) struct NodeArgs {
     /// Use only the relay, over TCP, so that peers do not learn this node's address.
     #[arg(long, env = "MEETPOINT_RELAY_ONLY")]
     pub(crate) relay_only: bool,
+    /// Save power while there are no peers: send no UDP until the server wakes this node for one.
+    #[arg(long, env = "MEETPOINT_DORMANT")]
+    pub(crate) dormant: bool,
     /// Cluster to join.
     #[arg(long, env = "MEETPOINT_CLUSTER", default_value = "default", value_parser = name)]
     pub(crate) cluster: String,

@@ -82,6 +82,7 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
         .backoff(args.retry_base, args.retry_max)
         .port_lease(args.port_lease)
         .port_mapping(!args.no_port_mapping)
+        .dormant(args.dormant)
         .relay_only(args.relay_only)
         .cluster(&args.cluster)
         .name(&args.name)

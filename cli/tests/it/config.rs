@@ -143,6 +143,7 @@ const NODE: &[Row] = &[
     ("--node-network-type", "OPEN", "PRIVATE|PUBLIC"),
     ("--ping-interval", "1y", DURATION),
     ("--no-port-mapping", "x", SWITCH),
+    ("--dormant", "x", SWITCH),
     ("--relay-only", "x", SWITCH),
     ("--port", "70000", "65535"),
     ("--port-lease", "1s", "expected 4s to 24h"),

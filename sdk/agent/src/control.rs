@@ -25,6 +25,7 @@ use crate::env::{Env, ServerClock};
 
 mod handshake;
 mod passes;
+mod power;
 mod presence;
 mod refusals;
 mod servers;
@@ -32,6 +33,7 @@ mod trials;
 
 use handshake::Handshake;
 use passes::Passes;
+use power::DormantPings;
 use presence::{PROBE_TIMEOUT, Presence, RenewalPlan, publish_membership};
 use servers::Servers;
 
@@ -134,6 +136,10 @@ enum State {
         /// The wait only spreads the nodes of a lost server over time, and other servers are known.
         is_optional: bool,
     },
+    Suspended {
+        /// The end of the wait that the suspension has interrupted.
+        retry_at: Option<Instant>,
+    },
     Leaving {
         give_up: Instant,
     },
@@ -150,6 +156,7 @@ pub(crate) struct Control {
     was_member: bool,
     servers: Servers,
     passes: Passes,
+    dormant_pings: DormantPings,
     give_up_after: Option<Duration>,
     /// Something else has answered the newest attempt in the server's place.
     is_intercepted: bool,
@@ -174,6 +181,7 @@ impl Control {
             was_member: false,
             servers,
             passes: Passes::new(env.config.backoff),
+            dormant_pings: DormantPings::default(),
             give_up_after,
             is_intercepted: false,
             away_since: None,
@@ -204,7 +212,7 @@ impl Control {
             State::Opening { .. } | State::Handshake { .. } | State::Waiting { .. } => {
                 Some(self.away_since? + self.give_up_after?)
             }
-            State::Member(_) | State::Leaving { .. } | State::Ended => None,
+            State::Member(_) | State::Leaving { .. } | State::Suspended { .. } | State::Ended => None,
         }
     }
 
@@ -213,7 +221,7 @@ impl Control {
             State::Opening { give_up, race_at } => race_at.or(*give_up),
             State::Handshake { give_up, .. } | State::Leaving { give_up } => Some(*give_up),
             State::Member(presence) => {
-                let next = (presence.heard + presence.idle).min(presence.next_ping());
+                let next = presence.lost_at().min(presence.next_ping());
                 let renewal = presence.renewal.as_ref().map_or(next, |plan| plan.ask_at.min(plan.rejoin_at));
                 [Some(next.min(renewal)), presence.trial_at, presence.probe_deadline()]
                     .into_iter()
@@ -221,7 +229,7 @@ impl Control {
                     .min()
             }
             State::Waiting { until, .. } => Some(*until),
-            State::Ended => None,
+            State::Suspended { .. } | State::Ended => None,
         }
     }
 
@@ -257,11 +265,12 @@ impl Control {
     pub(crate) fn network_gained(&mut self, env: &mut Env, now: Instant) -> Step {
         // Failures without a network say nothing about the servers.
         self.backoff.reset();
+        self.dormant_pings = DormantPings::default();
         match &mut self.state {
             State::Opening { .. } | State::Handshake { .. } => self.open(env, now, self.servers.current()),
             State::Waiting { .. } => self.retry_now(now),
             State::Member(presence) => presence.ping(env, now),
-            State::Leaving { .. } | State::Ended => {}
+            State::Leaving { .. } | State::Suspended { .. } | State::Ended => {}
         }
         Step::Quiet
     }
@@ -306,7 +315,7 @@ impl Control {
         match self.state {
             State::Opening { .. } | State::Handshake { .. } | State::Member(_) => self.lose(env, now, None),
             State::Leaving { .. } => self.end(env, Ended::Left),
-            State::Waiting { .. } | State::Ended => Step::Quiet,
+            State::Waiting { .. } | State::Suspended { .. } | State::Ended => Step::Quiet,
         }
     }
 
@@ -324,9 +333,10 @@ impl Control {
                 self.state = State::Leaving { give_up: now + LEAVE_TIMEOUT };
                 Step::Quiet
             }
-            State::Opening { .. } | State::Handshake { .. } | State::Waiting { .. } => {
-                self.end(env, Ended::Left)
-            }
+            State::Opening { .. }
+            | State::Handshake { .. }
+            | State::Waiting { .. }
+            | State::Suspended { .. } => self.end(env, Ended::Left),
             State::Leaving { .. } | State::Ended => Step::Quiet,
         }
     }
@@ -347,7 +357,7 @@ impl Control {
             {
                 return self.lose(env, now, None);
             }
-            State::Member(presence) if presence.heard + presence.idle <= now => {
+            State::Member(presence) if presence.lost_at() <= now => {
                 return self.lose(env, now, Some(Refusal::new(Code::TooSlow)));
             }
             State::Member(presence) if presence.probe_deadline().is_some_and(|at| at <= now) => {
@@ -385,7 +395,7 @@ impl Control {
 
     pub(crate) fn message(&mut self, env: &mut Env, now: Instant, message: ServerMessage) -> Step {
         match (&mut self.state, message) {
-            (State::Ended | State::Waiting { .. } | State::Opening { .. }, _) => {
+            (State::Ended | State::Suspended { .. } | State::Waiting { .. } | State::Opening { .. }, _) => {
                 env.counters.control_refused += 1;
                 Step::Quiet
             }
@@ -420,6 +430,9 @@ impl Control {
             (State::Member(presence), ServerMessage::Resumed(resumption)) => {
                 (presence.heard, presence.is_leaderless) = (now, resumption.leaderless);
                 env.send(ClientMessage::Resumed { session: resumption.session });
+                if presence.dormant_interval.take().is_some() {
+                    env.send(ClientMessage::Dormant { is_dormant: false });
+                }
                 self.plan_trial(env, now);
                 Step::Resumed(resumption)
             }
@@ -472,6 +485,8 @@ impl Control {
             heard: now,
             requested: now,
             probed: None,
+            doubted: None,
+            dormant_interval: None,
             idle,
             pings: 0,
         });
@@ -502,6 +517,9 @@ impl Control {
             State::Member(presence) => {
                 if now.saturating_duration_since(presence.since) >= STABLE_PRESENCE_TIME {
                     self.backoff.reset();
+                }
+                if presence.dormant_interval.is_some() {
+                    self.dormant_pings.lost_after(now.saturating_duration_since(presence.heard));
                 }
                 true
             }
@@ -559,7 +577,11 @@ impl Control {
             State::Opening { .. } | State::Waiting { .. } => env.push(Output::TryServer { server }),
             // The node may have had no other server to try.
             State::Member(Presence { trial_at: None, .. }) => self.plan_trial(env, now),
-            State::Handshake { .. } | State::Member(_) | State::Leaving { .. } | State::Ended => {}
+            State::Handshake { .. }
+            | State::Member(_)
+            | State::Leaving { .. }
+            | State::Suspended { .. }
+            | State::Ended => {}
         }
     }
 

@@ -33,6 +33,8 @@ pub(crate) struct Env {
     pub(crate) pass: Option<Pass>,
     /// The cluster has access rules, as its home server has last said.
     pub(crate) has_rules: bool,
+    /// The node is dormant or suspended.
+    pub(crate) is_resting: bool,
     outputs: VecDeque<Output>,
     sent: RecentDestinations,
 }
@@ -81,6 +83,7 @@ impl Env {
             route: Route::default(),
             pass: None,
             has_rules: false,
+            is_resting: false,
             outputs: VecDeque::new(),
             sent: RecentDestinations::default(),
         }

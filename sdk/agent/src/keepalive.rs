@@ -4,7 +4,7 @@
 //! (`nat::lifetime`) decides. Until then a default applies, and a mapping that changes after each silence shows that the default is
 //! too long. A single change shows nothing: the NAT may have been restarted.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The shortest interval: RFC 8445, section 11 calls it Tr and allows none below.
 const MIN_INTERVAL: Duration = Duration::from_secs(15);
@@ -25,6 +25,8 @@ pub(crate) struct Keepalive {
     forgotten: Option<Duration>,
     /// The mapping had changed at the last observation.
     has_moved: bool,
+    /// While the node is idle: the next of the moments at which it sends all its periodic traffic, to wake the radio once.
+    pub(crate) beat: Option<Instant>,
 }
 
 impl Keepalive {
@@ -34,6 +36,23 @@ impl Keepalive {
         life.map_or(DEFAULT_INTERVAL, |life| {
             life.saturating_sub(RETRANSMISSION_TIME).clamp(MIN_INTERVAL, MAX_INTERVAL)
         })
+    }
+
+    /// A beat includes a ping, which has to come before the server's.
+    fn beat_interval(&self) -> Duration {
+        self.interval().min(DEFAULT_INTERVAL)
+    }
+
+    pub(crate) fn schedule_beat(&mut self, now: Instant) {
+        self.beat = Some(now + self.beat_interval());
+    }
+
+    /// The last beat up to `due`, or else the next one. `None` unless the node is idle.
+    pub(crate) fn beat_for(&self, due: Instant) -> Option<Instant> {
+        let next = self.beat?;
+        let interval = self.beat_interval();
+        let beats = due.saturating_duration_since(next).as_millis() / interval.as_millis();
+        Some(next + interval * u32::try_from(beats).ok()?)
     }
 
     /// The longest idle time that a mapping was seen to survive.
@@ -65,9 +84,9 @@ impl Keepalive {
         }
     }
 
-    /// Forgets everything, after a change of the network.
+    /// Forgets all results, after a change of the network.
     pub(crate) fn reset(&mut self) {
-        *self = Self::default();
+        *self = Self { beat: self.beat, ..Self::default() };
     }
 }
 

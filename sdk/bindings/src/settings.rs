@@ -56,6 +56,8 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
         "give_up_after" => builder.give_up_after(seconds(name, value)?),
         "proxy" => builder.proxy(value),
         "relay_only" => builder.relay_only(read(name, value)?),
+        "dormant" => builder.dormant(read(name, value)?),
+        "path_loss_timeout" => builder.path_loss_timeout(seconds(name, value)?),
         "linger" => builder.linger(seconds(name, value)?),
         "datagram_max_age" => builder.datagram_max_age(seconds(name, value)?),
         "detours" => builder.detours(seconds(name, value)?),

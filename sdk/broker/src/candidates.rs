@@ -35,7 +35,7 @@ impl Broker {
         of: &Presence,
         to: &Presence,
     ) -> bool {
-        of.relayed(now).is_empty() && self.candidates_for(effective, of, to).is_empty()
+        of.is_dormant || (of.relayed(now).is_empty() && self.candidates_for(effective, of, to).is_empty())
     }
 
     /// The candidates of `of` that `to` gets, without relayed addresses.

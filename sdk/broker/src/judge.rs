@@ -215,6 +215,7 @@ impl Broker {
         let probation = goes_on.unwrap_or(Probation { until: end, failing: None });
         presence.probation = Some(probation);
         self.timers.set(Timer::Probation(conn), Some(probation.until));
+        self.wake(now, conn);
     }
 
     /// Emits an event when a member begins to fail, or fails for another reason.

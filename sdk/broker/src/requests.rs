@@ -64,6 +64,9 @@ impl Broker {
             Err(Obstacle::Absent) => self.search(conn, request, peer),
             Err(Obstacle::Refused(code)) => self.fail(conn, request, code),
             Err(Obstacle::NoCandidates) => {
+                if let Some(target) = self.cluster_of(conn).and_then(|cluster| cluster.find(&peer)) {
+                    self.wake(now, target);
+                }
                 self.notify_wanted(now, conn, &peer);
                 self.park(conn, request, &peer);
                 let timeout = self.candidate_timeout(conn, &peer);

@@ -75,7 +75,7 @@ impl Broker {
         let Some(presence) = self.presence(conn) else { return };
         let class = presence.class.map(|found| found.class);
         let is_reachable = matches!(class, Some(NetworkClass::PublicReachable | NetworkClass::PublicOpen));
-        let is_witness = is_reachable && presence.revision >= TAKES_WITNESSES;
+        let is_witness = is_reachable && !presence.is_dormant && presence.revision >= TAKES_WITNESSES;
         // If this member is proven, the others have had their dial-backs too.
         let is_needed = !presence.proven_reachable() && !self.has_alternate(conn, true);
         let name = presence.cluster.clone();

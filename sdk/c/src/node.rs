@@ -120,13 +120,30 @@ extern "C" fn meetpoint_node_accept(node: Option<&Node>, connection: Out<'_, *mu
 }
 
 #[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_network_changed(node: Option<&Node>) -> Status {
+    enter(|| complete(given(node, "node")?.endpoint.node.network_changed()))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_suspend(node: Option<&Node>) -> Status {
+    enter(|| complete(given(node, "node")?.endpoint.node.suspend()))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_resume(node: Option<&Node>) -> Status {
+    enter(|| complete(given(node, "node")?.endpoint.node.resume()))
+}
+
+#[unsafe(no_mangle)]
 extern "C" fn meetpoint_node_leave(node: Option<&Node>) -> Status {
-    enter(|| {
-        let node = given(node, "node")?;
-        wait(async {
-            node.endpoint.node.leave().await;
-            Ok::<_, Failure>(())
-        })
+    enter(|| complete(given(node, "node")?.endpoint.node.leave()))
+}
+
+/// Waits for work that has no error of its own.
+fn complete(work: impl Future<Output = ()>) -> Result<(), Failure> {
+    wait(async {
+        work.await;
+        Ok::<_, Failure>(())
     })
 }
 

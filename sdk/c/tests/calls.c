@@ -34,6 +34,9 @@ static void null_pointers(void) {
     REFUSES_NULL(meetpoint_node_connect(NULL, "bob", &connection));
     REFUSES_NULL(meetpoint_node_connect_when_present(NULL, "bob", &connection));
     REFUSES_NULL(meetpoint_node_accept(NULL, &connection));
+    REFUSES_NULL(meetpoint_node_network_changed(NULL));
+    REFUSES_NULL(meetpoint_node_suspend(NULL));
+    REFUSES_NULL(meetpoint_node_resume(NULL));
     REFUSES_NULL(meetpoint_node_leave(NULL));
     REFUSES_NULL(meetpoint_connection_path(NULL, &path));
     REFUSES_NULL(meetpoint_connection_open_bi(NULL, &send, &recv));
@@ -129,6 +132,22 @@ static void datagrams(meetpoint_connection *to_bob, meetpoint_connection *to_ali
     free(large);
 }
 
+static void suspension(void) {
+    const char *settings[] = {"server", url, "name", "phone", "join_token", token, "dormant", "true", NULL};
+    meetpoint_node *phone;
+    meetpoint_connection *connection;
+    WORKS(meetpoint_node_start(settings, &phone));
+    WORKS(meetpoint_node_suspend(phone));
+    WORKS(meetpoint_node_network_changed(phone));
+    meetpoint_set_timeout(200);
+    FAILS(MEETPOINT_TIMEOUT, "not done", meetpoint_node_connect(phone, "nobody", &connection));
+    meetpoint_set_timeout(PATIENCE);
+    WORKS(meetpoint_node_resume(phone));
+    FAILS(MEETPOINT_REFUSED, "peer_offline: ", meetpoint_node_connect(phone, "nobody", &connection));
+    WORKS(meetpoint_node_leave(phone));
+    meetpoint_node_free(phone);
+}
+
 /* Another thread waits for connections until the node leaves. */
 static void *wait_for_the_end(void *node) {
     meetpoint_connection *connection;
@@ -173,6 +192,7 @@ int main(int count, char **arguments) {
     null_pointers();
     wrong_settings();
     meetpoint_set_timeout(PATIENCE);
+    suspension();
 
     meetpoint_node *alice = start("alice"), *bob = start("bob"), *alices_chat, *bobs_chat;
     meetpoint_connection *to_bob, *to_alice, *chat;

@@ -51,6 +51,8 @@ class Node(Protocol):
     `fetch_pass` replaces both. It gets the node's id and returns a pass from your backend: at the start, before each pass ends, and for
     a room that the pass lacks. It is a coroutine function, or a plain one, which runs in a thread. A call that raises or takes 20 s is
     repeated. `key` is a text of `new_key`, instead of `key_file`.
+
+    A `dormant` node without peers keeps only its connection to the server. A connect by either side wakes it.
     """
 
     def __init__(
@@ -81,6 +83,8 @@ class Node(Protocol):
         detours: float | None = None,
         proxy: str | None = None,
         relay_only: bool = False,
+        dormant: bool = False,
+        path_loss_timeout: float | None = None,
         linger: float | None = None,
         datagram_max_age: float | None = None,
     ) -> None:
@@ -102,6 +106,18 @@ class Node(Protocol):
     async def leave(self) -> None:
         """Leaves the cluster: sends what was written (`linger`), closes all connections and says goodbye to the server."""
         await self._endpoint.leave()
+
+    async def network_changed(self) -> None:
+        """Tells the node that the system has reported another network. It checks its server and its paths at once."""
+        await self._endpoint.network_changed()
+
+    async def suspend(self) -> None:
+        """Takes the node offline until it is resumed. Its connections last for `path_loss_timeout`."""
+        await self._endpoint.suspend()
+
+    async def resume(self) -> None:
+        """Lets a suspended node join again and restore the paths of its connections, in the background."""
+        await self._endpoint.resume()
 
     async def __aenter__(self) -> Node:
         return await self.start()

@@ -146,6 +146,30 @@ impl Endpoint {
         future_or_exception(py, async move { Ok(logs::infos(&all.list().await?)) })
     }
 
+    fn network_changed<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let node = Arc::clone(&self.0.node);
+        future(py, async move {
+            node.network_changed().await;
+            Ok(())
+        })
+    }
+
+    fn suspend<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let node = Arc::clone(&self.0.node);
+        future(py, async move {
+            node.suspend().await;
+            Ok(())
+        })
+    }
+
+    fn resume<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let node = Arc::clone(&self.0.node);
+        future(py, async move {
+            node.resume().await;
+            Ok(())
+        })
+    }
+
     fn leave<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let node = Arc::clone(&self.0.node);
         future(py, async move {

@@ -68,6 +68,16 @@ class Pair(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await self.to_bob.paths().__anext__()).kind, "direct")
         self.assertIn("bob", [peer.name for peer in self.alice.peers])
 
+    async def test_suspended_node_connects_when_resumed(self) -> None:
+        async with node("phone", dormant=True, path_loss_timeout=60) as phone:
+            await phone.suspend()
+            await phone.network_changed()
+            connecting = asyncio.ensure_future(phone.connect("bob"))
+            done, _ = await asyncio.wait([connecting], timeout=0.2)
+            self.assertFalse(done)
+            await phone.resume()
+            self.assertEqual((await asyncio.wait_for(connecting, STEP_TIMEOUT_S)).peer_name, "bob")
+
     async def test_stream_read_methods(self) -> None:
         recv = await self.sent(b"one\ntwo\nthree and more")
         self.assertEqual(await recv.readline(), b"one\n")

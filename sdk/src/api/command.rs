@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use meetpoint_agent::LeaseWish;
+use meetpoint_agent::{LeaseWish, Power};
 use meetpoint_proto::wire::{MemberReport, Offer, Refusal};
 use meetpoint_proto::{ClusterSecret, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -32,6 +32,10 @@ pub(crate) enum Command {
     Offers(Vec<Offer>),
     /// Asks for the node's observed addresses.
     ObservedAddrs(oneshot::Sender<Vec<SocketAddr>>),
+    /// A change of the device's network or power state.
+    Power(Power),
+    /// Asks whether the node is dormant.
+    IsDormant(oneshot::Sender<bool>),
     /// A lease, under this number.
     TakeLease { lease: u32, wish: LeaseWish, reply: LeaseReply },
     /// The first value under a name stays.

@@ -104,6 +104,7 @@ pub struct Builder {
     proxy: Option<String>,
     waits_for_portal: bool,
     is_relay_only: bool,
+    allows_dormancy: bool,
     path_loss_timeout: Duration,
     connections: lifetime::Settings,
     detours: Option<Duration>,
@@ -153,6 +154,7 @@ impl Default for Builder {
             proxy: None,
             waits_for_portal: false,
             is_relay_only: false,
+            allows_dormancy: false,
             path_loss_timeout: PATH_LOSS_TIMEOUT,
             connections: lifetime::Settings::default(),
             detours: None,
@@ -331,6 +333,13 @@ impl Builder {
     /// relayed nodes.
     pub fn relay_only(mut self, relay_only: bool) -> Self {
         self.is_relay_only = relay_only;
+        self
+    }
+
+    /// Lets the node become dormant whenever it has had no path to a peer for 5 s. It then sends no UDP, has no allocation or port mapping, and
+    /// does not update [`Node::peers`]. A connect by either side wakes it. At a server of an earlier release the node stays awake.
+    pub fn dormant(mut self, allow: bool) -> Self {
+        self.allows_dormancy = allow;
         self
     }
 
@@ -596,6 +605,7 @@ impl Builder {
             port_lease: self.port_lease,
             maps_port: self.maps_port && !self.is_relay_only,
             is_relay_only: self.is_relay_only,
+            allows_dormancy: self.allows_dormancy,
             detours: self.detours,
             pass: self.pass,
         };

@@ -15,6 +15,7 @@ mod lifetimes;
 mod notifications;
 pub(crate) mod passes;
 pub(crate) mod polling;
+mod power;
 mod protocols;
 mod proxy;
 mod reach;

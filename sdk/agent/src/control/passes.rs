@@ -71,7 +71,7 @@ impl Passes {
 
 impl Control {
     pub(crate) fn pass_due(&self) -> Option<Instant> {
-        self.passes.due
+        self.passes.due.filter(|_| !self.is_suspended())
     }
 
     pub(crate) fn renew_pass(&mut self, env: &mut Env, now: Instant) {

@@ -30,6 +30,8 @@ const MIN_RENEWAL_DELAY: Duration = Duration::from_secs(60);
 const MIN_PROBE_SILENCE: Duration = Duration::from_secs(1);
 /// The time for the answer to a probe.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time for an answer on a connection that a long silence or another network may have ended.
+const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Presence {
@@ -46,6 +48,10 @@ pub(super) struct Presence {
     pub(super) heard: Instant,
     pub(super) requested: Instant,
     pub(super) probed: Option<Instant>,
+    /// Since when the connection has to show that it works.
+    pub(super) doubted: Option<Instant>,
+    /// The ping interval, while the node is dormant.
+    pub(super) dormant_interval: Option<Duration>,
     pub(super) idle: Duration,
     pub(super) pings: u64,
 }
@@ -106,14 +112,34 @@ impl Presence {
         self.probed.filter(|at| self.heard < *at).map(|at| at + PROBE_TIMEOUT)
     }
 
+    fn open_doubt(&self) -> Option<Instant> {
+        self.doubted.filter(|at| self.heard < *at)
+    }
+
+    pub(super) fn doubt(&mut self, now: Instant) {
+        self.doubted = self.open_doubt().or(Some(now));
+    }
+
+    /// When the connection counts as lost, unless the server is heard.
+    pub(super) fn lost_at(&self) -> Instant {
+        let usual = self.heard + self.dormant_interval.unwrap_or_default() + self.idle;
+        self.open_doubt().map_or(usual, |at| at + DOUBT_TIMEOUT)
+    }
+
     pub(super) fn ping(&mut self, env: &mut Env, now: Instant) {
+        if self.dormant_interval.is_some() {
+            self.doubt(now);
+        }
         self.pings += 1;
         self.requested = now;
         env.send(ClientMessage::Ping { seq: self.pings });
     }
 
     pub(super) fn next_ping(&self) -> Instant {
-        self.heard.max(self.requested) + self.idle / PINGS_PER_IDLE
+        match self.dormant_interval {
+            Some(interval) => self.requested + interval,
+            None => self.heard.max(self.requested) + self.idle / PINGS_PER_IDLE,
+        }
     }
 
     pub(super) fn message(&mut self, env: &mut Env, message: ServerMessage) -> Step {

@@ -49,7 +49,11 @@ impl Control {
                 }
                 self.plan_trial(env, now);
             }
-            State::Member(_) | State::Handshake { .. } | State::Leaving { .. } | State::Ended => {}
+            State::Member(_)
+            | State::Handshake { .. }
+            | State::Leaving { .. }
+            | State::Suspended { .. }
+            | State::Ended => {}
         }
         Step::Quiet
     }

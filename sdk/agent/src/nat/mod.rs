@@ -476,7 +476,7 @@ impl Nat {
     /// is not reachable without it.
     pub(crate) fn review_mapping(&mut self, env: &mut Env, network: &Network) {
         let Some(reach) = network.reach() else { return };
-        let wanted = !reach.private_only && !reach.loopback && network.is_behind_nat();
+        let wanted = !env.is_resting && !reach.private_only && !reach.loopback && network.is_behind_nat();
         if wanted != self.wants_mapping {
             self.wants_mapping = wanted;
             env.push(Output::MapPort { wanted });

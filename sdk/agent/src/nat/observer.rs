@@ -273,6 +273,7 @@ impl Observer {
     fn rest(&mut self, env: &mut Env, now: Instant, wait: Duration) {
         use rand_chacha::rand_core::Rng;
         let until = now + wait - scale(wait / 10, env.rng.next_u32());
+        let until = env.keepalive.beat_for(now + wait).unwrap_or(until);
         // Just after an observation this one is not needed: the time of the next check is known soon.
         let before_check = self.before_check.take().filter(|at| *at > now + wait / 4);
         self.state = State::Idle { until: before_check.map_or(until, |at| until.min(at)) };

@@ -11,6 +11,7 @@ mod mapped;
 mod meet;
 mod membership;
 mod offers;
+mod power;
 mod relay;
 mod rig;
 mod roam;

@@ -1,0 +1,14 @@
+//! The application's inputs about the device that the node runs on.
+
+/// An input about the device's network or battery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Power {
+    /// The node becomes dormant whenever it has no peers.
+    AllowDormancy,
+    /// The network may be another one, even if the machine's addresses are the same.
+    NetworkChanged,
+    /// The node gives up its server and its paths until [`Power::Resume`].
+    Suspend,
+    /// A suspended node joins again, and restores its paths.
+    Resume,
+}

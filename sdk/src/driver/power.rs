@@ -1,0 +1,24 @@
+//! The shell's part in a suspension, and in a change of the network that the application reports.
+
+use meetpoint_agent::{Input, Power};
+
+use super::Driver;
+
+impl Driver {
+    pub(super) fn power(&mut self, power: Power) {
+        // An attempt that this interrupts says nothing about WebSockets.
+        self.is_websocket_mute = false;
+        if power == Power::Suspend {
+            self.feed(Input::Power(power));
+            self.perform();
+            // The sources need not search for another server.
+            self.parts.sources.set_has_server(true);
+            return;
+        }
+        self.refresh_interfaces();
+        if let Some(portmap) = &self.portmap {
+            portmap.recheck_gateway();
+        }
+        self.feed(Input::Power(power));
+    }
+}
