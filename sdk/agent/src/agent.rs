@@ -12,12 +12,14 @@
 //! * `rendezvous`: introductions by peers while the server is away.
 //! * `detours`: the choice of carriers.
 //! * `offers`: the node's offers, reported to the server for the operator.
+//! * `power`: idle, dormant and suspended nodes.
 
 mod access;
 mod detours;
 mod membership;
 mod offers;
 mod peers;
+mod power;
 mod relays;
 mod rendezvous;
 mod requests;
@@ -49,6 +51,7 @@ use crate::stun::{Class, Datagram, Method};
 use membership::ToldCandidates;
 use offers::Offers;
 use peers::{Peer, Tickets};
+use power::PowerState;
 use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
 use sites::Sites;
@@ -73,6 +76,7 @@ enum Timer {
     Offers,
     Pass,
     Rooms,
+    Power,
 }
 
 /// The state machine of one node. The [crate] documentation describes how to drive it.
@@ -114,6 +118,7 @@ pub struct Agent {
     rendezvous: Rendezvous,
     /// How long a detour has to be quicker before it is taken. `None`: detours are off.
     detours: Option<Duration>,
+    power: PowerState,
     timers: Timers<Timer>,
 }
 
@@ -167,6 +172,7 @@ impl Agent {
             revoked: BTreeMap::new(),
             rendezvous: Rendezvous::default(),
             detours: None,
+            power: PowerState::default(),
             timers: Timers::new(),
         }
     }
@@ -290,6 +296,7 @@ impl Agent {
             Input::Pass(pass) => self.control(now, |control, env| control.pass_fetched(env, now, pass)),
             Input::EnterRoom { room, metadata } => self.rooms.enter(&mut self.env, room, metadata),
             Input::LeaveRoom(room) => self.rooms.leave(&mut self.env, room),
+            Input::Power(input) => self.power_input(now, input),
             Input::Leave => {
                 self.end_relays(now);
                 self.control(now, |control, env| control.leave(env, now));
@@ -314,6 +321,7 @@ impl Agent {
                 Timer::Detours => self.look_for_detours(now),
                 Timer::Offers => self.send_offers(now),
                 Timer::Pass => self.control.renew_pass(&mut self.env, now),
+                Timer::Power => self.power_timeout(now),
                 Timer::Rooms => self.rooms.handle_timeout(&mut self.env, now),
             }
             self.settle(now);
@@ -344,6 +352,7 @@ impl Agent {
             self.timers = Timers::new();
             return;
         }
+        self.review_power(now);
         self.timers.set(Timer::Control, self.control.poll_timeout());
         self.timers.set(Timer::Nat, self.nat.poll_timeout());
         self.timers.set(Timer::Relay, self.relays.poll_timeout());
@@ -391,6 +400,7 @@ impl Agent {
     }
 
     fn deliver(&mut self, now: Instant, message: ServerMessage) {
+        self.power_message(now, &message);
         match message {
             ServerMessage::Classified { class, evidence, observed, relayed } => {
                 self.rendezvous.classified(class, evidence, observed);

@@ -1,6 +1,7 @@
 //! The agent's configuration, inputs, outputs and events.
 
 mod lease;
+mod power;
 mod room;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use meetpoint_proto::{
 };
 
 pub use lease::{LeaseNews, LeaseWish};
+pub use power::Power;
 pub use room::RoomNews;
 
 /// Stands for the address of a server whose name only a proxy can resolve: the dummy address of RFC 7600.
@@ -362,6 +364,8 @@ pub enum Input<'a> {
     },
     /// Leave this room.
     LeaveRoom(String),
+    /// A change of the device's network or power state.
+    Power(Power),
     /// Leave the cluster.
     Leave,
 }

@@ -94,6 +94,7 @@ impl Broker {
             ClientMessage::Ping { seq } => self.send(conn, ServerMessage::Pong { seq }),
             ClientMessage::Pong { seq } => self.pong(now, conn, seq),
             ClientMessage::Renew => self.renew(conn),
+            ClientMessage::Dormant { is_dormant } => self.set_dormant(now, conn, is_dormant),
             ClientMessage::Members(report) => self.members_reported(conn, report),
             ClientMessage::Offers { offers } => self.offers_reported(conn, offers),
             ClientMessage::Lease(asked) => self.lease_requested(now, conn, asked),
@@ -208,7 +209,8 @@ impl Broker {
         for ticket in presence.requested.iter().chain(&presence.targeted) {
             self.end_ticket(*ticket);
         }
-        let message = ServerMessage::PeerLeft { id: presence.node, silent: departure == Departure::Silent };
+        let silent = departure == Departure::Silent || (presence.is_dormant && !is_graceful);
+        let message = ServerMessage::PeerLeft { id: presence.node, silent };
         if has_rules {
             self.unlist(conn, &presence, &message);
         } else if presence.announced {

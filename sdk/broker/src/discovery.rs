@@ -52,7 +52,7 @@ impl Broker {
 
     /// Takes the class back if its proof is lost, and sends a dial-back to the next address that had none.
     fn go_on(&mut self, now: Instant, conn: ConnId) {
-        let Some(presence) = self.presence(conn) else { return };
+        let Some(presence) = self.presence(conn).filter(|presence| !presence.is_dormant) else { return };
         if presence.proven_reachable() && !presence.has_proof() {
             self.conclude(now, conn);
         }

@@ -33,6 +33,7 @@ mod connection;
 mod contention;
 mod directory;
 mod discovery;
+mod dormancy;
 mod guest;
 mod handshake;
 mod hints;

@@ -41,7 +41,7 @@ impl Cluster {
         let from = &viewer.access.standing;
         let to = &peer.access.standing;
         let is_candidate = peer.announced || (from.owner().is_some() && from.owner() == to.owner());
-        is_candidate && viewer.node != peer.node && self.access.reaches(from, to, false)
+        is_candidate && !viewer.is_dormant && viewer.node != peer.node && self.access.reaches(from, to, false)
     }
 }
 

@@ -66,6 +66,8 @@ pub const TAKES_RESUMPTION: u16 = 2;
 /// The first revision whose servers ignore messages of types that they do not know. Types that the first release does not have
 /// are sent to no older server, which would close the connection.
 pub const IGNORES_NEW_TYPES: u16 = 1;
+/// The first revision whose servers take [`ClientMessage::Dormant`].
+pub const TAKES_DORMANCY: u16 = 5;
 /// The path of the WebSocket.
 pub const CONTROL_PATH: &str = "/v1/control";
 /// The subprotocol of a WebSocket at [`CONTROL_PATH`] that carries TURN instead of the control channel.
@@ -183,6 +185,11 @@ pub enum ClientMessage {
     Pong {
         /// The ping's sequence number.
         seq: u64,
+    },
+    /// The node stops its UDP until [`ServerMessage::Wanted`], or is awake again. Only for servers from [`TAKES_DORMANCY`] on.
+    Dormant {
+        /// False once the node's address was observed again.
+        is_dormant: bool,
     },
     /// Asks for a fresh membership certificate, without joining anew. The home server answers
     /// [`ServerMessage::Certificate`], or nothing if it can't now.

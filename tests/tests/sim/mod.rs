@@ -8,6 +8,7 @@ mod history;
 mod matrix;
 mod models;
 mod pairs;
+mod power;
 mod relay;
 mod rendezvous;
 mod replay_attacks;

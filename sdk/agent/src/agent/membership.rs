@@ -51,6 +51,7 @@ impl Agent {
     }
 
     pub(super) fn presence_ended(&mut self, now: Instant) {
+        self.reset_power();
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
         self.rooms.set_server(&mut self.env, None);
@@ -92,7 +93,8 @@ impl Agent {
     }
 
     /// Starts the activities that the cluster's network allows, and stops the others.
-    fn settle_in(&mut self, now: Instant, membership: Welcomed) {
+    pub(super) fn settle_in(&mut self, now: Instant, mut membership: Welcomed) {
+        self.power.stun = membership.stun.take_if(|_| self.env.is_resting);
         self.sites = Sites::new(&membership, &self.network);
         self.network.set_reach(Reach {
             private_only: membership.effective == EffectiveNetwork::Private || self.env.is_private_only(),
@@ -168,7 +170,9 @@ impl Agent {
         let Some(membership) = &mut self.membership else { return };
         membership.clock = membership.clock.synced(now, renewal.certificate.not_before_unix_s);
         membership.certificate = renewal.certificate;
-        if membership.stun.is_some() && renewal.stun.is_some() {
+        if self.power.stun.is_some() && renewal.stun.is_some() {
+            self.power.stun = renewal.stun;
+        } else if membership.stun.is_some() && renewal.stun.is_some() {
             membership.stun = renewal.stun;
             self.sites = Sites::new(membership, &self.network);
             if let Some(servers) = nat_servers(membership, &self.sites) {

@@ -368,6 +368,11 @@ impl PathAgent {
         self.pairs.kind()
     }
 
+    /// Whether this side has asked for the path, and so repairs it.
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held
+    }
+
     /// Neither a pair nor a ticket that may bring one is left.
     pub(crate) fn is_over(&self) -> bool {
         !self.is_open() && self.tickets.is_empty()

@@ -297,10 +297,11 @@ impl Client {
     }
 
     /// Schedules the refresh after half of the lifetime, which leaves the other half for failures.
-    fn refresh_in(&mut self, now: Instant, lifetime: Option<Duration>) {
+    fn refresh_in(&mut self, env: &Env, now: Instant, lifetime: Option<Duration>) {
         let lifetime =
             lifetime.unwrap_or(REQUESTED_LIFETIME).clamp(REQUESTED_LIFETIME / 10, 6 * REQUESTED_LIFETIME);
-        self.due.set(Due::Refresh, Some(now + lifetime / 2));
+        let due = now + lifetime / 2;
+        self.due.set(Due::Refresh, env.keepalive.beat_for(due).or(Some(due)));
     }
 
     fn over(&mut self, retry: Duration) {

@@ -69,7 +69,7 @@ impl Client {
                 }
                 self.phase = Phase::Granted;
                 self.ticket = answer.mobility_ticket().map(<[u8]>::to_vec);
-                self.refresh_in(now, answer.lifetime());
+                self.refresh_in(env, now, answer.lifetime());
                 self.news.push_back(News::Granted);
             }
             (Ask::Refresh(_), Phase::Clearing) => {
@@ -77,10 +77,10 @@ impl Client {
                 self.allocate(env, now);
             }
             (Ask::Refresh(_), Phase::Ending) => self.phase = Phase::Over,
-            (Ask::Refresh(_), Phase::Granted) => self.refresh_in(now, answer.lifetime()),
+            (Ask::Refresh(_), Phase::Granted) => self.refresh_in(env, now, answer.lifetime()),
             (Ask::Follow { .. }, Phase::Granted) => {
                 self.ticket = answer.mobility_ticket().map(<[u8]>::to_vec);
-                self.refresh_in(now, answer.lifetime());
+                self.refresh_in(env, now, answer.lifetime());
                 self.news.push_back(News::Followed);
             }
             (Ask::Permit(peers), Phase::Granted) => {
