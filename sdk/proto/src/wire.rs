@@ -9,6 +9,7 @@ mod introduction;
 mod lease;
 mod offers;
 pub mod polling;
+mod relays;
 mod report;
 mod resumption;
 mod room;
@@ -34,6 +35,7 @@ pub use self::lease::{
     QUORUM_LEASE, REMOVAL_DECISION,
 };
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
+pub use self::relays::RelayState;
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
 pub use self::resumption::{PresenceRecord, Resumption};
 pub use self::room::{MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, RoomMember, RoomUpdate};
@@ -56,7 +58,11 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// Since revision 3 a node takes [`ServerMessage::Witness`], and ignores a dial-back from an address to which it has sent.
 ///
 /// Since revision 4 both sides know passes, permits and rooms.
-pub const REVISION: u16 = 4;
+///
+/// Since revision 5 a node measures the relays, and the server names the best ones for each pair.
+pub const REVISION: u16 = 5;
+/// The first revision with a choice of relays for each pair.
+pub const TAKES_RELAY_CHOICE: u16 = 5;
 /// The first revision with passes, permits and rooms.
 pub const TAKES_PERMITS: u16 = 4;
 /// The first revision whose nodes can be witnesses, and can be proven reachable by one.

@@ -2,9 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::wire::RelayState;
 use meetpoint_proto::{SeedAddr, SeedName};
 
 use super::Site;
@@ -36,4 +37,29 @@ pub struct LinkedSeed {
     pub fingerprint: Fingerprint,
     /// When the link was opened. Each new link is a change, because the seed may have been restarted.
     pub since: Instant,
+    /// Whether the seed takes pairs. A change is told only to the pairs that it concerns.
+    pub state: RelayState,
+}
+
+/// The round trip to a relay, as nodes have measured it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RelayRoundTrip {
+    /// The relay's id.
+    pub relay: String,
+    /// A moving average.
+    pub typical: Duration,
+    /// The number of measurements.
+    pub samples: u32,
+}
+
+/// The id of a seed's relay.
+#[must_use]
+pub fn seed_relay_id(name: &SeedName) -> String {
+    format!("seed:{name}")
+}
+
+/// The id of a server's relay. A single server has no number.
+#[must_use]
+pub fn server_relay_id(server: Option<u64>) -> String {
+    format!("server:{}", server.unwrap_or(0))
 }
