@@ -119,6 +119,9 @@ impl Service {
                 self.answers.push_back(Input::Message { conn, message });
             }
             Output::SendFrame { .. } => self.frames += 1,
+            Output::Holder { conn, order: HolderOrder::Report } => {
+                self.answers.push_back(Input::Holder { conn, report: HolderReport::RoundTrip(Duration::ZERO) });
+            }
             Output::Holder { conn, order } => {
                 let node = &mut self.nodes[conn.0 as usize];
                 node.is_delegated = true;
@@ -229,6 +232,7 @@ fn main() {
     let introducing = service.report("introducing a fifth of them");
     println!("    {:.1?} for each introduction", introducing / callers);
     service.feed(Input::Revoke { cluster: cluster(), node: id(0), until_unix_s: UNTIL_UNIX_S });
+    service.round(|_, _| {});
     service.round(|_, _| {});
     service.report("removing a node of the directory");
 }

@@ -190,7 +190,9 @@ impl Broker {
         self.presences.remove(&presence.id);
         self.class_counts.replace(presence.class, None);
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
-        cluster.announced.remove(&conn);
+        if cluster.announced.remove(&conn) {
+            Arc::make_mut(&mut cluster.versions.current).remove(&conn);
+        }
         cluster.subscribers.remove(&conn);
         cluster.removals.with_peers.remove(&conn);
         cluster.witnesses.remove(&conn);

@@ -1,8 +1,10 @@
 //! The directory: the present members that all members are told about.
 //!
 //! The directory has a limited size ([`Limits::announced_peers`](crate::Limits::announced_peers)); other members are found by name
-//! or id. Its changes go to a limited number of subscribers; further members get it once, with their welcome.
+//! or id. Its changes go to a limited number of subscribers; further members get them later ([`lagging`]).
 //! So a join costs a bounded number of messages, however large the cluster is. A message for many members is encoded once.
+
+mod lagging;
 
 use std::sync::Arc;
 
@@ -28,6 +30,7 @@ impl Broker {
         let known = self.clusters.get(&name).and_then(|cluster| cluster.directory.clone());
         let frames = known.unwrap_or_else(|| self.write_directory(&name));
         self.outputs.extend(frames.into_iter().map(|frame| Output::SendFrame { conn, frame }));
+        self.note_told(conn);
     }
 
     fn write_directory(&mut self, name: &ClusterName) -> Vec<Arc<str>> {
@@ -53,6 +56,7 @@ impl Broker {
         }
         let (cluster, message) =
             (presence.cluster.clone(), ServerMessage::Peers { peers: vec![presence.peer_info()] });
+        self.revise_entry(conn);
         self.broadcast(&cluster, conn, &message);
     }
 

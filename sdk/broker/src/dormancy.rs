@@ -19,6 +19,7 @@ impl Broker {
         }
         presence.wanted_at = None;
         presence.access.listed.clear();
+        presence.access.told = None;
         let is_observed = !presence.observed.is_empty();
         let is_settled =
             presence.class.is_some() && presence.probation.is_none() && presence.dial_back.is_none();

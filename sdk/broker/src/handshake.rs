@@ -363,6 +363,7 @@ impl Broker {
         self.record(conn);
         self.review_permits_of(now, &name, node, false);
         self.send_directory(conn);
+        self.plan_lag_search(now, &name);
         // A member that gets its class at once is announced with it.
         if ruling.class().is_none() {
             self.announce(conn);

@@ -243,6 +243,7 @@ impl Broker {
                 Timer::Backlog(conn) => self.backlog_due(now, conn),
                 Timer::Grace(key) => self.end_grace(now, &key.0, key.1),
                 Timer::Removals(cluster) => self.removals_due(now, cluster),
+                Timer::Lagging(cluster) => self.search_lagging(now, &cluster),
                 Timer::Recovery(cluster) => self.review_permits(now, &cluster),
                 Timer::Listings(cluster) => self.update_listings(now, &cluster),
                 Timer::Discovery(conn) => self.discovery_timeout(now, conn),

@@ -58,7 +58,10 @@ impl Broker {
     pub(crate) fn switch_directory(&mut self, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
         if cluster.access.rules.is_some() {
-            presence.access.listed.clone_from(&cluster.announced);
+            presence.access.listed = match &presence.access.told {
+                Some(told) => told.keys().copied().collect(),
+                None => cluster.announced.clone(),
+            };
             presence.access.listed.remove(&conn);
             return;
         }
@@ -86,7 +89,8 @@ impl Broker {
         let candidates = cluster.announced.iter().chain(cluster.siblings(viewer).into_iter().flatten());
         let is_listed = |peer: &ConnId| self.presence(*peer).is_some_and(|peer| cluster.lists(viewer, peer));
         let listed: BTreeSet<ConnId> = candidates.copied().filter(is_listed).collect();
-        let added = listed.difference(&viewer.access.listed).filter_map(|peer| self.presence(*peer));
+        let is_news = |peer: &&ConnId| !viewer.access.listed.contains(*peer) || cluster.is_news(viewer, **peer);
+        let added = listed.iter().filter(is_news).filter_map(|peer| self.presence(*peer));
         let added: Vec<PeerInfo> = added.map(Presence::peer_info).collect();
         for peer in &viewer.access.listed - &listed {
             self.hide(conn, peer);
@@ -95,10 +99,12 @@ impl Broker {
         if let Some(viewer) = self.presence_mut(conn) {
             viewer.access.listed = listed;
         }
+        self.note_told(conn);
     }
 
     /// Updates one member in the listings of these others.
     pub(crate) fn show_to(&mut self, peer: ConnId, viewers: Vec<ConnId>) {
+        self.revise_entry(peer);
         let Some(info) = self.presence(peer).map(Presence::peer_info) else { return };
         let frame: Arc<str> = encode(&ServerMessage::Peers { peers: vec![info] }).into();
         for conn in viewers {
@@ -119,7 +125,7 @@ impl Broker {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
         let connected = presence.paths.peers().filter_map(|node| cluster.members.get(node));
         let mut told: BTreeSet<ConnId> = connected.copied().collect();
-        for conn in cluster.viewers(presence) {
+        for conn in cluster.viewers(presence).into_iter().chain(told.clone()) {
             if self.presence_mut(conn).is_some_and(|viewer| viewer.access.listed.remove(&peer)) {
                 told.insert(conn);
             }
@@ -129,7 +135,8 @@ impl Broker {
 
     /// The departure is a silent one, because only a permit decides about open connections.
     fn hide(&mut self, conn: ConnId, peer: ConnId) {
-        if let Some(id) = self.presence(peer).map(|peer| peer.node) {
+        let departed = || Some(self.presence(conn)?.access.told.as_ref()?.get(&peer)?.node);
+        if let Some(id) = self.presence(peer).map(|peer| peer.node).or_else(departed) {
             self.send(conn, ServerMessage::PeerLeft { id, silent: true });
         }
     }

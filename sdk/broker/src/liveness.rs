@@ -41,6 +41,7 @@ impl Broker {
 
     /// Notes a member's message. Guests of a peer introducer have no timing, and are not pinged.
     pub(crate) fn heard(&mut self, now: Instant, conn: ConnId) {
+        self.catch_up(conn, None);
         if let Some(presence) = self.presence_mut(conn)
             && !presence.is_delegated
             && presence.ping.timing != KeepaliveTiming::default()
@@ -95,6 +96,7 @@ impl Broker {
                 if let Some(presence) = self.presence_mut(conn) {
                     presence.ping.rtt = Some(rtt.min(longest));
                 }
+                self.catch_up(conn, None);
             }
             HolderReport::Silent => self.close(now, conn, Refusal::new(Code::TooSlow)),
         }

@@ -59,6 +59,7 @@ impl Broker {
         let conns = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());
         let conns = conns.filter(|conn| !(presence.announced && cluster.subscribers.contains(conn)));
         for conn in conns.collect::<Vec<ConnId>>() {
+            self.catch_up(conn, Some(presence.node));
             self.send(conn, message.clone());
         }
     }

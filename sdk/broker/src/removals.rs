@@ -62,6 +62,8 @@ impl Broker {
 
     /// Tells a member of the removals since its welcome, and of all further ones.
     pub(crate) fn may_have_peers(&mut self, conn: ConnId) {
+        // A peer's earlier departure must not follow its introduction.
+        self.catch_up(conn, None);
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
         if cluster.subscribers.contains(&conn) || !cluster.removals.with_peers.insert(conn) {
             return;

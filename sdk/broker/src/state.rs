@@ -5,6 +5,7 @@ mod announced;
 mod backlog;
 mod class_counts;
 mod cluster;
+mod directory;
 mod leases;
 mod names;
 mod paths;
@@ -28,6 +29,7 @@ pub(crate) use access::{AbsentNode, Attestation, GRACE, RoomEntry, Standing, Wat
 pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
 pub(crate) use class_counts::ClassCounts;
 pub(crate) use cluster::Cluster;
+pub(crate) use directory::{DirectoryEntry, DirectoryVersion};
 pub(crate) use leases::{Expiry, Turn};
 pub(crate) use paths::PathReport;
 pub(crate) use presence::{
@@ -153,6 +155,8 @@ pub(crate) enum Timer {
     Listings(ClusterName),
     /// The next members are told of a removal.
     Removals(ClusterName),
+    /// The next members are checked for an outdated directory.
+    Lagging(ClusterName),
     /// A lease may be over.
     Lease(Box<(ClusterName, LeaseName)>),
     /// An ephemeral node has not come back.

@@ -12,7 +12,7 @@ use crate::keepalive::KeepaliveTiming;
 pub enum HolderReport {
     /// The server takes [`HolderOrder`]s. This precedes the join or the resumption.
     TakesOrders,
-    /// The smoothed round trip has changed.
+    /// The smoothed round trip has changed, or was asked for.
     RoundTrip(Duration),
     /// The node has been silent for too long.
     Silent,
@@ -37,4 +37,6 @@ pub enum HolderOrder {
     },
     /// Pass all observations of the member on again.
     Unmute,
+    /// Report the round trip at the member's next keep-alive, even if it is the same.
+    Report,
 }

@@ -9,6 +9,7 @@ use meetpoint_proto::id::InstanceId;
 use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::{NodeId, PresenceId, Timers};
 
+use super::directory::DirectoryVersion;
 use crate::api::ConnId;
 
 /// How long a peer keeps its permits and rooms without a control connection.
@@ -78,6 +79,8 @@ pub(crate) struct MemberAccess {
     pub(crate) watched: BTreeMap<NodeId, Watch>,
     /// The member's directory under rules.
     pub(crate) listed: BTreeSet<ConnId>,
+    /// The version of the directory that the member has, unless it is a subscriber.
+    pub(crate) told: Option<DirectoryVersion>,
     /// The node was resumed, or has paths from an earlier presence.
     pub(crate) is_returning: bool,
     pub(crate) passes: FixedWindow,
@@ -90,6 +93,7 @@ impl Default for MemberAccess {
             standing: Standing::default(),
             watched: BTreeMap::new(),
             listed: BTreeSet::new(),
+            told: None,
             is_returning: false,
             passes: FixedWindow::new(PASSES_PER_WINDOW, RATE_WINDOW),
             entries: FixedWindow::new(ENTRIES_PER_WINDOW, RATE_WINDOW),

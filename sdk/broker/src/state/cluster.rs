@@ -9,6 +9,7 @@ use meetpoint_proto::wire::{MAX_REVOCATIONS, RevocationText, ServerMessage, enco
 
 use super::access::ClusterAccess;
 use super::announced::Announced;
+use super::directory::DirectoryVersions;
 use super::leases::Leases;
 use super::names::Names;
 use super::refused::RefusedNodes;
@@ -30,6 +31,7 @@ pub(crate) struct Cluster {
     pub(crate) announced: BTreeSet<ConnId>,
     /// Members that are told of each change of the directory, and of each removal.
     pub(crate) subscribers: BTreeSet<ConnId>,
+    pub(crate) versions: DirectoryVersions,
     pub(crate) removals: Removals,
     /// The directory as it is sent, in pages; `None` after a change. It is sent far more often than it changes.
     pub(crate) directory: Option<Vec<Arc<str>>>,
@@ -58,6 +60,7 @@ impl Cluster {
             names: Names::default(),
             announced: BTreeSet::new(),
             subscribers: BTreeSet::new(),
+            versions: DirectoryVersions::default(),
             removals: Removals::default(),
             directory: None,
             waiting: BTreeMap::new(),

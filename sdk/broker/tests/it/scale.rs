@@ -92,6 +92,27 @@ fn removal_reaches_those_that_could_meet_the_node() {
 }
 
 #[test]
+fn further_members_get_the_difference_with_a_keepalive() {
+    let mut rig = Rig::with(Limits { subscribers: 0, ..Limits::default() }, config(EffectiveNetwork::Public));
+    let [gone, own, held] = [1, 2, 3].map(|n| join(&mut rig, n));
+    rig.feed(Input::Holder { conn: held, report: HolderReport::TakesOrders });
+    rig.say(held, ClientMessage::Pong { seq: 1 });
+    rig.log.clear();
+    let [brief, _stays] = [4, 5].map(|n| join(&mut rig, n));
+    rig.say(gone, ClientMessage::Leave);
+    rig.say(brief, ClientMessage::Leave);
+    rig.pass(Duration::from_secs(21));
+    assert!(!was_told(&rig, held, "node-5"));
+    rig.say(own, ClientMessage::Ping { seq: 1 });
+    rig.feed(Input::Holder { conn: held, report: HolderReport::RoundTrip(Duration::ZERO) });
+    for conn in [own, held] {
+        assert!(was_told(&rig, conn, "node-5") && !was_told(&rig, conn, "node-4"));
+        assert_eq!(rig.sent(conn).filter(|message| matches!(message, ServerMessage::PeerLeft { .. })).count(), 1);
+    }
+    assert!(take_orders(&mut rig).contains(&HolderOrder::Report));
+}
+
+#[test]
 fn awaited_node_passes_the_crowd_after_a_failover() {
     let greet = |rig: &mut Rig, hello: &Hello| {
         let conn = rig.open("10.0.0.1:5000");

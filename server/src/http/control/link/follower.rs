@@ -43,7 +43,7 @@ const MAX_IDLE_RESUMPTIONS: usize = 64;
 const MAX_NEEDED_RESUMPTIONS: usize = 192;
 /// The time between two resumptions of idle connections while many nodes are joining.
 const CROWDED_RESUMPTION_INTERVAL: Duration = Duration::from_millis(5);
-/// The time after which the idle nodes of a lost leader begin to join, by their backoff.
+/// The time after which the idle nodes of a lost leader are joining, by their backoff.
 const NEEDED_HEAD_START: Duration = Duration::from_millis(250);
 /// The longest time in which idle connections give way. Their permits have to be confirmed within a minute.
 const MAX_SLOW_TIME: Duration = Duration::from_secs(10);
@@ -242,6 +242,7 @@ impl HeldConnections {
                     }
                     Down::Mute { id, presence, source } => state.mute(id, presence, source),
                     Down::Unmute { id } => state.unmute(id),
+                    Down::Report { id } => state.plan_report(id),
                     // The connection has ended here.
                     Down::Shared { .. } | Down::Text { .. } | Down::Record { .. } | Down::Close { .. } => {}
                 }

@@ -154,7 +154,7 @@ pub(super) enum Down {
     Awaited {
         node: NodeId,
     },
-    /// This variant and the next two are a [`meetpoint_broker::HolderOrder`]. Only after [`TAKES_ORDERS`].
+    /// This variant and the next three are a [`meetpoint_broker::HolderOrder`]. Only after [`TAKES_ORDERS`].
     KeepAlive {
         id: u64,
         ping_after_ms: u32,
@@ -167,6 +167,9 @@ pub(super) enum Down {
         source: SocketAddr,
     },
     Unmute {
+        id: u64,
+    },
+    Report {
         id: u64,
     },
 }

@@ -300,6 +300,7 @@ impl Link {
                 }
                 HolderOrder::Mute { presence, source } => Down::Mute { id, presence, source },
                 HolderOrder::Unmute => Down::Unmute { id },
+                HolderOrder::Report => Down::Report { id },
             },
             Linked::Close => Down::Close { id },
         }

@@ -32,6 +32,8 @@ pub(super) struct Delegated {
     reported_rtt: Duration,
     /// The node has sent the broker something since its last ping.
     has_spoken: bool,
+    /// The broker has asked to be told of the node's next keep-alive.
+    owes_report: bool,
 }
 
 /// The consequence of a node's message for the link.
@@ -87,7 +89,13 @@ impl State {
     pub(super) fn keep_alive(&mut self, id: u64, timing: KeepaliveTiming, rtt: Duration) {
         if let Some(held) = self.held.get_mut(&id) {
             let machine = Keepalive::new(Instant::now().into_std(), timing, OWN_SEQ, Some(rtt));
-            held.keepalive = Some(Box::new(Delegated { machine, reported_rtt: rtt, has_spoken: false }));
+            held.keepalive = Some(Box::new(Delegated { machine, reported_rtt: rtt, has_spoken: false, owes_report: false }));
+        }
+    }
+
+    pub(super) fn plan_report(&mut self, id: u64) {
+        if let Some(own) = self.held.get_mut(&id).and_then(|held| held.keepalive.as_mut()) {
+            own.owes_report = true;
         }
     }
 
@@ -145,7 +153,15 @@ impl HeldConnections {
         let message = if text.len() <= MAX_PING_LEN { decode_client(text).ok() } else { None };
         let mut state = self.state.lock();
         let has_leader = state.has_leader();
-        state.held.get_mut(&id).map_or(Handling::PassOn, |held| held.intercept(message.as_ref(), has_leader))
+        let Some(held) = state.held.get_mut(&id) else { return Handling::PassOn };
+        let handling = held.intercept(message.as_ref(), has_leader);
+        if let Some(own) = &mut held.keepalive
+            && std::mem::take(&mut own.owes_report)
+            && matches!(handling, Handling::Done)
+        {
+            return Handling::Report(own.reported_rtt);
+        }
+        handling
     }
 
     /// Pings silent nodes, and reports those that do not answer. Never returns.
