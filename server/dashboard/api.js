@@ -65,12 +65,13 @@ export async function change(method, path, body) {
 /** For `catch`: turns the refusal "not found" into `null`. */
 export const unlessGone = (error) => (error.status === 404 ? null : Promise.reject(error));
 
-/** All pages of a list, or as many as have `most` items. */
-export async function all(path, signal, most = Infinity) {
+/** All pages of a list, or as many as have `most` items. `inspect` gets each whole page. */
+export async function all(path, signal, most = Infinity, inspect = undefined) {
   const items = [];
   let next = '';
   do {
     const page = await get(`${path}${path.includes('?') ? '&' : '?'}limit=${PAGE}${next}`, signal);
+    inspect?.(page);
     items.push(...page.items);
     next = page.next ? `&after=${encodeURIComponent(page.next)}` : '';
   } while (next && items.length < most);

@@ -60,6 +60,8 @@ export class Store {
   pending = [];
   /** `null`: the server does not relay. */
   sessions = null;
+  /** The relays whose allocations `sessions` lacks. */
+  missingRelays = [];
   events = [];
   #listeners = new Set();
   #stop = null;
@@ -250,13 +252,14 @@ export class Store {
     this.nodes = new Map(lists[0].map((node) => [node.id, node]));
     this.paths = new Map(lists[1].map((path) => [pair(path.a, path.b), path]));
     this.seeds = lists[2].items;
-    this.sessions = lists[3];
+    this.sessions = lists[3]?.items ?? null;
+    this.missingRelays = lists[3]?.missing ?? [];
     this.refusals = lists[4];
     this.pending = lists[5];
   }
 
-  async #list(name, signal, base = this.base()) {
-    const items = await all(`${base}/${name}`, signal, MAX_LISTED[name]);
+  async #list(name, signal, base = this.base(), inspect = undefined) {
+    const items = await all(`${base}/${name}`, signal, MAX_LISTED[name], inspect);
     this.#cut[name] = items.length >= MAX_LISTED[name];
     return items;
   }
@@ -289,7 +292,9 @@ export class Store {
 
   async #relay(signal) {
     try {
-      return await this.#list('sessions', signal, '/v1/relay');
+      const missing = [];
+      const items = await this.#list('sessions', signal, '/v1/relay', (page) => missing.push(...page.missing ?? []));
+      return { items, missing };
     } catch (error) {
       if (error instanceof Refused && error.problem?.code === 'relay_off') return null;
       throw error;

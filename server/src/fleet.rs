@@ -41,6 +41,7 @@ struct Shared {
     relays: Mutex<BTreeMap<u64, Arc<Relay>>>,
     changes: watch::Sender<()>,
     relayed_bytes: AtomicU64,
+    seed_bytes: AtomicU64,
 }
 
 /// Identifies a relay. Seeds of different clusters may have the same id.
@@ -64,6 +65,10 @@ pub(crate) struct RelayReport {
     /// The round trip from the leader; `None` for the leader itself.
     pub(crate) link_rtt: Option<Duration>,
     pub(crate) allocations: u64,
+    /// Those of them that the relay would evict for new ones.
+    pub(crate) idle_allocations: u64,
+    /// The share of the relay's own quota that is taken and not idle, also by other clusters.
+    pub(crate) quota_percent: u64,
     /// 0 if the relay is off or drains.
     pub(crate) max_allocations: u64,
     /// Payload bytes in both directions since the relay's start.
@@ -106,6 +111,17 @@ impl Fleet {
     /// The bytes that all relays have relayed since this server leads. It never falls.
     pub(crate) fn relayed_bytes(&self) -> u64 {
         self.0.relayed_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The seeds' part of [`Self::relayed_bytes`].
+    pub(crate) fn seed_bytes(&self) -> u64 {
+        self.0.seed_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The allocations at all seeds that answer.
+    pub(crate) fn seed_allocations(&self) -> u64 {
+        let seeds = self.reports().into_iter().filter(|report| report.cluster.is_some());
+        seeds.filter(|report| report.is_responsive).map(|report| report.allocations).sum()
     }
 
     /// A client's username and password for a seed. `username` is that of the credential which the service has minted: the seed's has

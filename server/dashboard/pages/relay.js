@@ -7,6 +7,7 @@ import { table } from '../table.js';
 export function relay(store) {
   const figures = h('dl', { class: 'figures', 'aria-label': 'Relay traffic' });
   const off = h('div', { class: 'note' }, h('b', {}, 'Off'), h('p', {}, 'This server does not relay. Start it with ', h('code', {}, '--relay-ip'), ' to connect nodes that have no direct path.'));
+  const missing = h('div', { class: 'note' });
   const list = table('Allocations', [
     { title: 'User', cut: true, cell: (one) => user(store, one.user) },
     { title: 'Relay', cell: (one) => h('a', { href: '#/servers' }, one.relay), value: (one) => one.relay },
@@ -21,13 +22,22 @@ export function relay(store) {
   function show() {
     off.hidden = store.sessions !== null;
     rows.hidden = figures.hidden = store.sessions === null;
+    // Several pages may name the same relay.
+    const gaps = [...new Set(store.missingRelays.map(gap))];
+    missing.hidden = gaps.length === 0;
+    set(missing, h('b', {}, 'Incomplete'), h('p', {}, `Some allocations are not listed: ${gaps.join('; ')}.`));
     const all = store.sessions ?? [];
     const sum = (of) => all.reduce((total, one) => total + of(one), 0);
     set(figures, figure('Allocations', count(all.length)), figure('Sent to peers', bytes(sum((one) => one.to_peer.bytes)), plural(sum((one) => one.to_peer.packets), 'packet')),
       figure('Sent to clients', bytes(sum((one) => one.to_client.bytes)), plural(sum((one) => one.to_client.packets), 'packet')));
     list.show(all);
   }
-  return { title: 'Relay', lists: ['sessions'], element: [head('Relay', h('p', { class: 'soft' }, 'TURN allocations at all servers and seeds.')), off, figures, rows], show };
+  return { title: 'Relay', lists: ['sessions'], element: [head('Relay', h('p', { class: 'soft' }, 'TURN allocations at all servers and seeds.')), off, missing, figures, rows], show };
+}
+
+/** @type {(missing: { relay: string, cluster: string | null, reason: string }) => string} */
+function gap({ relay: id, cluster, reason }) {
+  return `${id}${cluster ? ` of ${cluster}` : ''} ${reason === 'outdated' ? 'needs an upgrade' : 'does not answer'}`;
 }
 
 /** The owner of an allocation: a node, or another TURN user. */

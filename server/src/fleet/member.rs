@@ -21,6 +21,8 @@ use super::{Fleet, RelayName, RelayReport, Responder, SeedUsers};
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// A relay whose report takes longer is not responsive, whatever else it sends.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The bytes of a longer gap between two reports are not summed: they would show as a peak of traffic.
+const MAX_REPORT_GAP: Duration = Duration::from_secs(30);
 const TICK: Duration = Duration::from_millis(250);
 /// How late a sign of life may be on a fast line: TCP can repeat it twice.
 const GRACE: Duration = Duration::from_millis(1_250);
@@ -135,15 +137,20 @@ impl Member {
 
     async fn collect_reports(&self) {
         let mut slowest = Duration::ZERO;
-        let mut bytes_before = None;
+        let mut last: Option<(Instant, u64)> = None;
         loop {
             let asked = Instant::now();
             let answer = timeout(REPORT_TIMEOUT, self.relay.ask::<Status>(Request::Status)).await;
             let is_in_time = answer.is_ok();
             if let Ok(Ok(status)) = answer {
-                let before = bytes_before.replace(status.relayed_bytes).unwrap_or(status.relayed_bytes);
+                let recent = last.replace((asked, status.relayed_bytes));
+                let recent = recent.filter(|(at, _)| at.elapsed() <= MAX_REPORT_GAP);
+                let before = recent.map_or(status.relayed_bytes, |(_, bytes)| bytes);
                 let more = status.relayed_bytes.saturating_sub(before).min(MAX_REPORTED_BYTES);
                 self.fleet.0.relayed_bytes.fetch_add(more, Ordering::Relaxed);
+                if self.relay.name.cluster.is_some() {
+                    self.fleet.0.seed_bytes.fetch_add(more, Ordering::Relaxed);
+                }
                 slowest = asked.elapsed().max(slowest * 15 / 16);
                 self.take_status(status, asked.elapsed());
             }
@@ -153,15 +160,16 @@ impl Member {
     }
 
     fn take_status(&self, status: Status, round_trip: Duration) {
-        let Status { version, allocations, max_allocations, relayed_bytes, disk_free_bytes, location } =
-            status;
+        let Status { version, relayed_bytes, disk_free_bytes, location, .. } = status;
         self.update(|report| {
             report.version = version.chars().filter(char::is_ascii_graphic).take(MAX_VERSION_LEN).collect();
             // The figure falls at once and rises slowly, because a request may have waited for another one.
             let smoothed = report.link_rtt.map_or(round_trip, |known| (known * 7 + round_trip) / 8);
             report.link_rtt = self.heartbeat.map(|_| smoothed.min(round_trip));
-            report.allocations = allocations.into();
-            report.max_allocations = max_allocations.into();
+            report.allocations = status.allocations.into();
+            report.idle_allocations = status.idle_allocations.into();
+            report.max_allocations = status.max_allocations.into();
+            report.quota_percent = status.quota_percent.into();
             report.relayed_bytes = relayed_bytes.min(MAX_FIGURE);
             report.disk_free_bytes = disk_free_bytes.map(|bytes| bytes.min(MAX_FIGURE));
             if let Some(Location { region, stun, ips, tcp, tls }) =

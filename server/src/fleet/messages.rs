@@ -73,7 +73,9 @@ impl<T: Serialize> Part<T> {
 pub(super) struct Status {
     pub(super) version: String,
     pub(super) allocations: u32,
+    pub(super) idle_allocations: u32,
     pub(super) max_allocations: u32,
+    pub(super) quota_percent: u32,
     pub(super) relayed_bytes: u64,
     pub(super) disk_free_bytes: Option<u64>,
     /// Only a server's counts.

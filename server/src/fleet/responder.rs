@@ -83,7 +83,9 @@ impl Responder {
     }
 
     async fn status(&self) -> Option<Status> {
-        let Load { allocations, other_allocations, limit, relayed_bytes } = self.relay.load().await?;
+        let Load { allocations, idle_allocations, other_allocations, limit, relayed_bytes } =
+            self.relay.load().await?;
+        let busy = allocations - idle_allocations + other_allocations;
         // A relay that others have filled must not look like one without a limit.
         let max_allocations = limit.saturating_sub(other_allocations).max(limit.min(1));
         let disk = async {
@@ -91,7 +93,15 @@ impl Responder {
             spawn_blocking(move || free_bytes(&data)).await.ok().flatten()
         };
         let disk_free_bytes = timeout(DISK_TIMEOUT, disk).await.ok().flatten();
-        Some(Status { allocations, max_allocations, relayed_bytes, disk_free_bytes, ..self.description() })
+        Some(Status {
+            allocations,
+            idle_allocations,
+            max_allocations,
+            quota_percent: busy.saturating_mul(100).checked_div(limit).unwrap_or(0),
+            relayed_bytes,
+            disk_free_bytes,
+            ..self.description()
+        })
     }
 
     async fn sessions(&self, after: Option<u64>, limit: u32) -> Option<Part<Session>> {

@@ -118,3 +118,16 @@ async fn restrictions_travel_as_changes_in_parts_and_without_names() {
         assert_eq!(sent.swap(0, Ordering::Relaxed), changes);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn bytes_from_before_the_first_report_or_from_a_long_gap_are_not_summed() {
+    let fleet = Fleet::default();
+    let status = Arc::new(Mutex::new(Value::Null));
+    let answer = Arc::clone(&status);
+    let _seed = seed(&fleet, Duration::ZERO, move |_| answer.lock().clone());
+    for (total, sum) in [(Some(900), 0), (Some(905), 5), (None, 5), (Some(5_000), 5), (Some(5_002), 7)] {
+        *status.lock() = total.map_or(Value::Null, |total: u64| json!({ "relayed_bytes": total }));
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!((fleet.relayed_bytes(), fleet.seed_bytes()), (sum, sum), "{total:?}");
+    }
+}

@@ -108,6 +108,8 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
     let snapshot = Snapshot {
         machines,
         members,
+        seed_allocations: app.service.fleet().seed_allocations(),
+        seed_bytes: app.service.fleet().seed_bytes(),
         is_draining: app.lifecycle.drain.is_on(),
         is_leading,
         certificate_ends_s,

@@ -41,7 +41,7 @@ pub(super) struct SiteView {
     nodes: Option<usize>,
     /// The allocations at its relay.
     allocations: Option<u64>,
-    /// The number of allocations at which it is full.
+    /// The number of allocations at which it is full. Idle ones of nodes do not count.
     capacity: Option<u64>,
     /// The bytes that it has relayed since its start.
     relayed_bytes: Option<u64>,
@@ -106,10 +106,11 @@ async fn servers(app: &App) -> Result<Vec<SiteView>, Problem> {
     let measured = app.broker.query(|broker| broker.relay_round_trips(None, None)).await?;
     let members = app.broker.connections_by_server().await?;
     let relays = app.links.linker.sites.relays.of_servers();
+    let own = app.raft_group.servers.as_ref().map(|servers| servers.own());
     let view = |server: Option<u64>, name: String, role: &'static str| {
         let id = server_relay_id(server);
         let relay = relays.iter().find(|relay| relay.report.id == id);
-        let key = server.filter(|_| role != "leader");
+        let key = server.filter(|_| server != own);
         let nodes = Some(members.get(&key).copied().unwrap_or(0));
         SiteView { nodes, ..SiteView::new(id, name, role, relay, &measured) }
     };

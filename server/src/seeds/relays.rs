@@ -93,8 +93,10 @@ impl Relay {
         (self.report.is_responsive && !self.report.version.is_empty()).then_some(self.report.allocations)
     }
 
+    /// Idle allocations are no load, because the relay evicts them when it needs room.
     pub(crate) fn load_percent(&self) -> u64 {
-        self.capacity.map_or(0, |capacity| self.report.allocations.saturating_mul(100) / capacity)
+        let busy = self.report.allocations.saturating_sub(self.report.idle_allocations);
+        self.capacity.map_or(0, |capacity| busy.saturating_mul(100) / capacity).max(self.report.quota_percent)
     }
 }
 
@@ -174,6 +176,18 @@ pub(crate) const fn state_name(state: RelayState) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_clusters_fill_a_relay_and_idle_allocations_do_not() {
+        let state = |allocations, idle_allocations, quota_percent| {
+            let empty = RelayReport { max_allocations: 10, is_responsive: true, ..RelayReport::default() };
+            let report = RelayReport { allocations, idle_allocations, quota_percent, ..empty };
+            Relay::new(Instant::now(), report, None, Health::default()).state
+        };
+        assert_eq!(state(10, 0, 0), RelayState::Full);
+        assert_eq!(state(10, 1, 0), RelayState::Open);
+        assert_eq!(state(0, 0, 100), RelayState::Full);
+    }
 
     #[test]
     fn a_relay_closes_at_once_and_opens_with_a_margin() {

@@ -47,6 +47,7 @@ impl RelayHandle {
         for inbox in self.inboxes.iter() {
             let load = ask(inbox, |reply| Query::Load { guest: self.guest, reply }).await?;
             all.allocations += load.allocations;
+            all.idle_allocations += load.idle_allocations;
             all.other_allocations += load.other_allocations;
             all.relayed_bytes += load.relayed_bytes;
             all.limit = load.limit;

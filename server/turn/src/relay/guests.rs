@@ -15,7 +15,9 @@ use crate::server::StunServer;
 pub struct Load {
     /// The current allocations.
     pub allocations: u32,
-    /// In a guest's load: the allocations of all others.
+    /// Those of them that are idle. The relay evicts these for new ones, once they are old enough.
+    pub idle_allocations: u32,
+    /// In a guest's load: the allocations of all others that are not idle.
     pub other_allocations: u32,
     /// The limit of allocations for all shards together; 0 if the relay is off or drains.
     pub limit: u32,
@@ -42,18 +44,18 @@ impl StunServer {
     pub fn load(&self, guest: Option<SecretId>) -> Load {
         let Some(relay) = &self.relay else { return Load::default() };
         let mut load = Load { limit: relay.limits.allocations, ..Load::default() };
-        if guest.is_none() {
-            let relayed_bytes = self.counters.relay.to_peer.bytes + self.counters.relay.to_client.bytes;
-            return Load { allocations: relay.slab.len() as u32, relayed_bytes, ..load };
-        }
         load.relayed_bytes = relay.ledger.0.get(&guest).map_or(0, |sums| sums.total);
         for (_, allocation) in relay.slab.iter() {
-            if allocation.credential.guest() == guest {
+            if guest.is_none() || allocation.credential.guest() == guest {
                 load.allocations += 1;
+                load.idle_allocations += u32::from(allocation.is_evictable());
                 load.relayed_bytes += allocation.unreported_bytes().iter().sum::<u64>();
             } else {
-                load.other_allocations += 1;
+                load.other_allocations += u32::from(!allocation.is_evictable());
             }
+        }
+        if guest.is_none() {
+            load.relayed_bytes = self.counters.relay.to_peer.bytes + self.counters.relay.to_client.bytes;
         }
         load
     }

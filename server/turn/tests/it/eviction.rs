@@ -116,3 +116,13 @@ fn a_lack_of_descriptors_evicts_but_other_failures_do_not() {
     assert_eq!(fail(2, |id| Input::OutOfDescriptors { id }), Ok(1));
     assert_eq!(fail(3, |id| Input::OutOfDescriptors { id }), Err(508));
 }
+
+#[test]
+fn the_load_counts_only_nodes_without_a_permission_as_idle() {
+    let shards = &mut shards(1, |_| {});
+    let nodes = [1, 2].map(|number| node(shards, number, &[TRANSPORT]));
+    assert_eq!(shards.at(0).permit(&nodes[0], PEER), None);
+    assert_eq!(allocate(shards, 0, 1), Ok(1));
+    let load = shards.at(0).rig.server.load(None);
+    assert_eq!((load.allocations, load.idle_allocations), (3, 1));
+}

@@ -147,7 +147,16 @@ impl Cluster {
             ["clusters", "default", "blocks"] => self.blocks.clone(),
             ["clusters", "default", "seeds"] => self.seeds.clone(),
             ["clusters", "default", "refusals"] => page(&self.refusals),
-            ["relay", "sessions"] => page(&self.sessions),
+            ["clusters", "default", "rules"] => json!({ "rules": [] }),
+            ["clusters", "default", "issuers"] => page(&[
+                json!({ "name": "backend", "issuer": HOSTILE[0], "audience": HOSTILE[1], "keys": [{ "algorithm": "EdDSA" }] }),
+            ]),
+            ["clusters", "default", "lockouts"] => {
+                page(&[json!({ "owner": HOSTILE[0], "since_unix_ms": NOW_MS })])
+            }
+            ["relay", "sessions"] => {
+                json!({ "items": self.sessions, "missing": [{ "relay": "seed:second", "cluster": "default", "reason": "silent" }] })
+            }
             ["clusters", "default", "nodes", id] => self.node(id).clone(),
             ["clusters", "default", "paths", a, b] => self.between(a, b),
             _ => return not_found(),

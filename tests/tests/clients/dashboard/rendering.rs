@@ -63,6 +63,7 @@ fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
         ("relay", "relay"),
         ("published", "published"),
         ("tokens", "tokens"),
+        ("access", "access"),
         ("events", "events"),
         ("audit", "audit"),
     ];
@@ -323,6 +324,7 @@ fn hostile_names_are_only_names() {
         "relay",
         "published",
         "tokens",
+        "access",
         "events",
         "audit",
     ];

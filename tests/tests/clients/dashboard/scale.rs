@@ -35,6 +35,7 @@ fn servers_and_seeds_share_a_page() {
     let mut page = open(serve(Cluster::of(14), server.http));
     show(&mut page, "relay");
     sees(&mut page, "user-5 seed:main");
+    sees(&mut page, "not listed: seed:second of default does not answer.");
     // The former route still leads there.
     show(&mut page, "seeds");
     sees(&mut page, "first leader, server:1 open eu 0.1.0 nodes 24 ms leader 12 ms 40 of 500 5.0 MB 7 2.0 GB 3");
