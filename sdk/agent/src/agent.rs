@@ -9,6 +9,7 @@
 //! * `peers`: introductions, and the outputs of paths.
 //! * `requests`: connect requests, and introductions that the agent itself asks for.
 //! * `relays`: changes of allocations.
+//! * `relay_choice`: the choice among several relays.
 //! * `rendezvous`: introductions by peers while the server is away.
 //! * `detours`: the choice of carriers.
 //! * `offers`: the node's offers, reported to the server for the operator.
@@ -18,6 +19,7 @@ mod detours;
 mod membership;
 mod offers;
 mod peers;
+mod relay_choice;
 mod relays;
 mod rendezvous;
 mod requests;
@@ -33,7 +35,7 @@ use meetpoint_proto::wire::{ClientMessage, MAX_TEXT_LEN, MemberReport, PeerInfo,
 use meetpoint_proto::{Capability, NodeId, NodeName, Timers, addr};
 use meetpoint_stun::is_channel_data;
 
-use crate::api::{Base, CandidatePair, Config, Event, Input, Output, ServerRank, Socket};
+use crate::api::{Base, CandidatePair, Config, Event, Input, Output, ServerRank, Socket, StreamId};
 use crate::backoff::Backoff;
 use crate::control::{Control, Step, Welcomed};
 use crate::counters::Counters;
@@ -42,7 +44,7 @@ use crate::leases::Leases;
 use crate::nat::{self, Nat};
 use crate::network::Network;
 use crate::path;
-use crate::relay::Relays;
+use crate::relay::{RelaySet, Survey};
 use crate::requests::Requests;
 use crate::rooms::Rooms;
 use crate::stun::{Class, Datagram, Method};
@@ -51,7 +53,7 @@ use offers::Offers;
 use peers::{Peer, Tickets};
 use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
-use sites::Sites;
+use sites::{RelayList, Sites};
 
 /// Announced peers whose arrival is noticed; a server announces 100.
 const MAX_PRESENT_PEERS: usize = 1_024;
@@ -67,6 +69,7 @@ enum Timer {
     Request(u32),
     Repair(NodeId),
     Relay,
+    Survey,
     Introducers,
     Leases,
     Detours,
@@ -87,7 +90,9 @@ pub struct Agent {
     membership: Option<Welcomed>,
     sites: Sites,
     nat: Nat,
-    relays: Relays,
+    relays: RelaySet,
+    relay_list: RelayList,
+    survey: Survey,
     /// The candidates that were last sent to the server.
     reported_candidates: Option<ToldCandidates>,
     /// The application's latest report on its cluster layer, if it has one.
@@ -150,7 +155,9 @@ impl Agent {
             membership: None,
             sites: Sites::default(),
             nat: Nat::default(),
-            relays: Relays::default(),
+            relays: RelaySet::default(),
+            relay_list: RelayList::default(),
+            survey: Survey::default(),
             reported_candidates: None,
             member_report: None,
             offers: Offers::default(),
@@ -189,10 +196,10 @@ impl Agent {
         self.nat.observed().values().copied().collect()
     }
 
-    /// The TLS identity of the relay to which streams are opened, if it is not that of the control channel.
+    /// The TLS identity of the relay to which a stream is being opened, if it is not that of the control channel.
     #[must_use]
-    pub fn relay_fingerprint(&self) -> Option<Fingerprint> {
-        self.relays.server()?.access.fingerprint
+    pub fn relay_fingerprint(&self, stream: StreamId) -> Option<Fingerprint> {
+        self.relays.all().find(|relays| relays.is_opening(stream))?.server()?.access.fingerprint
     }
 
     /// The packets that some path to the peer drops although it passes checks.
@@ -204,7 +211,7 @@ impl Agent {
     /// The port of the relay's STUN server, if it does not answer over UDP.
     #[must_use]
     pub fn blocked_udp_port(&self) -> Option<u16> {
-        self.relays.blocked_udp_port()
+        self.relays.home.blocked_udp_port()
     }
 
     /// When the peer last asked for a path to this node, if there still is one or may soon be.
@@ -272,7 +279,7 @@ impl Agent {
             }
             Input::DataLost { peer, loss } => self.feed_path(now, peer, path::Input::DataLost(loss)),
             Input::Tunnels(tunnels) => self.tunnels = tunnels,
-            Input::ControlPortRelay => self.relays.allow_control_port(),
+            Input::ControlPortRelay => self.relays.home.allow_control_port(),
             Input::Release { peer } => self.release(now, peer),
             Input::Introducer { peer, open } => self.introducer_opened(now, peer, open),
             Input::FromIntroducer { peer, message } => self.introducer_said(now, peer, message),
@@ -309,6 +316,7 @@ impl Agent {
                 Timer::Request(number) => self.send_request(number),
                 Timer::Repair(peer) => self.repair(now, peer),
                 Timer::Relay => self.run_relays(now),
+                Timer::Survey => self.run_survey(now),
                 Timer::Introducers => self.look_for_introducers(now),
                 Timer::Leases => self.leases.handle_timeout(&mut self.env, now),
                 Timer::Detours => self.look_for_detours(now),
@@ -340,13 +348,15 @@ impl Agent {
     /// Updates the timers.
     fn settle(&mut self, now: Instant) {
         self.drain_nat(now);
+        self.survey_relays(now);
         if self.control.has_ended() {
             self.timers = Timers::new();
             return;
         }
         self.timers.set(Timer::Control, self.control.poll_timeout());
         self.timers.set(Timer::Nat, self.nat.poll_timeout());
-        self.timers.set(Timer::Relay, self.relays.poll_timeout());
+        self.timers.set(Timer::Relay, self.relays.poll_timeout(now));
+        self.timers.set(Timer::Survey, self.survey.poll_timeout());
         self.timers.set(Timer::Leases, self.leases.poll_timeout());
         self.timers.set(Timer::Pass, self.control.pass_due());
         self.timers.set(Timer::Rooms, self.rooms.poll_timeout());
@@ -417,10 +427,14 @@ impl Agent {
                 self.env.event(Event::PeerLeft { id, silent });
             }
             ServerMessage::Revoked(revocation) => self.peer_revoked(now, &revocation),
-            ServerMessage::Wanted => self.relays.wanted(now, &mut self.env),
+            ServerMessage::Wanted => self.relays.home.wanted(now, &mut self.env),
             ServerMessage::Introduction(introduction) => self.introduced(now, *introduction),
             ServerMessage::Candidates { ticket, candidates } => {
                 self.more_candidates(now, ticket, &candidates);
+            }
+            ServerMessage::Relays { servers, closed } => self.relays_listed(now, servers, closed),
+            ServerMessage::RelayChoice { peer, relays } => {
+                self.feed_path(now, peer, path::Input::RelayChoice(relays));
             }
             ServerMessage::Lease { request, answer } => {
                 self.leases.answered(&mut self.env, now, request, answer);
@@ -465,7 +479,7 @@ impl Agent {
     fn datagram(&mut self, now: Instant, socket: Socket, source: SocketAddr, payload: &[u8]) {
         let source = addr::unmap(source);
         if payload.first().is_some_and(|first| is_channel_data(*first)) {
-            return match self.relays.read_channel(socket, source, payload) {
+            return match self.relays.at(socket, source).read_channel(socket, source, payload) {
                 Some((pair, data)) => self.relayed(now, pair, data),
                 None => self.env.counters.unsolicited += 1,
             };
@@ -482,6 +496,7 @@ impl Agent {
         let pair = |base| CandidatePair { base, remote: source };
         let (env, network) = (&mut self.env, &self.network);
         match (socket, datagram.class()) {
+            (Socket::Survey, _) => self.survey.answered(now, datagram.id(), source),
             (Socket::Probe, _) => self.nat.probe_heard(env, network, now, source, &datagram),
             (Socket::Extra(number), Class::Request) if self.budget.sockets.is_open(number) => {
                 self.check(now, pair(Base::Extra(number)), &datagram);

@@ -33,6 +33,8 @@ pub enum Socket {
     Main,
     /// A short-lived socket on a fresh port, for RFC 5780's filtering and mapping tests.
     Probe,
+    /// A second such socket, which measures the round trips to the relays. The probe socket has to be silent for minutes.
+    Survey,
     /// One of many sockets that are open while a symmetric NAT's ports are guessed. The one that reaches the peer stays.
     Extra(u16),
     /// A connection to the server's relay, where UDP does not reach it. Each frame on it (RFC 8489, section 6.2.2)
@@ -436,6 +438,13 @@ pub enum Output {
     },
     /// Drop the probe socket.
     CloseProbe,
+    /// Make the survey socket, on a fresh port of this family. Datagrams for it follow at once.
+    OpenSurvey {
+        /// IPv6, else IPv4.
+        ipv6: bool,
+    },
+    /// Drop the survey socket.
+    CloseSurvey,
     /// Open a connection to the server's relay; answer with [`Input::Stream`].
     OpenStream {
         /// The id of the new stream.

@@ -87,6 +87,8 @@ impl Broker {
         self.tickets.insert(ticket, record);
         self.note_pair(now, [asker_conn, target_conn], ticket);
         self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.ticket_lifetime));
+        self.tell_relays(asker_conn);
+        self.tell_relays(target_conn);
         self.send(target_conn, ServerMessage::Introduction(Box::new(for_target)));
         self.send(asker_conn, ServerMessage::Introduction(Box::new(for_asker)));
         self.show_relays(now, asker_conn, target_conn, ticket);

@@ -6,7 +6,9 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::wire::{Candidate, CandidateKind, MAX_RELAY_CANDIDATES, ServerMessage};
+use meetpoint_proto::wire::{
+    Candidate, CandidateKind, MAX_RELAY_CANDIDATES, MAX_RELAYS, ServerMessage, TAKES_RELAY_CHOICE, relay_key,
+};
 use meetpoint_proto::{PresenceId, TicketId, addr};
 
 use crate::Broker;
@@ -27,6 +29,7 @@ impl Broker {
             .relay_allocation
             .take_if(|relay_allocation| relay_allocation.relayed.iter().all(|addr| relays.contains(addr)));
         presence.relays = relays;
+        self.tell_relays(conn);
         self.show_if_changed(now, conn, &before);
     }
 
@@ -47,7 +50,7 @@ impl Broker {
         let fits = |addr: &SocketAddr| {
             addr.port() != 0 && self.relays(conn).any(|relay| relay.ips.contains(&addr.ip()))
         };
-        relays.into_iter().map(addr::unmap).filter(fits).take(MAX_RELAY_CANDIDATES).collect()
+        relays.into_iter().map(addr::unmap).filter(fits).take(MAX_RELAYS).collect()
     }
 
     /// Tells a node's relayed addresses to the peers of its running tickets, if they have changed.
@@ -67,8 +70,22 @@ impl Broker {
     /// Tells one side of a ticket the other's relayed addresses.
     pub(crate) fn show_relays(&mut self, now: Instant, of: ConnId, to: ConnId, ticket: TicketId) {
         let Some(presence) = self.presence(of) else { return };
+        let mut relayed = presence.relayed(now);
+        if presence.revision >= TAKES_RELAY_CHOICE {
+            // The other allocations are for other pairs.
+            let pair = self.presence(to).and_then(|peer| presence.relay_choice.pairs.get(&peer.node));
+            let key = |addr: &SocketAddr| {
+                relay_key(&self.relays(of).find(|relay| relay.ips.contains(&addr.ip()))?.ips)
+            };
+            let is_chosen =
+                |addr: &SocketAddr| pair.zip(key(addr)).is_some_and(|(pair, key)| pair.relays.contains(&key));
+            let home = relayed.first().and_then(key);
+            relayed.retain(|addr| is_chosen(addr) || key(addr) == home);
+            relayed.sort_by_key(|addr| !is_chosen(addr));
+        }
         let candidate = |addr| Candidate { kind: CandidateKind::Relay, addr };
-        let candidates: Vec<Candidate> = presence.relayed(now).into_iter().map(candidate).collect();
+        let candidates: Vec<Candidate> =
+            relayed.into_iter().take(MAX_RELAY_CANDIDATES).map(candidate).collect();
         if candidates.is_empty() {
             return;
         }

@@ -4,7 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
-use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
+use meetpoint_proto::wire::{
+    MAX_OTHER_SITES, RelayState, ServerMessage, StunAccess, StunServer, TAKES_RELAY_CHOICE, relay_key,
+};
 use meetpoint_proto::{ClusterName, EffectiveNetwork, addr};
 
 use crate::Broker;
@@ -26,13 +28,24 @@ impl Broker {
         if cluster.seeds == seeds {
             return;
         }
+        for known in &mut cluster.seeds.linked {
+            known.state = seeds
+                .linked
+                .iter()
+                .find(|seed| seed.name == known.name)
+                .map_or(known.state, |seed| seed.state);
+        }
+        let has_same_addresses = cluster.seeds == seeds;
         let has_more_links = seeds.linked.len() > cluster.seeds.linked.len();
         cluster.seeds = seeds;
         if cluster.config.effective == EffectiveNetwork::Private {
             return;
         }
         for conn in cluster.members.values().copied().collect::<Vec<ConnId>>() {
-            self.send_cluster(conn);
+            if !has_same_addresses {
+                self.send_cluster(conn);
+            }
+            self.review_relays(now, conn);
         }
         if has_more_links {
             self.repeat_missing_proofs(now, name);
@@ -58,6 +71,9 @@ impl Broker {
         let own_relay = if self.site(conn).is_some() { &no_relay } else { &self.relay };
         let at = |ip: &IpAddr, relay| Some(access(vec![listener_at(listeners, *ip)?], relay, &credential));
         let own = own.iter().filter_map(|ip| at(ip, own_relay));
+        // Nodes of earlier releases take the first relay that answers.
+        let mut linked: Vec<&LinkedSeed> = linked.iter().collect();
+        linked.sort_by_key(|seed| seed.state != RelayState::Open);
         let of_seeds = linked.iter().map(|seed| seed_access(seed, &credential));
         let unverified = unverified.iter().filter_map(|ip| at(ip, &no_relay));
         let mut others: Vec<StunAccess> =
@@ -72,9 +88,58 @@ impl Broker {
 
     /// The relays that a member may use.
     pub(crate) fn relays(&self, conn: ConnId) -> impl Iterator<Item = &RelayAccess> {
+        self.relay_states(conn).map(|(relay, _)| relay)
+    }
+
+    /// The relays that a member may use, with their states.
+    pub(crate) fn relay_states(&self, conn: ConnId) -> impl Iterator<Item = (&RelayAccess, RelayState)> {
         let reached = self.site(conn).map_or(&self.relay, |site| &site.relay);
+        let others = self.other_servers(conn).map(|(_, relay)| relay);
+        let servers = [reached].into_iter().chain(others).map(|relay| (relay, RelayState::Open));
         let linked = self.cluster_of(conn).into_iter().flat_map(|cluster| &cluster.seeds.linked);
-        linked.map(|seed| &seed.site.relay).chain([reached])
+        linked.map(|seed| (&seed.site.relay, seed.state)).chain(servers)
+    }
+
+    /// The servers with a public relay, besides the one that a member has reached.
+    fn other_servers(&self, conn: ConnId) -> impl Iterator<Item = (&Vec<StunServer>, &RelayAccess)> {
+        let reached = relay_key(&self.site(conn).map_or(&self.relay, |site| &site.relay).ips);
+        let own = self
+            .cluster_of(conn)
+            .filter(|_| !self.servers.is_empty())
+            .map(|cluster| (&cluster.config.stun, &self.relay));
+        let all = own.into_iter().chain(self.servers.iter().map(|site| (&site.stun, &site.relay)));
+        all.filter(move |(_, relay)| relay_key(&relay.ips).is_some_and(|key| Some(key) != reached))
+            .take(MAX_OTHER_SITES)
+    }
+
+    pub(crate) fn set_servers(&mut self, now: Instant, servers: Vec<Arc<Site>>) {
+        if self.servers != servers {
+            self.servers = servers;
+            for conn in self.presences.values().copied().collect::<Vec<ConnId>>() {
+                self.review_relays(now, conn);
+            }
+        }
+    }
+
+    /// Tells a member of the other servers and the closed relays, if they have changed. Idle members learn it with their next introduction.
+    pub(crate) fn tell_relays(&mut self, conn: ConnId) {
+        let Some((presence, cluster)) = self.with_cluster(conn) else { return };
+        if presence.revision < TAKES_RELAY_CHOICE || cluster.config.effective == EffectiveNetwork::Private {
+            return;
+        }
+        let keys: Vec<IpAddr> =
+            self.other_servers(conn).filter_map(|(_, relay)| relay_key(&relay.ips)).collect();
+        let closed = self.relay_states(conn).filter(|(_, state)| *state != RelayState::Open);
+        let closed: Vec<IpAddr> = closed.filter_map(|(relay, _)| relay_key(&relay.ips)).collect();
+        if presence.relay_choice.told_servers == keys && presence.relay_choice.told_closed == closed {
+            return;
+        }
+        let servers = self.other_servers(conn).map(|(stun, relay)| server_access(stun, relay)).collect();
+        if let Some(presence) = self.presence_mut(conn) {
+            presence.relay_choice.told_servers = keys;
+            presence.relay_choice.told_closed.clone_from(&closed);
+        }
+        self.send(conn, ServerMessage::Relays { servers, closed });
     }
 
     pub(crate) fn cluster_of(&self, conn: ConnId) -> Option<&Cluster> {
@@ -101,6 +166,13 @@ fn access(servers: Vec<StunServer>, relay: &RelayAccess, credential: &StunCreden
         stream_nonce: stream_nonce.filter(|_| relay.tcp.is_some() || relay.tls.is_some()),
         ..StunAccess::default()
     }
+}
+
+/// The access to another server, without a credential. A listener without a public address is reached at the relay's.
+fn server_access(listeners: &[StunServer], relay: &RelayAccess) -> StunAccess {
+    let named = listeners.iter().copied().filter(|listener| addr::is_public(listener.primary.ip()));
+    let servers = named.chain(relay.ips.iter().filter_map(|ip| listener_at(listeners, *ip))).collect();
+    StunAccess { servers, relay: relay.ips.clone(), tcp: relay.tcp, tls: relay.tls, ..StunAccess::default() }
 }
 
 /// The access to a linked seed, without the password that the shell adds.

@@ -35,7 +35,7 @@ pub use self::lease::{
     QUORUM_LEASE, REMOVAL_DECISION,
 };
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
-pub use self::relays::RelayState;
+pub use self::relays::{MAX_RELAYS, RELAYS_PER_PAIR, RelayRtt, RelayState, relay_key};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
 pub use self::resumption::{PresenceRecord, Resumption};
 pub use self::room::{MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, RoomMember, RoomUpdate};
@@ -117,7 +117,7 @@ pub enum ClientMessage {
     Candidates {
         /// At most [`MAX_HOST_CANDIDATES`].
         host: Vec<SocketAddr>,
-        /// The node's addresses on the server's relay. At most [`MAX_RELAY_CANDIDATES`].
+        /// The node's addresses on relays, beginning with the relay for new pairs. At most [`MAX_RELAYS`].
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         relay: Vec<SocketAddr>,
         /// Addresses that a router claims to forward to the main socket (UPnP, NAT-PMP, PCP). The server
@@ -172,6 +172,21 @@ pub enum ClientMessage {
     PathEnded {
         /// The peer.
         peer: NodeId,
+    },
+    /// The node's round trips to the relays. Replaces the earlier list. Only for servers from [`TAKES_RELAY_CHOICE`] on.
+    RelayRtts {
+        /// At most [`MAX_RELAYS`].
+        rtts: Vec<RelayRtt>,
+    },
+    /// A path stays relayed. Once the peer has said so too, both get [`ServerMessage::RelayChoice`], and again with each change. Only for
+    /// servers from [`TAKES_RELAY_CHOICE`] on.
+    Relayed {
+        /// The peer.
+        peer: NodeId,
+        /// The latest choice, or else the relay in use. Empty if the path is no longer relayed.
+        relays: Vec<IpAddr>,
+        /// The relays through which the peer was not reached lately.
+        failed: Vec<IpAddr>,
     },
     /// A path to a peer passes checks and drops data, or none does any more. Only for servers from [`IGNORES_NEW_TYPES`] on.
     BlackHole {
@@ -323,6 +338,20 @@ pub enum ServerMessage {
         ticket: TicketId,
         /// The additional candidates.
         candidates: Vec<Candidate>,
+    },
+    /// Adds to the relays of the STUN access. Replaces the earlier message. Only for nodes from [`TAKES_RELAY_CHOICE`] on.
+    Relays {
+        /// The service's other servers. They have no credential here, and take that of the server that the node has reached.
+        servers: Vec<StunAccess>,
+        /// The relays that take no new pairs.
+        closed: Vec<IpAddr>,
+    },
+    /// The best relays for a pair.
+    RelayChoice {
+        /// The peer.
+        peer: NodeId,
+        /// At most [`RELAYS_PER_PAIR`], the better one first. Empty if any relay may be used.
+        relays: Vec<IpAddr>,
     },
     /// A connect request ended without introduction.
     ConnectFailed {

@@ -9,7 +9,7 @@ use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamI
 use meetpoint_proto::NodeId;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 
-use super::probe::Probe;
+use super::probe::{Probe, ProbeDatagram};
 use super::relay_stream::{self, Transport};
 use super::{Driver, Stage};
 use crate::api::event::{Classification, Event, Peer};
@@ -57,14 +57,13 @@ impl Driver {
                     self.spawn("route trace", task);
                 }
                 Output::OpenProbe { ipv6 } => {
-                    self.probe = {
-                        let egress = Arc::clone(&self.parts.egress);
-                        Probe::open(ipv6, egress, self.probe_datagrams.clone(), &self.tasks)
-                    };
+                    self.probe = self.open_probe(ipv6);
                     let port = self.probe.as_ref().and_then(Probe::port);
                     self.feed(Input::ProbeOpened { port });
                 }
                 Output::CloseProbe => self.probe = None,
+                Output::OpenSurvey { ipv6 } => self.survey = self.open_probe(ipv6),
+                Output::CloseSurvey => self.survey = None,
                 Output::OpenStream { stream, to, tls } => {
                     self.open_stream(stream, to, Transport::TurnPort { tls });
                 }
@@ -124,8 +123,25 @@ impl Driver {
         });
     }
 
+    fn open_probe(&self, ipv6: bool) -> Option<Probe> {
+        Probe::open(ipv6, Arc::clone(&self.parts.egress), self.probe_datagrams.clone(), &self.tasks)
+    }
+
+    fn probe_of(&self, socket: Socket) -> Option<&Probe> {
+        if socket == Socket::Survey { self.survey.as_ref() } else { self.probe.as_ref() }
+    }
+
+    /// Passes a datagram to the agent, unless its socket was closed meanwhile.
+    pub(super) fn probe_datagram(&mut self, datagram: &ProbeDatagram) {
+        for socket in [Socket::Probe, Socket::Survey] {
+            if self.probe_of(socket).is_some_and(|probe| probe.number() == datagram.number) {
+                self.datagram(socket, datagram.received, datagram.source, &datagram.bytes);
+            }
+        }
+    }
+
     fn open_control_port_stream(&mut self, stream: StreamId, relay: SocketAddr) {
-        let transport = match self.parts.agent.relay_fingerprint() {
+        let transport = match self.parts.agent.relay_fingerprint(stream) {
             Some(_seed) => Transport::Alpn,
             None if self.parts.shared.polls() => Transport::Polling(Arc::clone(&self.closes_connections)),
             None => Transport::WebSocket,
@@ -133,12 +149,12 @@ impl Driver {
         self.open_stream(stream, relay, transport);
     }
 
-    /// Opens a stream to the relay of the server that the node is connected to.
+    /// Opens a stream to a relay, with the options of the server that the node is connected to.
     fn open_stream(&mut self, stream: StreamId, to: SocketAddr, transport: Transport) {
         let Some(mut options) = self.parts.servers.get(self.server).cloned() else {
             return self.feed(Input::Stream { stream, open: false });
         };
-        if let Some(fingerprint) = self.parts.agent.relay_fingerprint() {
+        if let Some(fingerprint) = self.parts.agent.relay_fingerprint(stream) {
             options.pins = [fingerprint].into_iter().collect();
         }
         let frames = self.parts.mux.streams().open(stream);
@@ -155,11 +171,15 @@ impl Driver {
     }
 
     fn transmit(&self, socket: Socket, to: SocketAddr, payload: &[u8], ttl: Option<u8>) {
-        let sent = match (socket, &self.probe) {
-            (Socket::Main | Socket::Extra(_) | Socket::Probe, _) if self.parts.is_relay_only => Ok(()),
+        let sent = match (socket, self.probe_of(socket)) {
+            (Socket::Main | Socket::Extra(_) | Socket::Probe | Socket::Survey, _)
+                if self.parts.is_relay_only =>
+            {
+                Ok(())
+            }
             (Socket::Main, _) => self.parts.mux.send_to(to, payload, ttl),
             (Socket::Extra(number), _) => self.parts.mux.punch_sockets().send_to(number, to, payload, ttl),
-            (Socket::Probe, Some(probe)) => probe.send_to(to, payload),
+            (Socket::Probe | Socket::Survey, Some(probe)) => probe.send_to(to, payload),
             (Socket::Stream(stream), _) => {
                 let is_sent = self.parts.mux.streams().send(stream, payload.into());
                 if is_sent { Ok(()) } else { Err(io::ErrorKind::NotConnected.into()) }
@@ -168,7 +188,7 @@ impl Driver {
                 Some(peer) => self.parts.mux.send_by(&carrier, peer, payload),
                 None => Ok(()),
             },
-            (Socket::Probe, None) => Ok(()),
+            (Socket::Probe | Socket::Survey, None) => Ok(()),
         };
         if let Err(error) = sent {
             // As if lost in the network: the agent repeats what matters.

@@ -72,6 +72,10 @@ pub(super) struct Tickets {
 }
 
 impl Tickets {
+    pub(super) fn are_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+
     pub(super) fn is_used(&self, ticket: &TicketId) -> bool {
         self.used.contains(ticket)
     }
@@ -262,6 +266,7 @@ impl Agent {
     }
 
     fn with_path(&mut self, now: Instant, peer: NodeId, run: impl FnOnce(&mut PathAgent, &mut Context<'_>)) {
+        let has_choice = self.has_relay_choice();
         let Some(Peer { path, .. }) = self.peers.get_mut(&peer) else { return };
         let mut cx = Context {
             keepalive: self.env.keepalive.interval(),
@@ -270,6 +275,7 @@ impl Agent {
             budget: &mut self.budget,
             network: &self.network,
             allocations: self.relays.allocations(),
+            has_choice,
             is_observed: [false, true].map(|ipv6| self.nat.is_observed(ipv6)),
         };
         run(path, &mut cx);
@@ -291,9 +297,11 @@ impl Agent {
         match output {
             Said::Transmit { pair, payload, ttl } => self.transmit_by(now, pair, payload, ttl),
             Said::Permit { allocation, remotes } => {
-                self.relays.permit(now, &mut self.env, allocation, &remotes);
+                self.relays.of(allocation).permit(now, &mut self.env, allocation, &remotes);
             }
-            Said::Bind(pair) => self.relays.bind(now, &mut self.env, pair),
+            Said::Bind(pair) => {
+                self.relays.all_mut().for_each(|relays| relays.bind(now, &mut self.env, pair));
+            }
             Said::OpenSockets { first, count, ipv6 } => self.open_sockets(first, count, ipv6),
             Said::Path(path) => self.env.push(Output::Path { peer, path }),
             Said::Hear(pair) => self.env.push(Output::Hear { peer, pair }),
@@ -314,6 +322,12 @@ impl Agent {
             Said::Observe { since: Some(since) } => self.nat.suspect_unseen(now, since),
             Said::Allocate => self.want_relay(now),
             Said::StreamDemand => self.replace_relays(now),
+            Said::RelayDemand => self.want_chosen_relays(now, peer),
+            Said::Relayed { relays, failed } => {
+                if self.server_chooses_relays() {
+                    self.env.send(ClientMessage::Relayed { peer, relays, failed });
+                }
+            }
             Said::BlackHole(drops) => {
                 if self.reads_new_types() {
                     self.env.send(ClientMessage::BlackHole { peer, drops });
@@ -354,7 +368,7 @@ impl Agent {
             Base::Extra(number) => {
                 self.env.transmit(now, Socket::Extra(number), pair.remote, payload, ttl);
             }
-            Base::Relay(id) => self.relays.send(now, &mut self.env, id, pair.remote, &payload),
+            Base::Relay(id) => self.relays.of(id).send(now, &mut self.env, id, pair.remote, &payload),
             Base::Carrier(carrier) => {
                 self.env.transmit(now, Socket::Carrier(carrier), pair.remote, payload, ttl);
             }

@@ -8,13 +8,13 @@ use meetpoint_proto::{Mapping, NodeId};
 use super::{Agent, Peer};
 use crate::api::{CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
-use crate::relay::{self, Demand, News, Relays, Use};
+use crate::relay::{self, Demand, News, RelaySet, Relays, Use};
 use crate::small::SmallMap;
 use crate::stun::{Class, Datagram, Method};
 
 impl Agent {
     /// Runs `act` on the relay machine, and acts on the results.
-    fn relays(&mut self, now: Instant, act: impl FnOnce(&mut Relays, &mut relay::Context<'_>)) {
+    fn relays(&mut self, now: Instant, act: impl FnOnce(&mut RelaySet, &mut relay::Context<'_>)) {
         let mut cx = relay::Context {
             env: &mut self.env,
             network: &self.network,
@@ -40,7 +40,7 @@ impl Agent {
                     self.feed_paths(now, || path::Input::Channel { pair, is_there: channel.is_some() });
                 }
                 News::Unreachable => {
-                    if self.relays.server().is_some_and(|relay| self.sites.give_up(relay)) {
+                    if self.relays.home.server().is_some_and(|relay| self.sites.give_up(relay)) {
                         self.choose_relay();
                         self.want_relay(now);
                     }
@@ -63,48 +63,76 @@ impl Agent {
         self.peers.iter().filter(|(_, peer)| is_so(&peer.path)).map(|(peer, _)| *peer).collect()
     }
 
-    /// How paths and requests depend on allocations.
-    fn relay_demand(&self) -> Demand {
+    fn needs_relay(&self) -> bool {
+        self.relay_demand(&self.relays.home).is_any
+    }
+
+    /// How paths and requests depend on the allocations at one relay.
+    fn relay_demand(&self, relays: &Relays) -> Demand {
         let mut uses = SmallMap::default();
-        for id in self.relays.ids() {
+        for id in relays.ids() {
             for Peer { path, .. } in self.peers.values().filter(|peer| peer.path.uses(id)) {
                 let used = if path.depends_on(id) { Use::Needed } else { Use::Replaceable };
                 let most = uses.get_or_insert(id, used);
                 *most = used.max(*most);
             }
         }
-        let needs_stream = self.peers.values().any(|peer| peer.path.needs_stream());
-        Demand { is_any: needs_stream || self.needs_relay(), needs_stream, uses }
+        let is_chosen =
+            |path: &PathAgent| relays.key().is_some_and(|key| path.chosen_relays().contains(&key));
+        let mut paths =
+            self.peers.values().map(|peer| &peer.path).filter(|path| relays.is_home() || is_chosen(path));
+        let needs_stream = paths.clone().any(PathAgent::needs_stream);
+        let is_asked = relays.is_home() && !self.requests.is_empty();
+        let is_sought = |path: &PathAgent| {
+            (relays.is_home() && path.needs_allocation()) || relays.key().is_some_and(|key| path.seeks(key))
+        };
+        let is_any = needs_stream || is_asked || paths.any(is_sought);
+        Demand { is_any: is_any || (!relays.is_home() && !uses.is_empty()), needs_stream, uses }
     }
 
-    fn needs_relay(&self) -> bool {
-        !self.requests.is_empty() || self.peers.values().any(|peer| peer.path.needs_allocation())
+    /// Runs `act` on each relay, with the demand for it.
+    fn each_relay(&mut self, now: Instant, act: &dyn Fn(&mut Relays, &mut relay::Context<'_>, &Demand)) {
+        let demands: Vec<Demand> = self.relays.all().map(|relays| self.relay_demand(relays)).collect();
+        self.relays(now, |set, cx| {
+            set.all_mut().zip(&demands).for_each(|(relays, demand)| act(relays, cx, demand));
+            set.sweep(now, cx.env, &demands);
+        });
     }
 
     /// Asks for an allocation, because a path may have to be relayed.
     pub(super) fn want_relay(&mut self, now: Instant) {
-        self.relays(now, |relays, cx| relays.want(now, cx));
+        self.relays.home.need();
+        self.relays(now, |relays, cx| relays.home.want(now, cx));
+    }
+
+    /// Asks for allocations at the relays that were chosen for a peer.
+    pub(super) fn want_chosen_relays(&mut self, now: Instant, peer: NodeId) {
+        let chosen = self.peers.get(&peer).into_iter().flat_map(|peer| peer.path.chosen_relays());
+        let servers =
+            chosen.filter_map(|key| self.sites.relays.iter().find(|relay| relay.key() == Some(*key)));
+        for server in servers.cloned().collect::<Vec<relay::Server>>() {
+            self.relays(now, |relays, cx| relays.want(now, cx, &server));
+        }
     }
 
     pub(super) fn run_relays(&mut self, now: Instant) {
-        let demand = self.relay_demand();
-        self.relays(now, |relays, cx| relays.handle_timeout(now, cx, &demand));
+        self.each_relay(now, &|relays, cx, demand| relays.handle_timeout(now, cx, demand));
     }
 
     /// Goes on with allocations that are to be replaced.
     pub(super) fn replace_relays(&mut self, now: Instant) {
-        let demand = self.relay_demand();
-        self.relays(now, |relays, cx| relays.replace(now, cx, &demand));
+        self.each_relay(now, &|relays, cx, demand| relays.replace(now, cx, demand));
     }
 
-    /// Sets the relay for new allocations.
+    /// Sets the relay for new pairs.
     pub(super) fn choose_relay(&mut self) {
-        self.relays.set_server(self.sites.relay(self.nat.server()), self.sites.relay_ips());
+        let home = self.sites.relay(self.nat.server(), &self.relay_list.closed, &self.survey);
+        self.relays.set_servers(home, &self.sites.relays);
     }
 
     /// Notes that a STUN server has answered. Ignored while the relay's own STUN server does not answer.
     pub(super) fn udp_works(&mut self, now: Instant) {
-        let beside_relay = self.relays.server().into_iter().flat_map(|relay| &relay.stun);
+        let beside_relay = self.relays.home.server().into_iter().flat_map(|relay| &relay.stun);
         if beside_relay.filter_map(|server| self.nat.answers(server.primary)).max() == Some(false) {
             return;
         }
@@ -113,23 +141,27 @@ impl Agent {
     }
 
     pub(super) fn mapping_found(&mut self, now: Instant, mapping: Mapping) {
-        self.relays(now, |relays, cx| relays.mapping_found(now, cx, mapping));
+        self.relays(now, |relays, cx| relays.home.mapping_found(now, cx, mapping));
     }
 
     /// The NAT has given the node another mapping: allocations follow if some path is relayed.
     pub(super) fn follow_with_relays(&mut self, now: Instant) {
         let is_relayed = self.peers.values().any(|peer| peer.path.is_relayed());
-        self.relays(now, |relays, cx| relays.follow(now, cx, is_relayed));
+        self.each_relay(now, &|relays, cx, _| relays.follow(now, cx, is_relayed));
     }
 
     /// Releases all allocations.
     pub(super) fn end_relays(&mut self, now: Instant) {
-        self.relays(now, |relays, cx| relays.end_all(now, cx.env));
+        self.survey.reset(&mut self.env);
+        self.each_relay(now, &|relays, cx, _| relays.end_all(now, cx.env));
     }
 
     /// A stream to the relay is open, or could not be opened, or has ended.
     pub(super) fn stream_changed(&mut self, now: Instant, stream: StreamId, is_open: bool) {
-        self.relays(now, |relays, cx| match is_open {
+        if is_open {
+            self.survey.stream_opened(now, &mut self.env, stream);
+        }
+        self.each_relay(now, &|relays, cx, _| match is_open {
             true => relays.stream_opened(now, cx.env, stream),
             false => relays.stream_closed(now, cx.env, stream),
         });
@@ -137,7 +169,7 @@ impl Agent {
 
     /// A relay's answer or indication.
     pub(super) fn turn_message(&mut self, now: Instant, from: (Socket, SocketAddr), datagram: &Datagram<'_>) {
-        let carried = self.relays.handle(now, &mut self.env, from, datagram);
+        let carried = self.relays.at(from.0, from.1).handle(now, &mut self.env, from, datagram);
         self.drain_relays(now);
         if let Some((pair, data)) = carried {
             self.relayed(now, pair, data);

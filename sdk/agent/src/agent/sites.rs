@@ -22,13 +22,20 @@ const MAX_STUN_SERVERS: usize = 2;
 #[derive(Debug, Default)]
 pub(super) struct Sites {
     pub(super) endpoints: Vec<nat::Endpoint>,
-    relays: Vec<relay::Server>,
+    pub(super) relays: Vec<relay::Server>,
     /// The relays that this round has tried in vain, each by its addresses.
     unreachable: Vec<Vec<IpAddr>>,
 }
 
+/// The server's additions to the welcome's relays.
+#[derive(Debug, Default)]
+pub(super) struct RelayList {
+    pub(super) servers: Vec<StunAccess>,
+    pub(super) closed: Vec<IpAddr>,
+}
+
 impl Sites {
-    pub(super) fn new(membership: &Welcomed, network: &Network) -> Self {
+    pub(super) fn new(membership: &Welcomed, network: &Network, list: &RelayList) -> Self {
         let Some(mut first) = membership.stun.clone() else { return Self::default() };
         let control = membership.server;
         let others = std::mem::take(&mut first.others).into_iter().take(MAX_OTHER_SITES);
@@ -38,6 +45,7 @@ impl Sites {
             |access: &StunAccess| access.servers.iter().any(|server| server.primary.ip() == control);
         let reached_seed =
             all.iter().filter(|access| is_reached(access)).find_map(|access| access.seed.clone());
+        let credential = all.iter().find(|access| access.seed.is_none()).cloned();
         let mut sites = Self::default();
         for access in all {
             let stun = resolve(&access, control);
@@ -53,6 +61,13 @@ impl Sites {
         small::sort_by_key(&mut sites.relays, |relay| {
             (relay.stun.is_empty(), relay.stun.iter().map(rank).min())
         });
+        if let Some(credential) = credential {
+            sites.relays.extend(
+                list.servers
+                    .iter()
+                    .filter_map(|server| other_server(server, &credential, membership, network)),
+            );
+        }
         sites
     }
 
@@ -72,12 +87,27 @@ impl Sites {
         }
     }
 
-    /// The relay to use: one that peers on the internet reach, preferably beside the STUN server that observes the node.
-    pub(super) fn relay(&self, observer: Option<SocketAddr>) -> Option<relay::Server> {
+    /// The relay to use: one that peers on the internet reach, preferably beside the STUN server that observes the node, whose
+    /// keepalives hold the NAT open for it. In place of a closed relay it is the nearest one.
+    pub(super) fn relay(
+        &self,
+        observer: Option<SocketAddr>,
+        closed: &[IpAddr],
+        survey: &relay::Survey,
+    ) -> Option<relay::Server> {
         let is_other = |server: &StunServer| Some(server.primary) != observer;
         let is_private = |relay: &relay::Server| !relay.access.relay.iter().copied().any(addr::is_public);
         let best = self.relays.iter().min_by_key(|relay| {
-            (self.is_unreachable(relay), is_private(relay), relay.stun.iter().all(is_other))
+            let is_closed = relay.key().is_some_and(|key| closed.contains(&key));
+            let rtt = survey.rtt(relay).filter(|_| !closed.is_empty());
+            (
+                self.is_unreachable(relay),
+                is_private(relay),
+                is_closed,
+                relay.stun.iter().all(is_other),
+                rtt.is_none(),
+                rtt,
+            )
         });
         let mut relay = best?.clone();
         small::sort_by_key(&mut relay.stun, is_other);
@@ -98,15 +128,33 @@ impl Sites {
         has_other
     }
 
-    /// The addresses of all relays: peers may use others than this node.
-    pub(super) fn relay_ips(&self) -> Vec<IpAddr> {
-        self.relays.iter().flat_map(|relay| &relay.access.relay).copied().collect()
+    pub(super) fn has_several_relays(&self) -> bool {
+        let mut keys = self.relays.iter().filter_map(relay::Server::key);
+        keys.next().is_some_and(|first| keys.any(|key| key != first))
     }
 
     /// The addresses that only send dial-backs.
     pub(super) fn alternates(&self) -> Vec<IpAddr> {
         self.endpoints.iter().filter_map(|endpoint| endpoint.server.alternate).collect()
     }
+}
+
+/// Another server of the service, which relays for this node and does not observe it.
+fn other_server(
+    server: &StunAccess,
+    credential: &StunAccess,
+    membership: &Welcomed,
+    network: &Network,
+) -> Option<relay::Server> {
+    let stun = resolve(server, UNKNOWN_SERVER_IP);
+    let ips = stun.iter().map(|server| server.primary.ip());
+    let ip = ips.min_by_key(|ip| !network.has_uplink(ip.is_ipv6()))?;
+    let access = StunAccess {
+        username: credential.username.clone(),
+        password: credential.password.clone(),
+        ..server.clone()
+    };
+    Some(relay::Server { ip, stun, access, round_trip: membership.round_trip })
 }
 
 /// A server that names its public address, at the private one by which the node has reached it.

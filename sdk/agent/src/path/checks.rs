@@ -36,7 +36,9 @@ impl PathAgent {
             Base::Main | Base::Extra(_) => &mut cx.budget.direct,
             Base::Relay(_) | Base::Carrier(_) => &mut cx.budget.relayed,
         };
-        if let Err(again) = pacer.take(now, to.remote) {
+        // A paced check would count against a relay that works. The peer has consented to these.
+        let is_exempt = self.pairs.is_valid(to) && self.pairs.is_chosen(cx.allocations.via(to));
+        if !is_exempt && let Err(again) = pacer.take(now, to.remote) {
             cx.counters.checks_paced += 1;
             return Err(again);
         }
@@ -125,7 +127,8 @@ impl PathAgent {
         let is_direct = self.pairs.kind_of(pair) == PathKind::Direct;
         let change = self.pairs.set_peer_avoidance(pair, check.avoidance());
         self.changed(cx, change);
-        let is_wanted = self.pairs.wants(now, pair);
+        let is_wanted =
+            self.pairs.wants(now, pair) && (is_direct || !self.pairs.has_left(cx.allocations.via(pair)));
         let is_selected = self.pairs.selected() == Some(pair);
         if is_passive && is_direct {
             self.push(Output::Unsolicited { ticket, from: pair.remote.ip() });
@@ -192,6 +195,7 @@ impl PathAgent {
             pair,
             is_ready: cx.is_ready(pair),
             is_stream: cx.allocations.is_stream(pair.base),
+            via: cx.allocations.via(pair),
             peer_avoidance: answer.avoidance(),
             rtt: now.saturating_duration_since(sent.at),
             keepalive: cx.keepalive,

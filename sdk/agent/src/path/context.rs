@@ -10,6 +10,7 @@ use meetpoint_proto::{NodeId, TicketId};
 use rand_chacha::ChaCha20Rng;
 
 use super::pace::Pacer;
+use super::pairs::Via;
 use super::sockets::Sockets;
 use crate::api::{AllocationId, Base, CandidatePair};
 use crate::counters::Counters;
@@ -32,6 +33,8 @@ pub(crate) struct Context<'a> {
     pub(crate) keepalive: Duration,
     /// The server has seen this node by IPv4, and by IPv6.
     pub(crate) is_observed: [bool; 2],
+    /// The server is there, and has several relays to choose from.
+    pub(crate) has_choice: bool,
 }
 
 impl Context<'_> {
@@ -100,6 +103,12 @@ pub(crate) struct Allocations {
     pub(crate) channels: SmallSet<CandidatePair>,
     /// Where the server relays; none if it does not, or not for this cluster.
     pub(crate) servers: Vec<IpAddr>,
+    /// The keys of the relays, by each of their addresses.
+    pub(crate) keys: SmallMap<IpAddr, IpAddr>,
+    /// The relay of each allocation.
+    pub(crate) relays: SmallMap<AllocationId, IpAddr>,
+    /// The allocations that are not at the relay for new pairs.
+    pub(crate) reserved: SmallSet<AllocationId>,
 }
 
 /// One allocation, as paths see it.
@@ -135,6 +144,15 @@ impl Allocations {
         };
         let reaching = self.granted.iter().filter(move |(_, allocation)| reaches(allocation));
         reaching.map(move |(id, _)| CandidatePair { base: Base::Relay(*id), remote })
+    }
+
+    /// The relays that a pair goes through: this node's, and the peer's.
+    pub(super) fn via(&self, pair: CandidatePair) -> Via {
+        let own = match pair.base {
+            Base::Relay(id) => self.relays.get(&id).copied(),
+            Base::Main | Base::Extra(_) | Base::Carrier(_) => None,
+        };
+        Via([own, self.keys.get(&pair.remote.ip()).copied()])
     }
 
     pub(super) fn is_stream(&self, base: Base) -> bool {

@@ -14,7 +14,7 @@
 //!    [`Output::Path`]: a direct one rather than a relayed one, and among pairs of one kind the quickest.
 //! 3. **Consent checks** keep it. When any pair may have broken (an address changed, the peer is heard from
 //!    elsewhere) they are all checked at once ([`validation`]). A pair that drops data is passed over ([`black_hole`]).
-//! 4. A path that is only **relayed** asks now and then for a new ticket, to become direct.
+//! 4. A path that is only **relayed** asks now and then for a new ticket, to become direct, and moves to the best relay ([`relay_choice`]).
 //! 5. While data flows, routes through other peers are measured. One that stays quicker is taken as a **detour** ([`detours`]).
 //! 6. When no pair and no ticket is left, the path is over ([`PathAgent::is_over`]). Whether the node asks for the peer again
 //!    is its owner's decision.
@@ -37,6 +37,7 @@ mod pairs;
 mod plan;
 mod predict;
 mod punch;
+mod relay_choice;
 mod sockets;
 #[cfg(test)]
 mod tests;
@@ -63,6 +64,7 @@ pub(crate) use keys::{TicketKeys, senders};
 use pairs::{Change, Pairs};
 pub use plan::{Forbidden, Plan, plan};
 use punch::Punch;
+use relay_choice::RelayChoice;
 use validation::{Cause, PathValidation};
 
 /// The backoff between two attempts to reach a relayed peer directly. Each costs a ticket and its checks, and a pair that its NATs
@@ -129,6 +131,10 @@ pub(crate) enum Input<'a> {
     Restrict,
     /// These peers may carry datagrams to this one, the nearest first, once that has been quicker for `after`.
     Carriers { carriers: &'a [NodeId], after: Duration },
+    /// The server has chosen these relays for the two.
+    RelayChoice(Vec<IpAddr>),
+    /// The server or its relays have changed.
+    NewRelays,
     /// Data flows.
     Busy,
     /// Data goes out, and none comes back.
@@ -181,6 +187,10 @@ pub(crate) enum Output {
     Allocate,
     /// [`PathAgent::needs_stream`] has changed.
     StreamDemand,
+    /// [`PathAgent::chosen_relays`] need allocations.
+    RelayDemand,
+    /// The report for the server's choice of relays.
+    Relayed { relays: Vec<IpAddr>, failed: Vec<IpAddr> },
     /// Some pair drops data, or none does any more.
     BlackHole(Option<BlackHole>),
     /// The two should be introduced anew.
@@ -216,6 +226,8 @@ enum Timer {
     HoldDown,
     Upgrade,
     Detours,
+    MissingRelay,
+    FailedRelays,
 }
 
 /// The path to one peer.
@@ -232,6 +244,7 @@ pub(crate) struct PathAgent {
     /// The peer's private addresses that were checked from this network.
     tried_private: Vec<SocketAddr>,
     detours: Detours,
+    relay_choice: RelayChoice,
     /// The path is only relayed, and tries to become direct.
     upgrades: Option<Backoff>,
     /// The application uses the path, and this side has asked for it.
@@ -257,6 +270,7 @@ impl PathAgent {
             tried_private: Vec::new(),
             detector: Detector::default(),
             detours: Detours::default(),
+            relay_choice: RelayChoice::default(),
             upgrades: None,
             is_held: false,
             settles_for_relay: false,
@@ -302,10 +316,13 @@ impl PathAgent {
             Input::Revalidate => self.start_validation(now, cx, Cause::Other),
             Input::NewNetwork => {
                 self.tried_private.clear();
+                self.retry_relays();
                 self.hasten_upgrade(now);
             }
             Input::Restrict => self.restrict(now, cx),
             Input::Carriers { carriers, after } => self.set_carriers(now, cx, carriers, after),
+            Input::RelayChoice(relays) => self.relays_chosen(cx, relays),
+            Input::NewRelays => self.retry_relays(),
             Input::Busy => self.pairs.busy(now),
             Input::Unheard => {
                 self.leave_detour();
@@ -328,7 +345,7 @@ impl PathAgent {
                 self.release();
             }
         }
-        self.settle(now);
+        self.settle(now, cx);
     }
 
     /// Handles expired timers.
@@ -342,9 +359,11 @@ impl PathAgent {
                 Timer::SizeTest => self.follow_probe(now, cx),
                 Timer::HoldDown => self.set_avoids_udp(cx, false),
                 Timer::Upgrade => self.upgrade(),
+                Timer::MissingRelay => self.seek_relays(now),
+                Timer::FailedRelays => self.retry_relays(),
                 Timer::Detours => self.measure_detours(now, cx),
             }
-            self.settle(now);
+            self.settle(now, cx);
         }
     }
 
@@ -423,7 +442,8 @@ impl PathAgent {
     }
 
     /// Sets the timer of consent checks. If the path is over, withdraws it from the shell.
-    fn settle(&mut self, now: Instant) {
+    fn settle(&mut self, now: Instant, cx: &mut Context<'_>) {
+        self.review_relays(now, cx);
         self.report_black_holes(now);
         self.timers.set(Timer::Consent, self.pairs.deadline());
         if self.is_over() {

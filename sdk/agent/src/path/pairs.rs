@@ -8,18 +8,20 @@
 //! shortest round trip. A small difference changes the selection only if it lasts.
 
 mod avoidance;
+mod standby;
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 
 use super::detours::is_worth_it;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
-use crate::small::{SmallMap, SmallSet, SmallTimers};
+use crate::small::{SmallMap, SmallTimers};
 use crate::stun::Avoidance;
 use avoidance::Penalty;
+pub(super) use standby::Via;
 
 /// Time between two consent checks of a pair that carries data (RFC 7675, section 5.1: 5 s, varied by a fifth). Where none flows,
 /// only the NATs' mappings have to be kept alive.
@@ -42,8 +44,10 @@ const RELAY_STANDBY_TIME: Duration = Duration::from_secs(60);
 const MAX_PAIRS: usize = 4;
 /// The limit while both sides have a second allocation: eight pairs of each family.
 const MAX_PAIRS_WITH_STREAMS: usize = 16;
-/// Relayed addresses of one peer: two families of two allocations, of which one replaces the other, twice.
-const MAX_RELAYS: usize = 8;
+/// Relayed addresses of one peer: two families of two allocations, of which one replaces the other, at four relays.
+const MAX_RELAYS: usize = 16;
+/// The limit of pairs while a path moves from two relays to two others: three pairs of each family at each.
+const MAX_PAIRS_WITH_CHOICE: usize = 24;
 /// Pairs on which the peer's checks came last, and from which its data is taken besides the selected one: the peer may have
 /// selected any of them.
 const MAX_HEARD_PAIRS: usize = 16;
@@ -63,6 +67,9 @@ struct Valid {
     kind: PathKind,
     /// Relays of both sides carry the pair: twice the work, and it ends when either node joins anew.
     is_double: bool,
+    via: Via,
+    /// The place of the pair's relay among the chosen ones.
+    place: usize,
     smoothed: Duration,
     newest: Duration,
     /// Where the peer sees this node's checks come from.
@@ -81,8 +88,8 @@ struct Valid {
 
 impl Valid {
     /// The order of pairs, before round trips decide.
-    fn rank(&self) -> (bool, Penalty, PathKind, bool) {
-        (self.unanswered >= DOUBTFUL_UNANSWERED, self.penalty(), self.kind, self.is_double)
+    fn rank(&self) -> (bool, Penalty, PathKind, usize, bool) {
+        (self.unanswered >= DOUBTFUL_UNANSWERED, self.penalty(), self.kind, self.place, self.is_double)
     }
 }
 
@@ -104,6 +111,7 @@ pub(super) struct Answer {
     /// The pair can carry data already.
     pub(super) is_ready: bool,
     pub(super) is_stream: bool,
+    pub(super) via: Via,
     pub(super) peer_avoidance: Option<Avoidance>,
     pub(super) rtt: Duration,
     /// The longest silence after which this node's NAT still has the mapping.
@@ -127,8 +135,10 @@ pub(super) struct Pairs {
     direct_since: Option<Instant>,
     /// Data flows until then, as far as the shell has said.
     busy_until: Option<Instant>,
-    /// The peer's own relayed addresses.
-    relays: SmallSet<SocketAddr>,
+    /// The peer's own relayed addresses, the oldest first.
+    relays: Vec<SocketAddr>,
+    /// The relays that the server has chosen for the two, the better one first.
+    chosen: Vec<IpAddr>,
     /// The peer's own addresses at a relay's IP. It has some if it is behind the same NAT as the relay.
     beside_relay: Vec<SocketAddr>,
     /// The pairs on which keyed checks of the peer came, the newest first.
@@ -175,9 +185,14 @@ impl Pairs {
 
     /// A relay has given the peer this address.
     pub(super) fn add_relay(&mut self, remote: SocketAddr) {
-        if self.relays.len() < MAX_RELAYS || self.relays.contains(&remote) {
-            self.relays.insert(remote);
+        self.relays.retain(|known| *known != remote);
+        let is_unused = |known: &SocketAddr| self.valid.keys().all(|pair| pair.remote != *known);
+        if self.relays.len() >= MAX_RELAYS
+            && let Some(oldest) = self.relays.iter().position(is_unused)
+        {
+            self.relays.remove(oldest);
         }
+        self.relays.push(remote);
     }
 
     /// A check has come from a relay's IP. It was relayed, unless the address is the peer's own.
@@ -252,6 +267,8 @@ impl Pairs {
             Valid {
                 kind,
                 is_double,
+                via: Via::default(),
+                place: 0,
                 smoothed: rtt,
                 newest: rtt,
                 seen_at: None,
@@ -266,6 +283,10 @@ impl Pairs {
         );
         pair.peer_avoidance = answer.peer_avoidance;
         (pair.kind, pair.is_double) = (kind, is_double);
+        if kind == PathKind::Relayed {
+            pair.via = answer.via.or(pair.via);
+            pair.place = pair.via.place(&self.chosen);
+        }
         pair.is_ready |= answer.is_ready;
         let weight = 1u32 << RTT_SHIFT;
         pair.smoothed = (pair.smoothed * (weight - 1) + rtt) / weight;
@@ -288,6 +309,7 @@ impl Pairs {
         if self.kind() == Some(PathKind::Direct) {
             self.direct_since.get_or_insert(now);
         }
+        self.hasten_consent(now);
         change
     }
 
@@ -329,13 +351,18 @@ impl Pairs {
                 self.consent.set(*pair, Some(soon));
             }
         }
+        self.hasten_consent(now);
     }
 
     /// The peer's check came on this pair and is answered: it works, and both NATs have seen a packet. Where no data
     /// flows this side's own check is not needed then, and whichever side comes first keeps the pair for both.
     pub(super) fn kept_by_peer(&mut self, now: Instant, pair: CandidatePair, keepalive: Duration) {
         let is_well = self.valid.get(&pair).is_some_and(|pair| pair.unanswered == 0);
-        if is_well && !self.is_busy(now) {
+        let is_left = self
+            .valid
+            .get(&pair)
+            .is_some_and(|valid| valid.kind == PathKind::Relayed && self.has_left(valid.via));
+        if is_well && !is_left && !self.is_busy(now) {
             self.consent.set(pair, Some(now + keepalive));
         }
     }
@@ -359,7 +386,12 @@ impl Pairs {
     /// peer that moves again and again leaves more dead pairs behind than consent has removed.
     fn has_room(&mut self, kind: PathKind) -> bool {
         let alike = self.valid.iter().filter(|(_, pair)| pair.kind == kind);
-        if alike.clone().count() < if self.needs_stream() { MAX_PAIRS_WITH_STREAMS } else { MAX_PAIRS } {
+        let most = match (self.chosen.is_empty(), self.needs_stream()) {
+            (false, _) => MAX_PAIRS_WITH_CHOICE,
+            (true, true) => MAX_PAIRS_WITH_STREAMS,
+            (true, false) => MAX_PAIRS,
+        };
+        if alike.clone().count() < most {
             return true;
         }
         let silent = alike.filter(|(_, pair)| pair.unanswered > 0);
@@ -392,12 +424,16 @@ impl Pairs {
             let is_spare = self.is_spare(now, pair);
             let Some(valid) = self.valid.get_mut(&pair) else { continue };
             if valid.unanswered >= MAX_UNANSWERED || is_spare {
+                if !self.chosen.is_empty() {
+                    self.heard.retain(|heard| *heard != pair);
+                }
                 self.valid.remove(&pair);
                 continue;
             }
             valid.unanswered += 1;
             let unanswered = valid.unanswered;
             self.consent.set(pair, Some(now + CONSENT_RETRY_INTERVAL));
+            self.doubt_relay(now, pair);
             return Some((pair, unanswered));
         }
         None
@@ -408,6 +444,9 @@ impl Pairs {
     /// sides keep the same pair without a message.
     fn is_spare(&self, now: Instant, pair: CandidatePair) -> bool {
         let Some(valid) = self.valid.get(&pair) else { return false };
+        if valid.kind == PathKind::Relayed && self.has_left(valid.via) {
+            return true;
+        }
         if valid.kind == PathKind::Direct || self.has_lasted(now) || self.is_busy(now) || self.needs_stream()
         {
             return valid.kind == PathKind::Relayed && self.has_lasted(now);
@@ -416,7 +455,7 @@ impl Pairs {
         let others = self.valid.iter().filter(|(_, other)| other.is_ready && other.unanswered == 0);
         others.into_iter().any(|(place, other)| {
             let is_twin = other.rank() == valid.rank() && is_of_lower(&pair) && !is_of_lower(place);
-            if valid.is_double { other.rank() < valid.rank() } else { is_twin }
+            if valid.is_double { other.place == valid.place && other.rank() < valid.rank() } else { is_twin }
         })
     }
 
@@ -478,6 +517,7 @@ impl Pairs {
     pub(super) fn depend_on(&self, id: AllocationId) -> bool {
         let is_other = |(pair, valid): (&CandidatePair, &Valid)| {
             pair.base != Base::Relay(id)
+                && self.may_succeed(id, *pair, valid)
                 && valid.is_ready
                 && valid.black_hole().is_none()
                 && valid.unanswered < DOUBTFUL_UNANSWERED

@@ -114,6 +114,7 @@ impl Node {
             network: &self.network,
             allocations: &self.allocations,
             keepalive: Duration::from_secs(20),
+            has_choice: false,
             is_observed: [true, false],
         };
         act(&mut self.path, &mut cx);

@@ -86,9 +86,10 @@ impl PathAgent {
             self.pairs.add_relay(to);
             let may_probe = cx.network.may_probe(to);
             cx.counters.candidates_refused += u64::from(!may_probe);
+            let may_relay = self.may_relay(cx, CandidatePair::main(to));
             if let Some(punch) = self.tickets.get_mut(&ticket) {
                 punch.name(to);
-                if may_probe {
+                if may_probe && may_relay {
                     punch.add_relayed(now, CandidatePair::main(to));
                 }
             }
@@ -113,6 +114,9 @@ impl PathAgent {
             self.send_guess(now, cx, ticket, flow);
         }
         while let Some(to) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_due(now)) {
+            if self.is_left_to_newer(cx, ticket, to) {
+                continue;
+            }
             let sent = self.send_check(now, cx, ticket, to);
             if let Some(punch) = self.tickets.get_mut(&ticket) {
                 match sent {
@@ -165,7 +169,8 @@ impl PathAgent {
         remotes: &[SocketAddr],
         only: Option<AllocationId>,
     ) {
-        let pairs = checks::relayed_pairs(cx, remotes, only);
+        let mut pairs = checks::relayed_pairs(cx, remotes, only);
+        pairs.retain(|pair| self.may_relay(cx, *pair));
         self.permit(&pairs);
         if let Some(punch) = self.tickets.get_mut(&ticket).filter(|_| !pairs.is_empty()) {
             let waits = |pair: &CandidatePair| punch.is_peer_first && !cx.allocations.is_relay(pair.remote);

@@ -153,7 +153,8 @@ impl PathAgent {
             return;
         }
         let most_checks = if is_busy { BUSY_CHECKS } else { IDLE_CHECKS };
-        let mut grace = ANSWER_TIMEOUT + CHECK_INTERVAL * (BUSY_CHECKS - most_checks);
+        let mut grace =
+            ANSWER_TIMEOUT + CHECK_INTERVAL * (BUSY_CHECKS - most_checks) + self.pairs.standby_trip();
         if cause == Cause::Reused {
             // A slow path is no reason for an introduction.
             grace += self.pairs.usual_trip().unwrap_or_default();

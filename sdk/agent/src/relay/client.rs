@@ -112,6 +112,8 @@ pub(crate) struct Client {
     has_cleared: bool,
     /// The allocation has ended because the server was silent.
     pub(crate) is_unanswered: bool,
+    /// The relay has no room for the allocation, or has ended it.
+    pub(crate) is_displaced: bool,
     /// The mobility ticket (RFC 8016).
     ticket: Option<Vec<u8>>,
     /// Servers that have redirected the client.
@@ -144,6 +146,7 @@ impl Client {
             relayed: [None; 2],
             has_cleared: false,
             is_unanswered: false,
+            is_displaced: false,
             ticket: None,
             left: Vec::new(),
             transactions: SmallMap::default(),

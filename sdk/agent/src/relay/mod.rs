@@ -1,4 +1,4 @@
-//! The node's allocations on the server's relay: when one is made, over which transport, and the data that goes through it.
+//! The node's allocations on one relay ([`set`] has several): when one is made, over which transport, and the data that goes through it.
 //!
 //! A node that is likely to be relayed has an allocation before it connects to anybody, and keeps it: a node behind a symmetric
 //! NAT, one that UDP does not reach, one without IPv4. A pair with one such node has relayed addresses in its very
@@ -20,13 +20,15 @@
 
 mod client;
 mod replace;
+mod set;
 mod streams;
+mod survey;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::wire::{StunAccess, StunServer};
+use meetpoint_proto::wire::{StunAccess, StunServer, relay_key};
 use meetpoint_proto::{Mapping, addr};
 
 use crate::api::{AllocationId, Base, CandidatePair, Channel, Output, Socket};
@@ -37,7 +39,9 @@ use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram, Method};
 use client::{Access, Client};
 pub(crate) use replace::{Demand, Use};
+pub(crate) use set::RelaySet;
 use streams::{Fallbacks, Opening};
+pub(crate) use survey::Survey;
 
 /// Allocations at once: one in use, and those that are ending.
 const MAX_ALLOCATIONS: usize = 4;
@@ -61,6 +65,12 @@ pub(crate) struct Server {
     pub(crate) access: StunAccess,
     /// The control connection's round trip.
     pub(crate) round_trip: Option<Duration>,
+}
+
+impl Server {
+    pub(crate) fn key(&self) -> Option<IpAddr> {
+        relay_key(&self.access.relay)
+    }
 }
 
 /// The state of the rest of the node that relays need.
@@ -108,8 +118,12 @@ enum Udp {
 #[derive(Debug, Default)]
 pub(crate) struct Relays {
     server: Option<Server>,
-    last_id: u32,
-    last_stream: u32,
+    /// The relay is not the one for new pairs, so no allocation is made here in advance.
+    is_reserved: bool,
+    /// A path or a request has needed an allocation lately.
+    is_needed: bool,
+    /// The relay has refused or ended an allocation that nothing needed. No other is made in advance.
+    is_displaced: bool,
     clients: SmallMap<AllocationId, Client>,
     /// The allocations, as paths know them.
     allocations: Allocations,
@@ -134,17 +148,16 @@ pub(crate) struct Relays {
 }
 
 impl Relays {
-    /// The relay that may be used from now on; `None`: none may, since the cluster is private or its server has none. `all` are
-    /// the addresses of all relays of the cluster.
-    pub(crate) fn set_server(&mut self, server: Option<Server>, all: Vec<IpAddr>) {
+    /// The relay that may be used from now on; `None`: none may, since the cluster is private or its server has none.
+    fn set_server(&mut self, server: Option<Server>) {
         let is_same = self.server().zip(server.as_ref()).is_some_and(|(known, new)| {
             known.access.relay == new.access.relay && known.access.username == new.access.username
         });
         if !is_same {
             // Failures with another relay or another credential are no reason to wait.
             self.retry = None;
+            self.is_displaced = false;
         }
-        self.allocations.servers = all;
         self.server = server;
     }
 
@@ -168,8 +181,12 @@ impl Relays {
         self.news.pop_front()
     }
 
-    pub(crate) fn allocations(&self) -> &Allocations {
-        &self.allocations
+    /// Notes that a path or a request needs an allocation. The refusal of one that was asked for in advance is no reason to wait.
+    pub(crate) fn need(&mut self) {
+        self.is_needed = true;
+        if std::mem::take(&mut self.is_displaced) {
+            self.retry = None;
+        }
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = AllocationId> + '_ {
@@ -216,8 +233,7 @@ impl Relays {
     }
 
     fn add_client(&mut self, now: Instant, env: &mut Env, access: Access, credential: Option<Credential>) {
-        self.last_id = self.last_id.wrapping_add(1);
-        let id = AllocationId(self.last_id);
+        let id = env.allocation_id();
         self.clients.insert(id, Client::new(env, now, id, access, credential));
     }
 
@@ -265,6 +281,7 @@ impl Relays {
             self.give_up_udp(now, cx);
         }
         self.run_streams(now, cx.env);
+        self.is_needed = demand.is_any;
         let is_needed = demand.is_any || self.is_likely(cx.network);
         if self.retry.take_if(|at| *at <= now).is_some() && is_needed {
             self.want(now, cx);
@@ -301,7 +318,11 @@ impl Relays {
 
     /// Most paths of this node will be relayed, or relayed at first.
     fn is_likely(&self, network: &Network) -> bool {
-        self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false)
+        let is_likely = self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false);
+        // The server sends `wanted` only if the relay has a port for streams.
+        let can_be_wanted =
+            self.server().is_some_and(|server| server.access.tcp.or(server.access.tls).is_some());
+        is_likely && !self.is_reserved && !(self.is_displaced && can_be_wanted)
     }
 
     /// Releases all allocations.
@@ -456,6 +477,8 @@ impl Relays {
                     }
                     client::News::Over { retry } => {
                         self.lost(id);
+                        self.is_displaced = !self.is_needed
+                            && self.clients.get(&id).is_some_and(|client| client.is_displaced);
                         self.retry = Some(if self.fall_back_from_udp(id) { now } else { now + retry });
                         self.news.push_back(News::Candidates);
                     }

@@ -46,7 +46,7 @@ enum Transport {
 /// The transports that are still to be tried.
 #[derive(Debug, Default)]
 pub(super) struct Fallbacks {
-    has_control_port: bool,
+    pub(super) has_control_port: bool,
     /// The last stream to a port of TURN has opened and brought no allocation. Some firewalls accept each connection and pass only HTTPS.
     pub(super) is_port_suspect: bool,
     untried: VecDeque<Transport>,
@@ -105,16 +105,15 @@ impl Relays {
             (Some(Transport::Tls(port)), _) => self.open_stream(now, env, port, true),
             (Some(Transport::ControlPort), Some(server)) => {
                 let relay = SocketAddr::new(server.ip, CONTROL_PORT);
-                let stream = self.begin_opening(relay, now + CONTROL_PORT_TIMEOUT);
+                let stream = self.begin_opening(env, relay, now + CONTROL_PORT_TIMEOUT);
                 env.push(Output::OpenControlPortStream { stream, relay });
             }
             (Some(Transport::ControlPort), None) | (None, _) => {}
         }
     }
 
-    fn begin_opening(&mut self, to: SocketAddr, until: Instant) -> StreamId {
-        self.last_stream = self.last_stream.wrapping_add(1);
-        let stream = StreamId(self.last_stream);
+    fn begin_opening(&mut self, env: &mut Env, to: SocketAddr, until: Instant) -> StreamId {
+        let stream = env.stream_id();
         self.opening.push(Opening { stream, to, until });
         stream
     }
@@ -127,7 +126,7 @@ impl Relays {
         let other = named.filter(|ip| *ip != server.ip && addr::is_public(*ip));
         for ip in [server.ip].into_iter().chain(other).filter(|ip| *ip != UNKNOWN_SERVER_IP) {
             let to = SocketAddr::new(ip, port);
-            let stream = self.begin_opening(to, now + OPEN_TIMEOUT);
+            let stream = self.begin_opening(env, to, now + OPEN_TIMEOUT);
             env.push(Output::OpenStream { stream, to, tls });
         }
     }
@@ -184,10 +183,11 @@ impl Relays {
         self.fallbacks.next_at = None;
     }
 
-    /// A peer asks for this node, and the server can't tell where it is. If that is because UDP has not answered yet,
+    /// A peer asks for this node, and the server can't tell where it is. If that is because UDP has not answered,
     /// a stream is opened as well, as on the side that asks.
     pub(crate) fn wanted(&mut self, now: Instant, env: &mut Env) {
-        if matches!(self.udp, Udp::Waiting { .. }) && self.may_try(now) && !self.has_stream() {
+        self.need();
+        if matches!(self.udp, Udp::Waiting { .. } | Udp::Blocked) && self.may_try(now) && !self.has_stream() {
             self.open_streams(now, env);
             self.review = Some(now + UNUSED_LIFETIME);
         }
@@ -196,6 +196,10 @@ impl Relays {
     /// The relay is being asked over a stream, or will be as soon as one is open.
     pub(crate) fn has_stream(&self) -> bool {
         !self.opening.is_empty() || self.clients.values().any(Client::is_stream)
+    }
+
+    pub(crate) fn is_opening(&self, stream: StreamId) -> bool {
+        self.opening.iter().any(|opening| opening.stream == stream)
     }
 
     /// The first stream that opens carries the allocation; the others are not needed.
@@ -225,7 +229,7 @@ impl Relays {
 
     /// A stream could not be opened, or it has ended.
     pub(crate) fn stream_closed(&mut self, now: Instant, env: &mut Env, stream: StreamId) {
-        let was_opening = self.opening.iter().any(|opening| opening.stream == stream);
+        let was_opening = self.is_opening(stream);
         self.opening.retain(|opening| opening.stream != stream);
         if was_opening && self.fallbacks.next_at.is_some() {
             // The transport was refused: nothing is gained by waiting.

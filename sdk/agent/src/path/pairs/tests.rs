@@ -16,6 +16,7 @@ fn pair(n: u8) -> CandidatePair {
 
 fn answer(n: u8, rtt_ms: u32) -> Answer {
     Answer {
+        via: Via::default(),
         pair: pair(n),
         is_ready: true,
         is_stream: false,

@@ -148,7 +148,7 @@ impl Client {
             }
             (Ask::Refresh(_), _) if self.phase == Phase::Ending => self.phase = Phase::Over,
             // The allocation is gone, and a new one can be requested at once.
-            (Ask::Follow { .. }, 405 | 437) => self.over(Duration::ZERO),
+            (Ask::Follow { .. }, 405 | 437) | (Ask::Refresh(_), 437) => self.over(Duration::ZERO),
             (Ask::Allocate { .. } | Ask::Refresh(_) | Ask::Follow { .. }, code) => {
                 self.over(retry_after(code));
             }
@@ -165,6 +165,7 @@ impl Client {
             }
             (Ask::Bind { peer, .. }, _) => self.peer_asked(peer, now + PEER_RETRY_DELAY),
         }
+        self.is_displaced = self.is_over() && matches!(code, 437 | 486 | 508);
     }
 }
 

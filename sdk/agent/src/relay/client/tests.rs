@@ -391,7 +391,7 @@ fn an_allocation_follows_the_node() {
     // An allocation that is not needed stays where it was, as does one on a server that gives no tickets.
     rig.source.set_port(40_006);
     client.moved(&mut rig.env, rig.now, None, false);
-    assert_eq!(rig.carry(&mut client), [News::Over { retry: RETRY_DELAY }]);
+    assert_eq!(rig.carry(&mut client), [News::Over { retry: Duration::ZERO }]);
 }
 
 /// An allocation over a stream asks for no mobility ticket.

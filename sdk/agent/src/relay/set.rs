@@ -1,0 +1,204 @@
+//! The relays that a node uses at once: its home relay, at which new pairs begin, and those that were chosen for its pairs.
+
+use std::iter::once;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use super::{Context, Demand, News, Relays, Server, Udp};
+use crate::api::{AllocationId, Socket};
+use crate::env::Env;
+use crate::path::Allocations;
+
+/// The most relays besides the home relay. A pair at yet another relay has only the peer's allocation, which is enough over UDP.
+const MAX_OTHERS: usize = 6;
+/// The time between two searches for unused relays. A relay is left when two have found it unused, so the peers have left it too.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+struct Other {
+    relays: Relays,
+    was_unused: bool,
+}
+
+/// The node's allocations at all relays.
+#[derive(Debug, Default)]
+pub(crate) struct RelaySet {
+    pub(crate) home: Relays,
+    others: Vec<Other>,
+    allocations: Allocations,
+    sweep_at: Option<Instant>,
+}
+
+impl Relays {
+    pub(crate) fn key(&self) -> Option<IpAddr> {
+        self.server()?.key()
+    }
+
+    pub(crate) fn is_home(&self) -> bool {
+        !self.is_reserved
+    }
+}
+
+impl RelaySet {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Relays> {
+        once(&self.home).chain(self.others.iter().map(|other| &other.relays))
+    }
+
+    pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Relays> {
+        once(&mut self.home).chain(self.others.iter_mut().map(|other| &mut other.relays))
+    }
+
+    /// The relay that has this allocation, or else the home relay.
+    pub(crate) fn of(&mut self, id: AllocationId) -> &mut Relays {
+        self.find(|relays| relays.clients.contains_key(&id))
+    }
+
+    /// The relay that sends from there, or else the home relay.
+    pub(crate) fn at(&mut self, socket: Socket, source: SocketAddr) -> &mut Relays {
+        self.find(|relays| !relays.find(socket, source).is_empty())
+    }
+
+    fn find(&mut self, fits: impl Fn(&Relays) -> bool) -> &mut Relays {
+        let other = self.others.iter_mut().find(|other| fits(&other.relays));
+        other.map_or(&mut self.home, |other| &mut other.relays)
+    }
+
+    /// Sets the home relay and the known ones. A former home relay keeps its allocations while pairs use them.
+    pub(crate) fn set_servers(&mut self, home: Option<Server>, all: &[Server]) {
+        let listed = |key: Option<IpAddr>| all.iter().find(|server| key.is_some() && server.key() == key);
+        let key = home.as_ref().and_then(Server::key);
+        let known = self.others.iter().position(|other| key.is_some() && other.relays.key() == key);
+        let stays = listed(self.home.key()).is_some()
+            && !(self.home.clients.is_empty() && self.home.opening.is_empty());
+        if key != self.home.key() && (stays || known.is_some()) {
+            let mut relays = known.map(|at| self.others.remove(at).relays).unwrap_or_default();
+            relays.udp = self.home.udp;
+            relays.is_symmetric = self.home.is_symmetric;
+            relays.is_reserved = false;
+            relays.fallbacks.has_control_port = std::mem::take(&mut self.home.fallbacks.has_control_port);
+            self.home.is_reserved = true;
+            self.home.udp = self.udp_for_others();
+            self.others.push(Other { relays: std::mem::replace(&mut self.home, relays), was_unused: false });
+            self.home.news.push_back(News::Candidates);
+        }
+        self.home.set_server(home);
+        for Other { relays, .. } in &mut self.others {
+            if let Some(server) = listed(relays.key()) {
+                relays.set_server(Some(server.clone()));
+            }
+        }
+        let ips = || all.iter().flat_map(|server| server.access.relay.iter().map(|ip| (*ip, server.key())));
+        self.allocations.servers = ips().map(|(ip, _)| ip).collect();
+        self.allocations.keys = ips().filter_map(|(ip, key)| Some((ip, key?))).collect();
+        self.merge();
+    }
+
+    /// Only the home relay's server is asked whether UDP passes.
+    fn udp_for_others(&self) -> Udp {
+        if self.is_udp_blocked() { Udp::Blocked } else { Udp::Works }
+    }
+
+    pub(crate) fn is_udp_blocked(&self) -> bool {
+        self.home.udp == Udp::Blocked
+    }
+
+    /// Has an allocation made at a relay that was chosen for a pair.
+    pub(crate) fn want(&mut self, now: Instant, cx: &mut Context<'_>, server: &Server) {
+        let udp = self.udp_for_others();
+        if self.all().all(|relays| relays.key() != server.key()) && self.others.len() < MAX_OTHERS {
+            let relays = Relays { server: Some(server.clone()), is_reserved: true, udp, ..Relays::default() };
+            self.others.push(Other { relays, was_unused: false });
+        }
+        if let Some(relays) = self.all_mut().find(|relays| relays.key() == server.key()) {
+            if udp == Udp::Blocked {
+                relays.udp = udp;
+            }
+            relays.need();
+            relays.want(now, cx);
+            // The relay may have been restarted.
+            relays.probe_allocations(now, cx.env);
+        }
+    }
+
+    /// Leaves the relays that no pair needs any more. `demands` has the order of [`RelaySet::all`].
+    pub(crate) fn sweep(&mut self, now: Instant, env: &mut Env, demands: &[Demand]) {
+        if self.sweep_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        let mut demands = demands.iter().skip(1);
+        self.others.retain_mut(|Other { relays, was_unused }| {
+            let is_unused = demands.next().is_some_and(|demand| !demand.is_any);
+            if !std::mem::replace(was_unused, is_unused) || !is_unused {
+                return true;
+            }
+            let is_over = relays.clients.is_empty() && relays.news.is_empty();
+            relays.end_all(now, env);
+            !is_over
+        });
+    }
+
+    pub(crate) fn poll_timeout(&mut self, now: Instant) -> Option<Instant> {
+        self.sweep_at = self.others.first().map(|_| self.sweep_at.unwrap_or(now + SWEEP_INTERVAL));
+        self.all().filter_map(Relays::poll_timeout).chain(self.sweep_at).min()
+    }
+
+    /// The next change at any relay.
+    pub(crate) fn poll_news(&mut self) -> Option<News> {
+        self.merge();
+        self.all_mut().find_map(|relays| {
+            // Paths find out themselves that a chosen relay is unreachable.
+            relays.news.retain(|news| !relays.is_reserved || *news != News::Unreachable);
+            relays.poll_news()
+        })
+    }
+
+    pub(crate) fn allocations(&self) -> &Allocations {
+        &self.allocations
+    }
+
+    fn merge(&mut self) {
+        let granted = self.all().flat_map(|relays| relays.allocations.granted.iter());
+        self.allocations.granted = granted.map(|(id, allocation)| (*id, *allocation)).collect();
+        self.allocations.channels =
+            self.all().flat_map(|relays| relays.allocations.channels.iter()).copied().collect();
+        self.allocations.reserved = self.all().skip(1).flat_map(Relays::ids).collect();
+        let clients = self.all().flat_map(|relays| relays.clients.values());
+        let relays = clients.filter_map(|client| {
+            Some((client.id, *self.allocations.keys.get(&client.relayed().next()?.ip())?))
+        });
+        self.allocations.relays = relays.collect();
+    }
+
+    /// The relayed addresses to offer, those of the home relay first.
+    pub(crate) fn candidates(&self) -> Vec<SocketAddr> {
+        self.all().flat_map(Relays::candidates).collect()
+    }
+
+    pub(crate) fn await_udp(&mut self, now: Instant) {
+        self.home.await_udp(now);
+    }
+
+    pub(crate) fn has_stream(&self) -> bool {
+        self.home.has_stream()
+    }
+
+    pub(crate) fn renew(&mut self) {
+        self.all_mut().for_each(Relays::renew);
+    }
+
+    pub(crate) fn probe(&mut self, now: Instant, env: &mut Env) {
+        self.all_mut().for_each(|relays| relays.probe(now, env));
+    }
+
+    pub(crate) fn probe_allocations(&mut self, now: Instant, env: &mut Env) {
+        self.all_mut().for_each(|relays| relays.probe_allocations(now, env));
+    }
+
+    /// Notes an answer over UDP. If that is news, the other relays try UDP again too.
+    pub(crate) fn udp_works(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
+        if self.home.udp != Udp::Works {
+            self.all_mut().skip(1).for_each(|relays| relays.udp = Udp::Works);
+        }
+        self.home.udp_works(now, cx, is_needed);
+    }
+}
