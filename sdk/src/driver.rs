@@ -137,6 +137,7 @@ pub(crate) struct Driver {
     stream_events: mpsc::Sender<StreamEvent>,
     streamed: mpsc::Receiver<StreamEvent>,
     probe: Option<Probe>,
+    survey: Option<Probe>,
     probe_datagrams: mpsc::Sender<ProbeDatagram>,
     probed: mpsc::Receiver<ProbeDatagram>,
     routes: Routes,
@@ -184,6 +185,7 @@ impl Driver {
             stream_events,
             streamed,
             probe: None,
+            survey: None,
             probe_datagrams,
             probed,
             routes: Routes::new(),
@@ -248,11 +250,7 @@ impl Driver {
                         self.datagram(datagram.socket, datagram.received, datagram.source, &datagram.bytes);
                     }
                 }
-                Some(datagram) = self.probed.recv() => {
-                    if self.probe.as_ref().is_some_and(|probe| probe.number() == datagram.number) {
-                        self.datagram(Socket::Probe, datagram.received, datagram.source, &datagram.bytes);
-                    }
-                }
+                Some(datagram) = self.probed.recv() => self.probe_datagram(&datagram),
                 (number, hops) = self.routes.traced() => self.feed(Input::Route { number, hops }),
                 Some(event) = self.streamed.recv() => self.stream_event(event),
                 Some((number, event)) = self.control.recv() => self.control_event(number, event),
@@ -326,6 +324,7 @@ impl Driver {
     async fn shut_down(mut self) {
         self.channel = None;
         self.probe = None;
+        self.survey = None;
         self.portmap = None;
         self.meet.end();
         self.parts.shared.end();

@@ -141,7 +141,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "candidates",
             "directory introduce judge passes",
             "absence access announcements clusters connection contention discovery guest handshake leases listings membership observations pairs paths \
-             pacing permits refused relayed reports requests resumption returns rooms sites tickets views wall witnesses",
+             pacing permits refused relay_choice relayed reports requests resumption returns rooms round_trips sites tickets views wall witnesses",
             "introducer",
         ],
     ),

@@ -11,7 +11,7 @@ use meetpoint_proto::wire::{ClientMessage, Pass};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-use crate::api::{Config, Event, Output, Socket};
+use crate::api::{AllocationId, Config, Event, Output, Socket, StreamId};
 use crate::counters::Counters;
 use crate::keepalive::Keepalive;
 use crate::route::Route;
@@ -33,6 +33,8 @@ pub(crate) struct Env {
     pub(crate) pass: Option<Pass>,
     /// The cluster has access rules, as its home server has last said.
     pub(crate) has_rules: bool,
+    last_allocation: u32,
+    last_stream: u32,
     outputs: VecDeque<Output>,
     sent: RecentDestinations,
 }
@@ -81,6 +83,8 @@ impl Env {
             route: Route::default(),
             pass: None,
             has_rules: false,
+            last_allocation: 0,
+            last_stream: 0,
             outputs: VecDeque::new(),
             sent: RecentDestinations::default(),
         }
@@ -138,6 +142,16 @@ impl Env {
     /// False if it is certain that the main socket has sent nothing there lately.
     pub(crate) fn may_have_sent(&self, now: Instant, ip: IpAddr) -> bool {
         self.sent.contains(now, ip)
+    }
+
+    pub(crate) fn allocation_id(&mut self) -> AllocationId {
+        self.last_allocation = self.last_allocation.wrapping_add(1);
+        AllocationId(self.last_allocation)
+    }
+
+    pub(crate) fn stream_id(&mut self) -> StreamId {
+        self.last_stream = self.last_stream.wrapping_add(1);
+        StreamId(self.last_stream)
     }
 
     pub(crate) fn transaction_id(&mut self) -> TransactionId {

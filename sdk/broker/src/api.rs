@@ -11,7 +11,7 @@ pub use event::{Event, TicketSide};
 pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, Stamp, StunCredential};
 pub use lease::{Author, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
-pub use seeds::{LinkedSeed, Seeds};
+pub use seeds::{LinkedSeed, RelayRoundTrip, Seeds, seed_relay_id, server_relay_id};
 pub use view::{
     Census, Forecast, MemberState, MemberView, NotAnnounced, PairAttempt, PathView, PeerView, PresenceView,
     RefusedView,

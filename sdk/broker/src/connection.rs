@@ -86,6 +86,10 @@ impl Broker {
                 self.release_watch(now, conn, peer);
                 self.path_ended(conn, peer);
             }
+            ClientMessage::RelayRtts { rtts } => self.relays_measured(now, conn, rtts),
+            ClientMessage::Relayed { peer, relays, failed } => {
+                self.pair_relayed(now, conn, peer, &relays, &failed);
+            }
             ClientMessage::Pass { pass } => self.next_pass(now, conn, pass),
             ClientMessage::WatchPermits { peers } => self.watch_permits(now, conn, peers),
             ClientMessage::EnterRoom { room, metadata } => self.enter_room(now, conn, &room, metadata),

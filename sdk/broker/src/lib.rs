@@ -50,12 +50,14 @@ mod passes;
 mod paths;
 mod permits;
 mod refused;
+mod relay_choice;
 mod relayed;
 mod reports;
 mod requests;
 mod resumption;
 mod returns;
 mod rooms;
+mod round_trips;
 mod sites;
 mod source;
 mod state;
@@ -67,6 +69,7 @@ mod witnesses;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub use announcements::ANNOUNCED_FOR;
@@ -74,7 +77,8 @@ pub use api::{
     AdmissionProof, AdmitRequest, AnnouncedNode, Author, Census, ClusterConfig, ConnId, Event, Forecast,
     Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView,
     NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess,
-    SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
+    RelayRoundTrip, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof, seed_relay_id,
+    server_relay_id,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use limits::Limits;
@@ -89,6 +93,7 @@ use connection::Departure;
 use hints::Hints;
 use pairs::Pairs;
 use returns::Returns;
+use round_trips::RoundTrips;
 use source::Sources;
 use state::{Cluster, Conn, Phase, Presence, Ticket, Timer};
 
@@ -107,6 +112,9 @@ pub struct Broker {
     returns: Option<Returns>,
     /// The relay's access, shared by all clusters.
     relay: RelayAccess,
+    /// The other servers that are up.
+    servers: Vec<Arc<Site>>,
+    round_trips: RoundTrips,
     clusters: BTreeMap<ClusterName, Cluster>,
     conns: BTreeMap<ConnId, Conn>,
     presences: BTreeMap<PresenceId, ConnId>,
@@ -138,6 +146,8 @@ impl Broker {
             renewed_at: None,
             returns: None,
             relay: RelayAccess::default(),
+            servers: Vec::new(),
+            round_trips: RoundTrips::default(),
             clusters: BTreeMap::new(),
             conns: BTreeMap::new(),
             presences: BTreeMap::new(),
@@ -198,6 +208,8 @@ impl Broker {
                 self.wall(now, unix_ms);
             }
             Input::Relay(access) => self.relay = access,
+            Input::Servers(servers) => self.set_servers(now, servers),
+            Input::ServerNumbers { own, others } => self.round_trips.number_servers(own, others),
             Input::Moved(site) => self.moved(now, site),
             Input::Cluster(config) => self.set_cluster(now, config),
             Input::ClusterGone { cluster } => self.cluster_gone(now, &cluster),

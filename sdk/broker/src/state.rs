@@ -9,6 +9,7 @@ mod names;
 mod paths;
 mod presence;
 mod refused;
+mod relays;
 mod reports;
 mod stamps;
 
@@ -30,6 +31,7 @@ pub(crate) use paths::PathReport;
 pub(crate) use presence::{
     DialBackRun, Mapping, Observation, Presence, Probation, Proof, RelayAllocation, Request,
 };
+pub(crate) use relays::RelayedPair;
 pub(crate) use reports::Report;
 
 /// A control connection.

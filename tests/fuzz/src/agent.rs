@@ -121,7 +121,9 @@ impl Harness {
                 // stream or another peer.
                 Socket::Extra(_) | Socket::Stream(_) | Socket::Carrier(_) => false,
                 Socket::Main => self.allowed.contains(&unmapped(to)),
-                Socket::Probe => SOURCES[..3].iter().any(|server| rig::addr(server).ip() == to.ip()),
+                Socket::Probe | Socket::Survey => {
+                    SOURCES[..3].iter().any(|server| rig::addr(server).ip() == to.ip())
+                }
             };
             assert!(is_fine, "{socket:?} sends to {to}");
             self.sent += 1;

@@ -7,7 +7,7 @@ use meetpoint_proto::wire::{ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, 
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};
 
 use super::Agent;
-use super::sites::Sites;
+use super::sites::{RelayList, Sites};
 use crate::api::Event;
 use crate::control::Welcomed;
 use crate::env::ServerClock;
@@ -27,6 +27,7 @@ impl Agent {
         self.env.event(Event::Joined { effective, kind, again });
         self.present.clear();
         self.reported_candidates = None;
+        self.relay_list = RelayList::default();
         let keeps_leases = membership.leases;
         let former = self.membership.as_ref().map(|former| &former.certificate.name);
         let is_renamed = former.is_some_and(|former| *former != membership.certificate.name);
@@ -93,7 +94,7 @@ impl Agent {
 
     /// Starts the activities that the cluster's network allows, and stops the others.
     fn settle_in(&mut self, now: Instant, membership: Welcomed) {
-        self.sites = Sites::new(&membership, &self.network);
+        self.sites = Sites::new(&membership, &self.network, &self.relay_list);
         self.network.set_reach(Reach {
             private_only: membership.effective == EffectiveNetwork::Private || self.env.is_private_only(),
             loopback: membership.local.is_loopback(),
@@ -110,6 +111,7 @@ impl Agent {
         }
         self.nat.review_mapping(&mut self.env, &self.network);
         self.send_candidates();
+        self.report_relays(now);
         if let Some(servers) = servers {
             self.nat.start_with(&mut self.env, &self.network, now, servers);
             // Relays have to know that an answer is expected.
@@ -170,7 +172,7 @@ impl Agent {
         membership.certificate = renewal.certificate;
         if membership.stun.is_some() && renewal.stun.is_some() {
             membership.stun = renewal.stun;
-            self.sites = Sites::new(membership, &self.network);
+            self.sites = Sites::new(membership, &self.network, &self.relay_list);
             if let Some(servers) = nat_servers(membership, &self.sites) {
                 self.nat.renew(&self.network, now, servers);
             }
@@ -200,6 +202,7 @@ impl Agent {
         self.nat.forget(&mut self.env);
         self.nat.review_mapping(&mut self.env, &self.network);
         self.budget.sockets.network_changed();
+        self.survey.reset(&mut self.env);
         self.send_candidates();
         self.nat.refresh(now);
         self.relays.probe(now, &mut self.env);
@@ -222,6 +225,7 @@ impl Agent {
         self.nat.refresh(now);
         self.feed_paths(now, || path::Input::Revalidate);
         if has_moved {
+            self.survey.reset(&mut self.env);
             for peer in self.reached_peers() {
                 self.ask_anew(now, peer);
             }

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::wire::{MAX_MAPPED_CANDIDATES, StunServer};
-use meetpoint_proto::{Mapping, NatBehavior};
+use meetpoint_proto::{Allocator, Mapping, NatBehavior};
 
 use crate::api::Output;
 use crate::env::{Env, whole_seconds};
@@ -139,6 +139,16 @@ impl Nat {
     /// The server that observes the node, or is expected to.
     pub(crate) fn server(&self) -> Option<SocketAddr> {
         self.current
+    }
+
+    /// Whether the node is being observed, and no discovery counts the NAT's ports.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.servers.is_some() && self.discovery.is_none()
+    }
+
+    /// Whether each new mapping outdates the port from which peers predict the next.
+    pub(crate) fn is_sequential(&self) -> bool {
+        matches!(self.behavior.and_then(|behavior| behavior.allocator), Some(Allocator::Sequential { .. }))
     }
 
     fn mapping(&self, ipv6: bool) -> Option<SocketAddr> {

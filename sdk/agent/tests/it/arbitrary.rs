@@ -228,7 +228,9 @@ impl Play {
         let primary = addr("20.0.1.1:3478");
         for (socket, to, _) in &self.rig.sent {
             let is_fine = match socket {
-                Socket::Probe => [addr("20.0.1.1:0").ip(), addr("20.0.1.2:0").ip()].contains(&to.ip()),
+                Socket::Probe | Socket::Survey => {
+                    [addr("20.0.1.1:0").ip(), addr("20.0.1.2:0").ip()].contains(&to.ip())
+                }
                 Socket::Extra(_) | Socket::Stream(_) | Socket::Carrier(_) => false,
                 Socket::Main => {
                     let unmapped =

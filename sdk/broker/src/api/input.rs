@@ -180,6 +180,15 @@ pub enum Input {
     /// This server's STUN servers and its relay have other addresses. Members that use them have to join anew, and learn them
     /// that way.
     Moved(Site),
+    /// The sites of the service's other servers that are up.
+    Servers(Vec<Arc<Site>>),
+    /// The servers' numbers, for the ids of their relays.
+    ServerNumbers {
+        /// This server's.
+        own: Option<u64>,
+        /// In the order of [`Input::Servers`].
+        others: Vec<u64>,
+    },
     /// A cluster is no longer served. Its members are refused, and so are nodes that are just joining it.
     ClusterGone {
         /// The cluster.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::id::{DialBackNonce, InstanceId, ResumeToken};
 use meetpoint_proto::rules::{Discovery, Found};
-use meetpoint_proto::wire::{CertificateText, MAX_MAPPED_CANDIDATES, MAX_RELAY_CANDIDATES, Offer, PeerInfo};
+use meetpoint_proto::wire::{CertificateText, MAX_MAPPED_CANDIDATES, Offer, PeerInfo};
 use meetpoint_proto::{
     Capability, ClusterName, Code, Evidence, LeaseName, NatBehavior, NetworkType, NodeId, NodeName,
     PresenceId, Reachability, TicketId, addr,
@@ -16,6 +16,7 @@ use meetpoint_proto::{
 use super::access::MemberAccess;
 use super::backlog::Backlog;
 use super::paths::PathReports;
+use super::relays::MemberRelays;
 use super::reports::Report;
 use crate::api::{ConnId, PresenceView};
 
@@ -78,6 +79,7 @@ pub(crate) struct Presence {
     pub(crate) has_ipv6: bool,
     /// The node's relayed addresses, as it reports them.
     pub(crate) relays: Vec<SocketAddr>,
+    pub(crate) relay_choice: MemberRelays,
     /// The node's newest allocation, as the relay says, until the node can have reported it.
     pub(crate) relay_allocation: Option<RelayAllocation>,
     /// When the node was last told that a peer asks for it.
@@ -218,6 +220,7 @@ impl Presence {
             hosts: Vec::new(),
             has_ipv6: false,
             relays: Vec::new(),
+            relay_choice: MemberRelays::default(),
             relay_allocation: None,
             wanted_at: None,
             mapped: Vec::new(),
@@ -301,7 +304,7 @@ impl Presence {
         let newest = self.relay_allocation.iter().filter(|allocation| now < allocation.until);
         let newest = newest.flat_map(|allocation| &allocation.relayed);
         let fresh = newest.filter(|addr| !self.relays.contains(addr));
-        self.relays.iter().chain(fresh).copied().take(MAX_RELAY_CANDIDATES).collect()
+        self.relays.iter().chain(fresh).copied().collect()
     }
 
     /// Whether the node is proven to be reachable by anybody who knows its address.
