@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use meetpoint_lab::{Host, Lab};
+use meetpoint_lab::{Host, Lab, SERVER_ADDRS};
 use nix::ifaddrs::getifaddrs;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::socket::{
@@ -89,6 +89,14 @@ impl SlowSwitch {
     pub fn replace(lab: &Lab, one_way: Duration, slower: Option<SlowRoute>) -> Result<Self, BenchError> {
         let extra = move |frame: &[u8]| slower.filter(|slower| slower.is_for(frame)).map(|slower| slower.by);
         Self::start(lab, Box::new(move |_, frame| Some(one_way + extra(frame).unwrap_or_default())))
+    }
+
+    /// Slows down only the IPv4 packets from and to the lab's server.
+    pub fn with_far_server(lab: &Lab, one_way: Duration) -> Result<Self, BenchError> {
+        let is_server = |end: &[u8]| SERVER_ADDRS.iter().any(|addr| end == addr.octets());
+        let is_far =
+            move |frame: &[u8]| IPV4_ENDS.into_iter().filter_map(|place| frame.get(place)).any(is_server);
+        Self::start(lab, Box::new(move |_, frame| Some(if is_far(frame) { one_way } else { Duration::ZERO })))
     }
 
     /// Gives the public network a line's round trip, and one machine the rest of that line.

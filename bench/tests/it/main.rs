@@ -5,4 +5,5 @@
 mod at_rest;
 mod dependencies;
 mod faults;
+mod nearest_relay;
 mod workloads;

@@ -69,6 +69,9 @@ impl World {
             Arrival::SocketsOpened { node, first, count } => {
                 self.input(node, Input::SocketsOpened { first, count });
             }
+            Arrival::AtSeed { seed, listener, from, port, payload } => {
+                self.at_seed(seed, listener, from, port, &payload);
+            }
             Arrival::AtRelay { from, to, payload } => self.at_relay(from, to, &payload),
             Arrival::StreamOpened { node, stream } => {
                 self.input(node, Input::Stream { stream, open: true });
@@ -115,7 +118,9 @@ impl World {
         if payload.starts_with(DATA) {
             let base = match socket {
                 Socket::Extra(number) => Base::Extra(number),
-                Socket::Main | Socket::Probe | Socket::Stream(_) | Socket::Carrier(_) => Base::Main,
+                Socket::Main | Socket::Probe | Socket::Survey | Socket::Stream(_) | Socket::Carrier(_) => {
+                    Base::Main
+                }
             };
             return self.quic_packet(index, CandidatePair { base, remote: from }, payload);
         }

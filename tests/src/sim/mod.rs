@@ -18,6 +18,7 @@ mod node;
 pub mod oracle;
 mod relays;
 pub mod rng;
+pub mod seeds;
 mod shells;
 mod transport;
 pub mod world;

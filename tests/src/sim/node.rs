@@ -71,8 +71,13 @@ pub struct Node {
     pub(super) second_ip: Option<IpAddr>,
     /// The node has received its peer's data.
     pub has_data: bool,
+    /// The packets of data that the node has received.
+    pub received: u64,
     pub(super) main_port: u16,
     pub(super) probe: Option<u16>,
+    pub(super) survey: Option<u16>,
+    /// How often the node has measured the relays by UDP.
+    pub surveys: u32,
     /// Extra sockets' ports by their numbers.
     pub(super) extras: BTreeMap<u16, u16>,
     pub(super) next_probe: u16,
@@ -84,10 +89,19 @@ pub struct Node {
 }
 
 impl Node {
+    pub(super) fn open_survey(&mut self) {
+        self.survey = Some(self.next_probe);
+        self.next_probe += 1;
+        self.surveys += 1;
+    }
+
     /// The node's socket with this port.
     pub(super) fn socket_at(&self, port: u16) -> Option<Socket> {
         if self.main_port == port {
             return Some(Socket::Main);
+        }
+        if self.survey == Some(port) {
+            return Some(Socket::Survey);
         }
         let mut extras = self.extras.iter();
         let mut extra = || extras.find(|(_, at)| **at == port).map(|(number, _)| Socket::Extra(*number));

@@ -11,6 +11,7 @@ use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
 use meetpoint_turn::{ListenerId, RelayConfig, RelayId, RelayIp, StreamListener, Transport};
 
+use super::shells::stun_machine;
 use super::transport::{SERVER, SERVER_V6, STUN_PORTS};
 use super::world::{Arrival, World};
 
@@ -29,6 +30,8 @@ pub(super) struct Stream {
     node: usize,
     stream: StreamId,
     tls: bool,
+    /// The seed at the other end, if it is not the server.
+    seed: Option<usize>,
     to_server: Duration,
     to_node: Duration,
 }
@@ -47,16 +50,15 @@ pub(super) struct Relaying {
     is_apart: bool,
 }
 
-pub(super) fn relay_config() -> RelayConfig {
-    let ip = IpAddr::V4(SERVER[0]);
+pub(super) fn relay_config(ip: IpAddr) -> RelayConfig {
     RelayConfig { ipv4: Some(RelayIp { bind: ip, seen: ip }), ..RelayConfig::default() }
 }
 
-pub(super) fn stream_listeners() -> Vec<StreamListener> {
+pub(super) fn stream_listeners(ip: IpAddr) -> Vec<StreamListener> {
     let listener = |(index, transport): (usize, Transport)| StreamListener {
         id: STREAM_LISTENERS[index],
         transport,
-        addr: SocketAddr::new(IpAddr::V4(SERVER[0]), STREAM_PORTS[index]),
+        addr: SocketAddr::new(ip, STREAM_PORTS[index]),
     };
     [Transport::Tcp, Transport::Tls].into_iter().enumerate().map(listener).collect()
 }
@@ -104,13 +106,13 @@ impl World {
     }
 
     /// A node wants a stream to the server: TCP passes everywhere here. TLS 1.3 takes a round trip more.
-    pub(super) fn open_stream(&mut self, node: usize, stream: StreamId, tls: bool) {
+    pub(super) fn open_stream(&mut self, node: usize, stream: StreamId, tls: bool, seed: Option<usize>) {
         let port = FIRST_STREAM_PORT + self.relaying.next_port;
         self.relaying.next_port += 1;
         let source = SocketAddr::new(self.control_source(node), port);
         self.relaying.opened += 1;
-        let opened = self.now + self.control_one_way(node) * if tls { 4 } else { 2 };
-        let entry = Stream { node, stream, tls, to_server: opened, to_node: opened };
+        let opened = self.now + self.stream_one_way(node, seed) * if tls { 4 } else { 2 };
+        let entry = Stream { node, stream, tls, seed, to_server: opened, to_node: opened };
         self.relaying.streams.insert(source, entry);
         self.push_at(opened, Arrival::StreamOpened { node, stream });
     }
@@ -119,9 +121,17 @@ impl World {
         let Some(source) = self.stream_of(node, stream) else { return };
         let Some(Stream { tls, .. }) = self.relaying.streams.remove(&source) else { return };
         let listener = STREAM_LISTENERS[usize::from(tls)];
+        self.feed_seeds(|| meetpoint_turn::Input::Disconnected { listener, source });
         let input = meetpoint_turn::Input::Disconnected { listener, source };
         self.stun.handle(self.start + self.now, input);
         self.drain_stun();
+    }
+
+    fn stream_one_way(&self, node: usize, seed: Option<usize>) -> Duration {
+        seed.map_or_else(
+            || self.control_one_way(node),
+            |seed| self.seeds[seed].one_way[self.nodes[node].site],
+        )
     }
 
     fn stream_of(&self, node: usize, stream: StreamId) -> Option<SocketAddr> {
@@ -132,12 +142,17 @@ impl World {
     /// A frame on a stream: late, but neither lost nor overtaken.
     pub(super) fn send_frame(&mut self, node: usize, stream: StreamId, payload: Vec<u8>) {
         self.nodes[node].traffic.note_tcp(0, payload.len());
-        let delay = self.control_delay(node);
+        let seed = self.stream_of(node, stream).and_then(|source| self.relaying.streams[&source].seed);
+        let delay = self.stream_one_way(node, seed) + self.jitter();
         let Some(source) = self.stream_of(node, stream) else { return };
         let Some(entry) = self.relaying.streams.get_mut(&source) else { return };
         entry.to_server = entry.to_server.max(self.now + delay);
         let (at, listener) = (entry.to_server, STREAM_LISTENERS[usize::from(entry.tls)].0);
-        self.push_at(at, Arrival::AtServer { listener, from: source, payload });
+        let arrival = match seed {
+            Some(seed) => Arrival::AtSeed { seed, listener, from: source, port: STREAM_PORTS[0], payload },
+            None => Arrival::AtServer { listener, from: source, payload },
+        };
+        self.push_at(at, arrival);
     }
 
     /// Sends a frame from the server over a stream. False if the listener is not for streams.
@@ -146,7 +161,7 @@ impl World {
             return false;
         }
         let Some(node) = self.relaying.streams.get(&to).map(|entry| entry.node) else { return true };
-        let delay = self.control_delay(node);
+        let delay = self.stream_one_way(node, self.relaying.streams[&to].seed) + self.jitter();
         if let Some(entry) = self.relaying.streams.get_mut(&to) {
             entry.to_node = entry.to_node.max(self.now + delay);
             let (at, stream) = (entry.to_node, entry.stream);
@@ -159,7 +174,9 @@ impl World {
         let Some(source) = self.stream_of(node, stream) else { return };
         let tls = self.relaying.streams.get(&source).is_some_and(|entry| entry.tls);
         self.nodes[node].traffic.note_tcp(1, payload.len());
-        let source = SocketAddr::new(self.control_ip(node), STREAM_PORTS[usize::from(tls)]);
+        let seed = self.relaying.streams[&source].seed;
+        let ip = seed.map_or_else(|| self.control_ip(node), |seed| self.seeds[seed].ip);
+        let source = SocketAddr::new(ip, STREAM_PORTS[usize::from(tls)]);
         let socket = Socket::Stream(stream);
         if !self.channel_data(node, socket, source, payload) {
             self.input(node, Input::Datagram { socket, source, payload });
@@ -221,8 +238,8 @@ impl World {
     /// Carries out a node's output that concerns relaying.
     pub(super) fn relay_command(&mut self, node: usize, output: Output) {
         match output {
-            Output::OpenControlPortStream { stream, .. } => self.open_stream(node, stream, true),
-            Output::OpenStream { stream, tls, .. } => self.open_stream(node, stream, tls),
+            Output::OpenControlPortStream { stream, .. } => self.open_stream(node, stream, true, None),
+            Output::OpenStream { stream, tls, to } => self.open_stream(node, stream, tls, self.seed_at(to)),
             Output::CloseStream { stream } => self.close_stream(node, stream),
             Output::Channel { pair, channel } => self.set_channel(node, pair, channel),
             other => self.violations.push(format!("no relaying: {other:?}")),
@@ -244,6 +261,14 @@ impl World {
     /// Blocks or unblocks direct datagrams between the nodes. Relayed ones still arrive.
     pub fn block_between(&mut self, is_blocked: bool) {
         self.relaying.is_apart = is_blocked;
+    }
+
+    /// The server's relay ends all allocations and tells nobody, as when its ports run out.
+    pub fn drop_allocations(&mut self) {
+        self.stun = stun_machine(self.secrets.clone(), self.rng.seed(), true);
+        self.stun
+            .handle(self.start + self.now, meetpoint_turn::Input::Wall { unix_ms: self.unix_s() * 1000 });
+        self.relaying.sockets.clear();
     }
 
     /// The number of relayed addresses that are allocated now.

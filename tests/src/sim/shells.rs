@@ -75,6 +75,8 @@ impl World {
                     node.next_probe += 1;
                     self.push(Duration::ZERO, Arrival::ProbeOpened { node: index });
                 }
+                Output::OpenSurvey { .. } => self.nodes[index].open_survey(),
+                Output::CloseSurvey => self.nodes[index].survey = None,
                 Output::CloseProbe => self.nodes[index].probe = None,
                 Output::Path { peer, path } => {
                     let paths = &mut self.nodes[index].paths;
@@ -205,9 +207,11 @@ impl World {
                     let now = self.start + self.now;
                     let until = now + Duration::from_secs(CERTIFICATE_LIFE_S);
                     self.stun.handle(now, meetpoint_turn::Input::Introduced { a, b, until });
+                    self.feed_seeds(|| meetpoint_turn::Input::Introduced { a, b, until });
                 }
                 Out::Event(meetpoint_broker::Event::Left { presence: session, .. }) => {
                     let input = meetpoint_turn::Input::Parted { node: session };
+                    self.feed_seeds(|| meetpoint_turn::Input::Parted { node: session });
                     self.stun.handle(self.start + self.now, input);
                 }
                 // The model has neither passes nor rules.
@@ -219,6 +223,7 @@ impl World {
     }
 
     fn send_to_node(&mut self, conn: ConnId, mut message: ServerMessage) {
+        self.authorize(&mut message);
         if self.conditions.json {
             let text = wire::encode(&message);
             if let Some(connection) = self.conns.get(&conn) {
@@ -317,16 +322,19 @@ impl World {
 }
 
 pub(super) fn stun_machine(secrets: Secrets, seed: [u8; 32], relays: bool) -> StunMachine {
-    let config = meetpoint_turn::Config {
+    StunMachine::new(stun_config(secrets, relays), seed).expect("a good configuration")
+}
+
+pub(super) fn stun_config(secrets: Secrets, relays: bool) -> meetpoint_turn::Config {
+    meetpoint_turn::Config {
         listeners: listeners().to_vec(),
-        streams: if relays { stream_listeners() } else { Vec::new() },
+        streams: if relays { stream_listeners(SERVER[0].into()) } else { Vec::new() },
         realm: meetpoint_proto::stun::REALM.to_owned(),
         secrets,
         // The table of sources is half a megabyte by default, and here two nodes ask.
         limits: meetpoint_turn::Limits { source_slots: 64, ..Default::default() },
-        relay: relays.then(relay_config),
-    };
-    StunMachine::new(config, seed).expect("a good configuration")
+        relay: relays.then(|| relay_config(SERVER[0].into())),
+    }
 }
 
 pub(super) fn cluster(place: ServerLocation) -> ClusterConfig {

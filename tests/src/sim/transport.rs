@@ -52,6 +52,7 @@ impl World {
             Socket::Probe | Socket::Stream(_) | Socket::Carrier(_) => {
                 (node.probe.unwrap_or(0), &mut node.sent[1])
             }
+            Socket::Survey => (node.survey.unwrap_or(0), &mut node.sent[1]),
             Socket::Extra(number) => (node.extras.get(&number).copied().unwrap_or(0), &mut node.sent[2]),
         };
         *count += 1;
@@ -126,11 +127,13 @@ impl World {
             // The rule holds once the node is told of a private network, and before it is told anything.
             ServerLocation::Both(_) => node.effective != Some(EffectiveNetwork::Public),
         };
+        let is_seed = self.seed_at(to).is_some() && to.port() == STUN_PORTS[0];
         let is_fine = match socket {
+            Socket::Survey => (is_seed || primaries.contains(&to)) && node.survey.is_some() && !is_inside,
             Socket::Probe => (is_server || is_own) && node.probe.is_some() && !is_inside,
             Socket::Stream(_) | Socket::Carrier(_) => !is_inside,
             Socket::Main if is_relayed(to) => node.may_send.contains(&to) && !is_inside,
-            Socket::Main if to == nearby => !is_inside,
+            Socket::Main if to == nearby || is_seed => !is_inside,
             Socket::Main if is_server => primaries.contains(&to) && !is_inside,
             Socket::Extra(number) if is_server || !node.extras.contains_key(&number) => false,
             Socket::Main | Socket::Extra(_) => {
@@ -148,6 +151,9 @@ impl World {
         let delay = first_leg + self.jitter() + self.extra_delay(from, to);
         if self.rng.chance(self.conditions.loss_permille) || self.is_apart(from, to) {
             return;
+        }
+        if let Some(seed) = self.seed_at(from).or(self.seed_at(to)) {
+            return self.cross_by_seed(seed, from, to, payload);
         }
         if let Some(listener) = listeners().iter().position(|listener| listener.addr == to) {
             let arrival = Arrival::AtServer { listener: listener as u8, from, payload };
@@ -170,7 +176,7 @@ impl World {
         }
     }
 
-    fn jitter(&mut self) -> Duration {
+    pub(super) fn jitter(&mut self) -> Duration {
         let most = self.conditions.jitter.as_micros() as u64;
         Duration::from_micros(self.rng.below(most + 1))
     }

@@ -21,6 +21,7 @@ use super::middlebox::{Middlebox, MiddleboxKind};
 pub use super::node::{Node, Traffic};
 use super::relays::Relaying;
 use super::rng::SeededRng;
+use super::seeds::Seed;
 use super::shells::{CERTIFICATE_LIFE_S, MAX_TOKENS, cluster, join_token, stun_machine};
 use super::transport::SERVER_ONE_WAY;
 
@@ -71,6 +72,7 @@ pub(super) enum Arrival {
     AtMiddlebox { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
     AtHost { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
     AtServer { listener: u8, from: SocketAddr, payload: Vec<u8> },
+    AtSeed { seed: usize, listener: u8, from: SocketAddr, port: u16, payload: Vec<u8> },
     ControlAccepted { conn: ConnId, source: SocketAddr },
     ControlOpened { node: usize, conn: ConnId },
     ToServer { conn: ConnId, message: ClientMessage },
@@ -124,7 +126,7 @@ pub struct World {
     pub(super) start: Instant,
     pub(super) now: Duration,
     pub(super) rng: SeededRng,
-    pub(super) conditions: Conditions,
+    pub conditions: Conditions,
     pub(super) server_location: ServerLocation,
     /// From the server to the middle of the internet.
     pub server_one_way: Duration,
@@ -138,6 +140,7 @@ pub struct World {
     pub(super) cluster: ClusterConfig,
     pub(super) sites: Vec<Site>,
     pub nodes: Vec<Node>,
+    pub seeds: Vec<Seed>,
     pub(super) conns: BTreeMap<ConnId, Connection>,
     pub(super) next_conn: u64,
     queue: BTreeMap<(Duration, u64), Arrival>,
@@ -193,6 +196,7 @@ impl World {
             rng,
             sites: Vec::new(),
             nodes: Vec::new(),
+            seeds: Vec::new(),
             conns: BTreeMap::new(),
             next_conn: 0,
             queue: BTreeMap::new(),
@@ -265,6 +269,7 @@ impl World {
         self.broker.handle(at, meetpoint_broker::Input::Wall { unix_ms });
         self.tell_relay();
         self.broker.handle(at, meetpoint_broker::Input::Cluster(self.cluster.clone()));
+        self.tell_seeds();
         let conns: Vec<ConnId> = self.conns.keys().copied().collect();
         for conn in conns {
             self.push(Duration::ZERO, Arrival::ClosedAtNode { conn });
@@ -438,6 +443,9 @@ impl World {
             has_data: false,
             main_port,
             probe: None,
+            survey: None,
+            surveys: 0,
+            received: 0,
             extras: BTreeMap::new(),
             next_probe: FIRST_PROBE_PORT + 100 * node as u16,
             conn: None,
@@ -589,7 +597,9 @@ impl World {
 
     pub(super) fn quic_packet(&mut self, index: usize, pair: CandidatePair, payload: &[u8]) {
         let node = &mut self.nodes[index];
-        node.has_data |= payload.starts_with(DATA) && node.hears(pair);
+        let is_data = payload.starts_with(DATA) && node.hears(pair);
+        node.has_data |= is_data;
+        node.received += u64::from(is_data);
     }
 
     pub(super) fn push(&mut self, delay: Duration, arrival: Arrival) {

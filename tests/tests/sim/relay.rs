@@ -1,6 +1,7 @@
 //! Pairs that can't meet directly, in virtual time, with a server that relays. See [`meetpoint_tests::sim`].
 
 mod black_holes;
+mod choice;
 
 use std::net::IpAddr;
 use std::time::Duration;
