@@ -12,6 +12,7 @@ mod paths;
 mod presence;
 mod refused;
 mod removals;
+mod relays;
 mod reports;
 mod stamps;
 
@@ -35,6 +36,7 @@ pub(crate) use paths::PathReport;
 pub(crate) use presence::{
     DialBackRun, Mapping, Observation, Presence, Probation, Proof, RelayAllocation, Request,
 };
+pub(crate) use relays::RelayedPair;
 pub(crate) use reports::Report;
 
 /// A control connection.
