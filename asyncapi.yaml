@@ -89,6 +89,8 @@ channels:
         $ref: '#/components/messages/nodeRename'
       seedStatus:
         $ref: '#/components/messages/seedStatus'
+      seedRelay:
+        $ref: '#/components/messages/seedRelay'
       clusterState:
         $ref: '#/components/messages/clusterState'
       systemPing:
@@ -223,6 +225,7 @@ operations:
     - $ref: '#/channels/events/messages/nodeApproval'
     - $ref: '#/channels/events/messages/nodeRename'
     - $ref: '#/channels/events/messages/seedStatus'
+    - $ref: '#/channels/events/messages/seedRelay'
     - $ref: '#/channels/events/messages/clusterState'
     - $ref: '#/channels/events/messages/systemPing'
     - $ref: '#/channels/events/messages/systemPong'
@@ -405,9 +408,14 @@ components:
         $ref: '#/components/schemas/NodeRename'
     seedStatus:
       name: seed:status
-      summary: A seed was added or deleted, or its status changed.
+      summary: A seed was added or deleted, or its status or settings changed.
       payload:
         $ref: '#/components/schemas/SeedStatus'
+    seedRelay:
+      name: seed:relay
+      summary: The relay of a linked seed has another state. That of a new link is open unless this event follows.
+      payload:
+        $ref: '#/components/schemas/SeedRelay'
     clusterState:
       name: cluster:state
       summary: The effective network of a cluster.
@@ -923,6 +931,25 @@ components:
                 enum: [unverified, up, down, refused, deleted]
               reason:
                 $ref: '#/components/schemas/Reason'
+    SeedRelay:
+      allOf:
+      - $ref: '#/components/schemas/OfCluster'
+      - type: object
+        properties:
+          type:
+            const: seed:relay
+          data:
+            type: object
+            additionalProperties: false
+            required: [name, state]
+            properties:
+              name:
+                type: string
+                minLength: 1
+                maxLength: 63
+              state:
+                description: Only an open relay gets new pairs and clients.
+                enum: [open, full, draining, failing]
     ClusterState:
       allOf:
       - $ref: '#/components/schemas/OfCluster'

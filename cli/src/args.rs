@@ -70,7 +70,7 @@ pub(crate) use relay::{
     QuotasCommand, RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand,
 };
 pub(crate) use scoped_tokens::{ScopedTokensArgs, ScopedTokensCommand};
-pub(crate) use seeds::{InvitedSeed, SeedChangeArgs, SeedCommand, SeedsArgs, SeedsCommand};
+pub(crate) use seeds::{InvitedSeed, PlacementArgs, SeedChangeArgs, SeedCommand, SeedsArgs, SeedsCommand};
 pub(crate) use serve::{AnnounceArgs, AnnounceBy, ServeCommand};
 pub(crate) use servers::{ServersArgs, ServersCommand};
 pub(crate) use upgrade::UpgradeArgs;

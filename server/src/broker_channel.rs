@@ -4,11 +4,12 @@
 
 pub(crate) mod queue;
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use meetpoint_broker::{Broker, ConnId, Input, Site};
+use meetpoint_broker::{Broker, ConnId, HolderOrder, Input, Site};
 use meetpoint_proto::wire::{ClientMessage, DecodeError, PresenceRecord, ServerMessage};
 use meetpoint_proto::{ClusterName, NodeId};
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -54,6 +55,7 @@ pub(crate) enum Outgoing {
 pub(crate) enum Linked {
     Send(Outgoing),
     Record(Box<PresenceRecord>),
+    Order(Box<HolderOrder>),
     Close,
 }
 
@@ -72,7 +74,7 @@ impl Outbox {
         use mpsc::error::TrySendError::Full;
         match (self, output) {
             (Self::Own(queue), Linked::Send(message)) => !matches!(queue.try_send(message), Err(Full(_))),
-            (Self::Own(_), Linked::Record(_) | Linked::Close) => true,
+            (Self::Own(_), Linked::Record(_) | Linked::Order(_) | Linked::Close) => true,
             (Self::Link(queue, id), output) => !matches!(queue.try_send((*id, output)), Err(Full(_))),
         }
     }
@@ -82,12 +84,35 @@ pub(crate) type Query = Box<dyn FnOnce(&Broker) + Send>;
 
 /// A request to the broker task.
 pub(crate) enum Request {
-    Open { conn: ConnId, source: SocketAddr, via: Option<Via>, outbox: Outbox, too_slow: CancellationToken },
-    Message { conn: ConnId, message: ClientMessage },
-    Malformed { conn: ConnId, error: DecodeError },
-    Closed { conn: ConnId },
-    SecretDiffers { source: SocketAddr },
-    BadToken { cluster: ClusterName, node: NodeId, source: IpAddr, fault: TokenFault },
+    /// Asks for [`BrokerHandle::connections_by_server`].
+    CountConnections(oneshot::Sender<BTreeMap<Option<u64>, usize>>),
+    Open {
+        conn: ConnId,
+        source: SocketAddr,
+        via: Option<Via>,
+        outbox: Outbox,
+        too_slow: CancellationToken,
+    },
+    Message {
+        conn: ConnId,
+        message: ClientMessage,
+    },
+    Malformed {
+        conn: ConnId,
+        error: DecodeError,
+    },
+    Closed {
+        conn: ConnId,
+    },
+    SecretDiffers {
+        source: SocketAddr,
+    },
+    BadToken {
+        cluster: ClusterName,
+        node: NodeId,
+        source: IpAddr,
+        fault: TokenFault,
+    },
     Tell(Vec<Input>),
     Limits(Box<AccessLimits>),
     Query(Query),
@@ -196,6 +221,13 @@ impl BrokerHandle {
         // The caller may be gone.
         let query = Box::new(move |broker: &Broker| drop(reply.send(question(broker))));
         self.send(Request::Query(query)).await?;
+        answer.await.map_err(|_| Gone)
+    }
+
+    /// The number of control connections that each server holds. `None` is this server.
+    pub(crate) async fn connections_by_server(&self) -> Result<BTreeMap<Option<u64>, usize>, Gone> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Request::CountConnections(reply)).await?;
         answer.await.map_err(|_| Gone)
     }
 

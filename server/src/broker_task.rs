@@ -224,6 +224,13 @@ impl BrokerTask {
             }
             Request::Tell(inputs) => return inputs.into_iter().for_each(|input| self.tell(input)),
             Request::Limits(limits) => return self.limiters.set(&limits),
+            Request::CountConnections(reply) => {
+                let mut counts = BTreeMap::new();
+                for outbound in self.connections.values() {
+                    *counts.entry(outbound.server).or_insert(0_usize) += 1;
+                }
+                return drop(reply.send(counts));
+            }
             Request::Query(query) => return query(&self.broker),
         };
         self.broker.handle(Instant::now(), input);

@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use member::Relay;
 pub(crate) use member::{Fault, Member, REPORT_INTERVAL};
 pub(crate) use messages::Request;
-pub(crate) use responder::{GuestResponder, Responder};
+pub(crate) use responder::Responder;
 pub(crate) use seed_users::SeedUsers;
 pub(crate) use sessions::{Listed, Missing};
 

@@ -31,6 +31,7 @@
 //! * [`programs`] are the files that new machines install;
 //! * [`invitation`] has the lines that invite a machine, for REST and for the command;
 //! * `events` has the last events, and their readers;
+//! * `history` has the key figures of the last day;
 //! * `limits` has the limits of rates and connections;
 //! * `addons` has a folder for each add-on, and the points at which the core calls them;
 //! * `replication` runs this server as one of several, on the consensus of `meetpoint-raft`;
@@ -65,6 +66,8 @@ mod data_dir;
 mod drain;
 mod embedded;
 mod events;
+mod fleet;
+mod history;
 mod http;
 mod identity;
 pub mod invitation;
@@ -129,7 +132,7 @@ pub use store::{OpenError, newest_schema};
 pub use unverified_tls::unverified_connector;
 pub use util::date;
 pub use util::text_file::{read_secret, read_text};
-pub use warning::{CertificateWarning, Trouble, Warning};
+pub use warning::{CapacityWarning, CertificateWarning, Trouble, Warning};
 
 /// The REST contract, as it is committed in `openapi.yaml`.
 #[must_use]

@@ -291,6 +291,11 @@ problems! {
         ],
         hint: "compare the cluster secrets of node and server; if they are the same, something between them ends TLS",
     }
+    RelayUnreachable = SERVICE_UNAVAILABLE, "relay_unreachable" {
+        meaning: "The server or seed that has the allocation does not answer.",
+        causes: ["It is down, or its link is lost.", "It is of an earlier release."],
+        hint: "GET /v1/sites shows its state and version; try again when it is back",
+    }
     UnknownRelaySession = NOT_FOUND, "unknown_relay_session" {
         meaning: "The relay has no allocation of that id.",
         causes: ["It has ended: its client deleted it or did not refresh it.", "The server has been restarted."],
@@ -427,6 +432,11 @@ problems! {
         meaning: "The operator has approved this seed, so only the operator can change its address.",
         causes: ["The server has a new address and registers itself again."],
         hint: "have the operator PUT the seed with its new address",
+    }
+    NotDrainable = CONFLICT, "not_drainable" {
+        meaning: "Only a seed on another public machine can be drained.",
+        causes: ["The seed is an address of this service's own servers.", "The seed is private."],
+        hint: "to drain a server, stop it by one SIGTERM",
     }
     StaleRegistration = CONFLICT, "stale_registration" {
         meaning: "This seed has sent a newer registration.",

@@ -143,7 +143,7 @@ impl Server {
         let listening = sockets.addons.listen(&context).await?;
         let (turn, TurnEnds { handle: machines, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
-        let access = Access::new(&config.access_limits);
+        let access = Access::new(&config.access_limits, store.is_replicated());
         let linker = links::linker(&service, &handle, &keys, &listen_addrs, &access, &raft_group);
         let (links, stun) = links::connect(&config, linker, &keys, &listen_addrs, &machines, channels);
         let broker = broker(&config, &service, requests, stun, relay, &tasks)?;

@@ -35,11 +35,12 @@ const CRATES: [(&str, &[&str]); 10] = [
             "broker_channel listen programs secrets",
             "addresses identity",
             "relay",
+            "fleet",
             "seed_link",
             "service",
             "api_tokens restore seeds",
             "broker_task config_reload",
-            "drain",
+            "drain history",
             "http",
             "server",
             "addons",
@@ -136,12 +137,13 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "sdk/broker/src",
         &[
+            "keepalive",
             "api limits source",
             "hints state",
             "candidates",
             "directory introduce judge passes",
-            "absence access announcements clusters connection contention discovery guest handshake leases listings membership observations pairs paths \
-             pacing permits refused relay_choice relayed reports requests resumption returns rooms round_trips sites tickets views wall witnesses",
+            "absence access announcements clusters connection contention discovery dormancy guest handshake leases listings liveness membership observations pairs paths \
+             pacing permits refused relay_choice relayed removals reports requests resumption returns rooms round_trips sites tickets views wall witnesses",
             "introducer",
         ],
     ),

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod at_rest;
+mod crowd;
 mod dependencies;
 mod faults;
 mod nearest_relay;

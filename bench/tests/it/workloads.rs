@@ -85,6 +85,10 @@ fn joins_are_measured() {
     let data = tempfile::tempdir().unwrap();
     let args = JoinsArgs {
         followers: 0,
+        spare_leader: false,
+        processes: 1,
+        load_process: false,
+        settle: 0,
         import: false,
         passes: false,
         nodes: 20,

@@ -47,6 +47,10 @@ impl Keepalive {
         self.beat = Some(now + self.beat_interval());
     }
 
+    pub(crate) fn last_beat(&self) -> Option<Instant> {
+        self.beat?.checked_sub(self.beat_interval())
+    }
+
     /// The last beat up to `due`, or else the next one. `None` unless the node is idle.
     pub(crate) fn beat_for(&self, due: Instant) -> Option<Instant> {
         let next = self.beat?;

@@ -120,7 +120,8 @@ impl Service {
             }
             Output::SendFrame { .. } => self.frames += 1,
             Output::Holder { conn, order: HolderOrder::Report } => {
-                self.answers.push_back(Input::Holder { conn, report: HolderReport::RoundTrip(Duration::ZERO) });
+                self.answers
+                    .push_back(Input::Holder { conn, report: HolderReport::RoundTrip(Duration::ZERO) });
             }
             Output::Holder { conn, order } => {
                 let node = &mut self.nodes[conn.0 as usize];

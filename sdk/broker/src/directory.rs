@@ -13,7 +13,7 @@ use meetpoint_proto::wire::{PEERS_PER_MESSAGE, PeerInfo, ServerMessage, encode};
 
 use crate::Broker;
 use crate::api::{ConnId, Output};
-use crate::state::Presence;
+use crate::state::{Phase, Presence};
 
 /// Peers in one page of the directory, about 1.5 KiB. A connection's buffers grow to its largest message and do not shrink,
 /// and there may be ten thousand connections.
@@ -65,7 +65,8 @@ impl Broker {
         let Some(cluster) = self.clusters.get_mut(cluster) else { return };
         cluster.directory = None;
         let frame: Arc<str> = encode(message).into();
-        let others = cluster.subscribers.iter().filter(|other| **other != except);
+        let is_awake = |conn: &ConnId| matches!(self.conns.get(conn).map(|state| &state.phase), Some(Phase::Member(member)) if !member.is_dormant);
+        let others = cluster.subscribers.iter().filter(|other| **other != except && is_awake(other));
         let sends = others.map(|other| Output::SendFrame { conn: *other, frame: Arc::clone(&frame) });
         self.outputs.extend(sends);
     }

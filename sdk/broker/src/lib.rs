@@ -81,8 +81,8 @@ pub use api::{
     AdmissionProof, AdmitRequest, AnnouncedNode, Author, Census, ClusterConfig, ConnId, Event, Forecast,
     HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker,
     LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView,
-    RefusedView, RelayAccess, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
-RelayRoundTrip, seed_relay_id, server_relay_id,
+    RefusedView, RelayAccess, RelayRoundTrip, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide,
+    TokenProof, seed_relay_id, server_relay_id,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};

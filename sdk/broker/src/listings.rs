@@ -89,7 +89,8 @@ impl Broker {
         let candidates = cluster.announced.iter().chain(cluster.siblings(viewer).into_iter().flatten());
         let is_listed = |peer: &ConnId| self.presence(*peer).is_some_and(|peer| cluster.lists(viewer, peer));
         let listed: BTreeSet<ConnId> = candidates.copied().filter(is_listed).collect();
-        let is_news = |peer: &&ConnId| !viewer.access.listed.contains(*peer) || cluster.is_news(viewer, **peer);
+        let is_news =
+            |peer: &&ConnId| !viewer.access.listed.contains(*peer) || cluster.is_news(viewer, **peer);
         let added = listed.iter().filter(is_news).filter_map(|peer| self.presence(*peer));
         let added: Vec<PeerInfo> = added.map(Presence::peer_info).collect();
         for peer in &viewer.access.listed - &listed {

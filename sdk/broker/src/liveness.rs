@@ -7,15 +7,13 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::Code;
-use meetpoint_proto::wire::{Refusal, ServerMessage};
+use meetpoint_proto::wire::{Refusal, SENDS_PINGS, ServerMessage};
 
 use crate::api::{ConnId, HolderOrder, HolderReport, Output};
 use crate::keepalive::{KeepaliveAction, KeepaliveTiming};
 use crate::state::{Presence, Timer};
 use crate::{Broker, Limits, millis};
 
-/// The revision from which a node pings by itself.
-const SENDS_PINGS: u16 = 5;
 /// The time by which the ping of such a node may be late.
 const PING_MARGIN: Duration = Duration::from_secs(5);
 /// A dormant node pings every 90 s.

@@ -11,8 +11,8 @@ mod names;
 mod paths;
 mod presence;
 mod refused;
-mod removals;
 mod relays;
+mod removals;
 mod reports;
 mod stamps;
 

@@ -9,6 +9,12 @@ use crate::api::{ConnId, PresenceView};
 use crate::{Broker, Limits};
 
 impl Broker {
+    /// The number of members of all clusters.
+    #[must_use]
+    pub fn member_count(&self) -> usize {
+        self.presences.len()
+    }
+
     /// The class of each member of all clusters, and whether it can only be relayed.
     pub fn classes(&self) -> impl Iterator<Item = (Option<NetworkClass>, bool)> + '_ {
         let counts = &self.class_counts.0;

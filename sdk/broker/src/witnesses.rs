@@ -57,10 +57,13 @@ impl Broker {
             return Vec::new();
         }
         let DialBackRun { nonce, to } = run;
-        let [high, low, ..] = *nonce.as_bytes();
-        let count = cluster.witnesses.len();
-        let first = usize::from(u16::from_be_bytes([high, low])) % count.max(1);
-        let candidates = cluster.witnesses.iter().cycle().skip(first).take(count.min(MAX_WITNESS_CANDIDATES));
+        let witnesses = &cluster.witnesses;
+        let (Some(oldest), Some(newest)) = (witnesses.first(), witnesses.last()) else { return Vec::new() };
+        let [a, b, c, d, ..] = *nonce.as_bytes();
+        let first =
+            ConnId(oldest.0 + u64::from(u32::from_be_bytes([a, b, c, d])) % (newest.0 - oldest.0 + 1));
+        let candidates =
+            witnesses.range(first..).chain(witnesses.range(..first)).take(MAX_WITNESS_CANDIDATES);
         let fits = |witness: &&ConnId| {
             let observed = self.presence(**witness).into_iter().flat_map(|presence| presence.mappings());
             let mut addrs = observed.chain(self.conns.get(witness).map(|state| state.source));

@@ -69,11 +69,15 @@ pub const TAKES_PERMITS: u16 = 4;
 pub const TAKES_WITNESSES: u16 = 3;
 /// The first revision whose nodes stay connected when another server becomes the leader.
 pub const TAKES_RESUMPTION: u16 = 2;
+/// The revision from which a node says at the start of a presence that it has peers, by [`ClientMessage::WatchPermits`].
+pub const TAKES_PEER_NOTICE: u16 = 5;
 /// The first revision whose servers ignore messages of types that they do not know. Types that the first release does not have
 /// are sent to no older server, which would close the connection.
 pub const IGNORES_NEW_TYPES: u16 = 1;
 /// The first revision whose servers take [`ClientMessage::Dormant`].
 pub const TAKES_DORMANCY: u16 = 5;
+/// The first revision whose nodes ping by themselves.
+pub const SENDS_PINGS: u16 = 5;
 /// The path of the WebSocket.
 pub const CONTROL_PATH: &str = "/v1/control";
 /// The subprotocol of a WebSocket at [`CONTROL_PATH`] that carries TURN instead of the control channel.

@@ -574,7 +574,7 @@ impl Builder {
             expect: self.expect,
             ephemeral: self.pass.is_some() || (self.key_file.is_none() && self.key.is_none()),
             renamable: self.renamable,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: format!("{}+os.{}", env!("CARGO_PKG_VERSION"), std::env::consts::OS),
             backoff: self.backoff,
         };
         let seed = random_seed().map_err(|e| io(&e))?;

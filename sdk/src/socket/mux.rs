@@ -284,7 +284,7 @@ impl Mux {
                 }
                 Ok(())
             }
-            Base::Probe | Base::Extra(_) | Base::Carrier(_) => Ok(()),
+            Base::Probe | Base::Survey | Base::Extra(_) | Base::Carrier(_) => Ok(()),
         }
     }
 

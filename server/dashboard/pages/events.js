@@ -21,6 +21,7 @@ function describe(store, { type, data, cluster }) {
       return [nodeLink(store, a), ' and ', nodeLink(store, b), ': ', pairLink(a, b, path(data.path)), typeof data.rtt_ms === 'number' && `, ${ms(data.rtt_ms)}`];
     }
     case 'path:end': return [nodeLink(store, data.nodes[0]), ' and ', nodeLink(store, data.nodes[1]), ' closed their connection'];
+    case 'seed:relay': return ['seed ', h('b', {}, data.name), ` is ${data.state}`];
     case 'seed:status': return ['seed ', h('b', {}, data.name), ` is ${data.status}`, data.reason && [': ', h('code', {}, data.reason)]];
     case 'cluster:state': return ['cluster ', h('b', {}, cluster), ` is now effectively ${data.effective}`];
     case 'system:gap': return [state('warn', 'some events were missed, and the state was reloaded')];

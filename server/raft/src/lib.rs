@@ -66,7 +66,7 @@ mod types;
 
 use std::time::Duration;
 
-pub use accept::{MAX_CONNECTIONS, accept_each};
+pub use accept::{accept_each, accept_up_to};
 pub use channel::{Channel, Transport};
 pub use consensus::{Consensus, Ended, Settings, StartError};
 pub use group::StoreSettings;

@@ -55,6 +55,7 @@ impl Consensus {
             let has = now.replication.as_ref().filter(|_| followers.answers(*id));
             let has = has.and_then(|all| all.get(id)?.map(|log_id| log_id.index));
             ServerState {
+                id: *id,
                 name: address.name.clone(),
                 raft: address.raft.clone(),
                 role: match (leads && *id == now.id, voters.contains(id)) {

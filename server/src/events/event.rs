@@ -96,6 +96,13 @@ pub(crate) enum Event {
         /// A reason code.
         reason: Option<&'static str>,
     },
+    /// The relay of a linked seed has another state.
+    SeedRelay {
+        #[serde(serialize_with = "as_text")]
+        name: SeedName,
+        /// A stable keyword.
+        state: &'static str,
+    },
     /// A cluster's type and effective network.
     ClusterState {
         kind: ClusterNetwork,
@@ -187,6 +194,7 @@ kinds! {
     PathChange = "path:change";
     PathEnd = "path:end";
     SeedStatus = "seed:status";
+    SeedRelay = "seed:relay";
     ClusterState = "cluster:state";
     Ping = "system:ping";
     Pong = "system:pong";

@@ -112,7 +112,7 @@ async fn restrictions_travel_as_changes_in_parts_and_without_names() {
     for (users, changes) in [(0..5_000, 5_000), (1..5_001, 2)] {
         let revoked_unix_ms = users.map(|user| (format!("user@{user}"), 1)).collect();
         keys.send_modify(|keys| {
-            keys.restrictions = Arc::new(Restrictions { revoked_unix_ms, ..Restrictions::default() })
+            keys.restrictions = Arc::new(Restrictions { revoked_unix_ms, ..Restrictions::default() });
         });
         sleep(HEARTBEAT).await;
         assert_eq!(sent.swap(0, Ordering::Relaxed), changes);

@@ -8,9 +8,9 @@ pub(crate) mod arrival;
 mod attributes;
 mod audit;
 mod backup;
+mod buffer;
 mod clusters;
 pub(crate) mod control;
-mod cork;
 mod dashboard;
 mod docs;
 pub(crate) mod events;
@@ -21,6 +21,7 @@ pub(crate) mod frames;
 mod gzip;
 pub(crate) mod handoff;
 mod health;
+pub(crate) mod history;
 mod install;
 mod invitations;
 mod issuers;
@@ -119,6 +120,7 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(health::readyz))
         .routes(routes!(metrics::metrics))
         .routes(routes!(status::status))
+        .routes(routes!(history::get))
         .routes(routes!(clusters::list, clusters::add))
         .routes(routes!(seed_proof::prove))
         .routes(routes!(clusters::get, clusters::change, clusters::remove))
@@ -266,7 +268,7 @@ fn router(app: App) -> Router {
     bulk.fold(routes, Router::merge)
         .merge(bounded(slow, MAX_SLOW_REQUESTS, SLOW_REQUEST_TIMEOUT, MAX_BODY_BYTES))
         .merge(bounded(install::routes(), MAX_REQUESTS, SLOW_REQUEST_TIMEOUT, MAX_BODY_BYTES))
-        .merge(bounded(polls, serve::MAX_CONNECTIONS, POLL_TIMEOUT, polling::MAX_BODY_BYTES))
+        .merge(bounded(polls, app.access.max_connections, POLL_TIMEOUT, polling::MAX_BODY_BYTES))
         .layer(caller)
         .layer(outer)
         .with_state(app)

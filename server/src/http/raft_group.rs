@@ -37,6 +37,9 @@ pub(crate) struct RaftGroup {
 pub(crate) trait Servers: Send + Sync {
     fn list(&self) -> Vec<ServerState>;
 
+    /// This server's id.
+    fn own(&self) -> u64;
+
     /// The ids of the other servers.
     fn others(&self) -> Vec<u64>;
 
@@ -44,7 +47,7 @@ pub(crate) trait Servers: Send + Sync {
     fn confirm(&self) -> BoxFuture<'_, bool>;
 
     /// Asks another server about its own process, at this path.
-    fn ask_process(&self, server: u64, path: &'static str) -> BoxFuture<'_, io::Result<ProcessResponse>>;
+    fn ask_process<'a>(&'a self, server: u64, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>>;
 
     /// Asks a server to shut down, so that its supervisor starts it again.
     fn restart<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>>;

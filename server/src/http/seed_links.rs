@@ -10,7 +10,6 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use futures_util::FutureExt as _;
-use meetpoint_turn::Secret;
 use tokio_util::either::Either;
 use tracing::{debug, info, warn};
 
@@ -20,7 +19,7 @@ use super::extract::Path;
 use super::handoff::Handoff;
 use super::problem::Problem;
 use crate::seed_link::LinkError;
-use crate::seed_link::homes::{Homes, credential_secret};
+use crate::seed_link::homes::{Homes, guest_secret};
 use crate::seed_link::transport::{Transport, path_at_home, path_at_seed, switching_protocols, upgraded};
 use crate::seeds::linker::{AcceptClient, Linker};
 use crate::service::{Foreign, ServiceError};
@@ -94,8 +93,7 @@ async fn serve_home(app: App, cluster: Arc<Foreign>, transport: Transport) -> Re
     let cache = app.service.cache();
     let greeted = homes.greet(transport, cluster.home, |_| None).await?;
     let is_removed = |(): &()| cache.foreign().get(&cluster.name).is_none_or(|now| now.home != cluster.home);
-    let secret = Secret::new(credential_secret(&homes.key, &cluster.home).as_bytes())
-        .map_err(std::io::Error::other)?;
+    let secret = guest_secret(&homes.key, &cluster.home).map_err(std::io::Error::other)?;
     if is_removed(&()) || !cache.accept_link_secret(cluster.home, secret) {
         warn!(cluster = %cluster.name, "a home server gets no link: its cluster was removed, or too many others have one");
         return Ok(());

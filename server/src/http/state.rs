@@ -14,7 +14,7 @@ use super::problem::{Problem, ProblemCode};
 use super::raft_group::RaftGroup;
 use super::seed_links::Links;
 use super::status::StunPorts;
-use super::{events, health, limit, plain, retry_after, serve};
+use super::{events, health, limit, plain, retry_after};
 use crate::addons::Addons;
 use crate::addresses::AddressWatch;
 use crate::api_tokens::ApiTokens;
@@ -22,6 +22,7 @@ use crate::broker_channel::BrokerHandle;
 use crate::config::AccessLimits;
 use crate::config_reload::ConfigReloader;
 use crate::drain::Drain;
+use crate::history::History;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::programs::Programs;
@@ -33,6 +34,8 @@ use crate::warning::Warning;
 /// Concurrent control connections whose node has not authenticated yet. A handshake takes a few round trips, so thousands pass
 /// per second; each holds about 20 KB until the handshake's timeout at most.
 const MAX_JOINING_CONNECTIONS: usize = 1024;
+/// The same with several servers. After a failover the broker needs the hellos of a crowd, to take the awaited nodes first.
+const MAX_JOINING_AT_LEADER: usize = 4096;
 /// Concurrent downloads of programs, in all and from one source. Each holds a file and a buffer.
 const MAX_DOWNLOADS: usize = 64;
 const MAX_DOWNLOADS_PER_SOURCE: usize = 8;
@@ -79,6 +82,8 @@ pub(crate) struct Stun {
 
 /// Access control: limits on connections and requests, and trusted proxies.
 pub(crate) struct Access {
+    pub(super) max_nodes: usize,
+    pub(super) max_connections: usize,
     /// Limits the HTTP connections of all listeners.
     pub(super) connections: Arc<ConnectionLimiter>,
     /// Limits the control connections whose nodes have not joined yet.
@@ -95,9 +100,10 @@ pub(crate) struct Access {
     pub(crate) proxies: Arc<TrustedProxies>,
 }
 
-/// The sources of `/metrics`, `/readyz` and the warnings in `/v1/status`.
+/// The sources of `/metrics`, `/readyz`, `/v1/history` and the warnings in `/v1/status`.
 pub(crate) struct Diagnostics {
     pub(super) metrics: Metrics,
+    pub(super) history: History,
     pub(super) start_warnings: Vec<Warning>,
     pub(super) readiness: health::Readiness,
     pub(super) plain: Arc<plain::PlainHttp>,
@@ -151,10 +157,13 @@ impl Stun {
 }
 
 impl Access {
-    pub(crate) fn new(limits: &AccessLimits) -> Self {
+    pub(crate) fn new(limits: &AccessLimits, is_replicated: bool) -> Self {
+        let max_joining = if is_replicated { MAX_JOINING_AT_LEADER } else { MAX_JOINING_CONNECTIONS };
         Self {
-            connections: ConnectionLimiter::new(serve::MAX_CONNECTIONS, limits.connections_per_source),
-            joining_connections: ConnectionLimiter::new(MAX_JOINING_CONNECTIONS, limits.joins_per_source),
+            max_nodes: limits.max_nodes,
+            max_connections: limits.max_connections,
+            connections: ConnectionLimiter::new(limits.max_connections, limits.connections_per_source),
+            joining_connections: ConnectionLimiter::new(max_joining, limits.joins_per_source),
             polling: PollingChannels::default(),
             downloads: ConnectionLimiter::new(MAX_DOWNLOADS, MAX_DOWNLOADS_PER_SOURCE),
             retry_after: retry_after::RetryScheduler::default(),
@@ -168,6 +177,12 @@ impl Access {
 
 impl Diagnostics {
     pub(crate) fn new(metrics: Metrics, start_warnings: Vec<Warning>) -> Self {
-        Self { metrics, start_warnings, readiness: health::Readiness::default(), plain: Arc::default() }
+        Self {
+            metrics,
+            start_warnings,
+            history: History::default(),
+            readiness: health::Readiness::default(),
+            plain: Arc::default(),
+        }
     }
 }

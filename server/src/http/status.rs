@@ -97,8 +97,7 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
     }
     let effective = app.service.cache().effective_here();
     let mut warnings = warnings(&app, effective);
-    let (udp_proxy, nodes) =
-        app.broker.query(|broker| (broker.udp_proxy(), broker.member_count())).await?;
+    let (udp_proxy, nodes) = app.broker.query(|broker| (broker.udp_proxy(), broker.member_count())).await?;
     let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
     warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
     warnings.extend(udp_proxy.map(|ip| StatusWarning::from(&Warning::UdpProxy(ip))));

@@ -153,6 +153,11 @@ const fn ended([nat, peer_nat]: [&'static str; 2], outcome: &'static str) -> Lab
 }
 
 impl Meetings {
+    /// The number of successful joins.
+    pub(crate) fn joins(&self) -> u64 {
+        self.joins.get_or_create(&JOINED).get()
+    }
+
     pub(crate) fn joined(&self) {
         self.joins.get_or_create(&JOINED).inc();
     }

@@ -72,6 +72,15 @@ pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     registry.register("relay_allocations", "Current allocations", allocations);
 }
 
+/// Registers the totals that the linked seeds have reported.
+pub(super) fn register_seeds(registry: &mut Registry, allocations: u64, bytes: u64) {
+    let help = "Payload bytes that linked seeds have relayed, in both directions";
+    counters(registry, "seed_relay_bytes", help, [([], bytes)]);
+    let current = Gauge::<i64>::default();
+    current.set(i64::try_from(allocations).unwrap_or(i64::MAX));
+    registry.register("seed_relay_allocations", "Current allocations at linked seeds", current);
+}
+
 fn successes(all: &Counters) -> [(Labels<1>, u64); 5] {
     let relay = &all.relay;
     [

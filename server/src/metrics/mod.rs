@@ -33,6 +33,7 @@ const PREFIX: &str = "meetpoint";
 /// The server's counters and histograms, and their export.
 pub(crate) struct Metrics {
     instruments: Registry,
+    pub(crate) meetings: Meetings,
     requests: Requests,
     data: PathBuf,
 }
@@ -41,6 +42,8 @@ pub(crate) struct Metrics {
 pub(crate) struct Snapshot {
     pub(crate) machines: Vec<ShardState>,
     pub(crate) members: Members,
+    pub(crate) seed_allocations: u64,
+    pub(crate) seed_bytes: u64,
     pub(crate) is_draining: bool,
     /// Whether this server can change the registry. Of several servers only the leader can.
     pub(crate) is_leading: bool,
@@ -92,7 +95,7 @@ impl Metrics {
         let requests = Requests::default();
         requests.register(&mut registry);
         LazyLock::force(&process::STARTED);
-        Self { instruments: registry, requests, data }
+        Self { instruments: registry, meetings: meetings.clone(), requests, data }
     }
 
     /// The counters of HTTP requests.
@@ -112,6 +115,7 @@ impl Metrics {
     pub(crate) fn text(&self, format: Format, snapshot: &Snapshot) -> Result<String, std::fmt::Error> {
         let mut state = registry();
         snapshot.members.register(&mut state);
+        machines::register_seeds(&mut state, snapshot.seed_allocations, snapshot.seed_bytes);
         let draining = Gauge::<i64>::default();
         draining.set(i64::from(snapshot.is_draining));
         state.register("draining", "1 while the server drains before it stops", draining);

@@ -43,6 +43,8 @@ fn text(format: Format, metrics: &Metrics) -> String {
         of_addons,
         machines,
         members: Members::default(),
+        seed_allocations: 0,
+        seed_bytes: 0,
         is_draining: false,
         is_leading: true,
         certificate_ends_s: Some(2),

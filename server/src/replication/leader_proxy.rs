@@ -13,9 +13,7 @@ use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_ingress::Ingress;
 use meetpoint_logs::Logs;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_raft::{
-    Address, Channel, Consensus, MAX_CONNECTIONS, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each,
-};
+use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, SiteAddresses, Tasks, accept_up_to};
 use meetpoint_relay::{ConnectionLimiter, RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE};
 use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};
@@ -49,6 +47,7 @@ const START_BYTES: usize = 512;
 
 /// The parts that take a client's connection until its first request is known.
 pub(super) struct Front {
+    max_connections: usize,
     proxies: Arc<TrustedProxies>,
     opening: Arc<ConnectionLimiter>,
     tls: TlsTerminator,
@@ -67,7 +66,8 @@ impl Front {
     ) -> Self {
         let proxies = Arc::new(TrustedProxies::new(limits.trusted_proxies.clone()));
         Self {
-            opening: ConnectionLimiter::new(MAX_CONNECTIONS, limits.connections_per_source),
+            max_connections: limits.max_connections,
+            opening: ConnectionLimiter::new(limits.max_connections, limits.connections_per_source),
             tls: TlsTerminator::new(tls),
             control: ControlUpgrade::new(held, tasks, relay, Arc::clone(&proxies), limits.head_timeout),
             proxies,
@@ -135,7 +135,7 @@ impl LeaderProxy {
     /// Runs until it is dropped. Clients that still wait for a leader then go to whichever server leads next, maybe this one. Forwarded
     /// connections end with the connection to the leader.
     pub(super) async fn run(self, listener: TcpListener) {
-        accept_each(listener, &self.tasks, |stream, client| {
+        accept_up_to(self.front.max_connections, listener, &self.tasks, |stream, client| {
             let proxy = self.clone();
             async move {
                 if let Err(error) = proxy.pass_on(stream, client).await {
@@ -180,7 +180,7 @@ impl LeaderProxy {
         mut header: ClientHeader,
         link: LeaderLink,
     ) -> io::Result<()> {
-        let Front { proxies, opening, tls, control, logs } = &*self.front;
+        let Front { proxies, opening, tls, control, logs, .. } = &*self.front;
         // A proxy carries the connections of many clients, so only the total limit applies to it.
         let source = Some(header.addr.ip()).filter(|ip| !proxies.has(*ip));
         let permit = opening.acquire(source).map_err(|_| io::Error::other("too many connections"))?;
@@ -301,6 +301,8 @@ pub(super) fn site_of(SiteAddresses { stun, ips, tcp, tls }: SiteAddresses) -> S
 /// The multiplexer's settings between servers. Both sides have proven the secret of all servers, so the buffers need no limit.
 pub(super) fn mux_config() -> yamux::Config {
     let mut config = yamux::Config::default();
-    config.set_max_connection_receive_window(None).set_max_num_streams(MAX_CONNECTIONS);
+    // The listeners of both servers limit the clients. yamux multiplies this number by the credit of a stream.
+    let max_streams = usize::MAX / 2 / yamux::DEFAULT_CREDIT as usize;
+    config.set_max_connection_receive_window(None).set_max_num_streams(max_streams);
     config
 }

@@ -130,6 +130,7 @@ impl RaftServer {
         };
         let relay = Relay::start(&config, &identity, &tasks, addresses)?;
         let (tls, held) = (relay.identity().server_config(&PROTOCOLS)?, HeldConnections::default());
+        relay.stun_router.filter_by(&held);
         let troubles = disk::watch(config.data.clone(), tasks.stop())?;
         let process = process_of(&config, &relay.running, consensus.clone(), tls.clone().into(), &troubles);
         let turn = relay.running.handle.clone();

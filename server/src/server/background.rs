@@ -76,6 +76,8 @@ impl Background {
     /// Starts all tasks. They run until `stop`.
     pub(super) fn spawn(self, supervisor: &mut Supervisor, stop: &CancellationToken) {
         supervisor.spawn("watch over the addresses", self.address_notifier.run(stop.clone()));
+        let history = crate::http::history::sampler::run(self.upkeep.app.clone());
+        supervisor.spawn("history", stop.clone().run_until_cancelled_owned(history).map(drop));
         supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
         supervisor.spawn("watch over the certificate", self.certificate_reloader.run(stop.clone()));
         supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));

@@ -143,6 +143,8 @@ actions! {
     ClusterRemove = "cluster.remove";
     SeedPut = "seed.put";
     SeedApprove = "seed.approve";
+    SeedDrain = "seed.drain";
+    SeedUndrain = "seed.undrain";
     SeedDelete = "seed.delete";
     SeedRegister = "seed.register";
     TokenCreate = "join_token.create";

@@ -28,7 +28,7 @@ use crate::secrets;
 use crate::store::clusters::{ClusterId, ClusterLimits, ClusterRow};
 use crate::store::foreign::ForeignRow;
 use crate::store::relay::SecretRow;
-use crate::store::seeds::SeedRow;
+use crate::store::seeds::{Placement, SeedRow};
 use crate::store::{Commit, NodeChange, Rows};
 
 /// The status in the event for a deleted seed.
@@ -319,6 +319,6 @@ impl Publisher {
 }
 
 /// The fields of a seed whose change is published. The time of its last verification is not among them.
-fn published_fields(row: &SeedRow) -> (&SeedAddr, bool, bool, SeedStatus, Option<Code>) {
-    (&row.addr, row.is_public, row.approved, row.status, row.reason)
+fn published_fields(row: &SeedRow) -> (&SeedAddr, bool, bool, SeedStatus, Option<Code>, &Placement, bool) {
+    (&row.addr, row.is_public, row.approved, row.status, row.reason, &row.placement, row.is_draining)
 }

@@ -34,6 +34,18 @@ impl Service {
         Ok(self.store.timed(nodes::page(self.store.reads(), cluster, after, limit)).await?)
     }
 
+    /// A page of the nodes that match a text.
+    pub(crate) async fn search_nodes(
+        &self,
+        cluster: &str,
+        text: &str,
+        after: Option<NodeId>,
+        limit: u32,
+    ) -> Result<Page<NodeRow>, ServiceError> {
+        let cluster = self.cluster(cluster)?.id;
+        Ok(self.store.timed(nodes::search(self.store.reads(), cluster, text, after, limit)).await?)
+    }
+
     /// One node.
     pub(crate) async fn node(&self, cluster: &str, id: &NodeId) -> Result<NodeRow, ServiceError> {
         let cluster = self.cluster(cluster)?.id;

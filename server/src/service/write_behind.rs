@@ -25,7 +25,7 @@ use crate::store::nodes::{self, Note};
 use crate::store::{Store, StoreError};
 
 /// Nodes with a note that is not written yet: more than can be connected at once.
-const MAX_NOTES: usize = 65_536;
+const MAX_NOTES: usize = 1 << 20;
 /// Notes in one statement: some 64 KiB.
 const NOTES_PER_STATEMENT: usize = 256;
 /// Writes of paced notes that may follow each other at once.

@@ -1,5 +1,7 @@
 //! Registered nodes, connected or not.
 
+mod search;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -16,6 +18,8 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 use super::clusters::ClusterId;
 use super::{Change, NodeChange, StoreError, Tx, Unparsed, bytes, parse_page, parse_text, with_id};
 use crate::util::page::Page;
+
+pub(crate) use search::search;
 
 /// A registered node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +52,7 @@ pub(crate) struct Machine {
     pub(crate) token: Option<TokenId>,
 }
 
+#[derive(sqlx::FromRow)]
 struct Raw {
     node_id: Vec<u8>,
     name: String,

@@ -1,6 +1,8 @@
 //! Tests of two servers with one registry, each of which reports its own health and metrics.
 
 mod relay_usage;
+mod sessions;
+mod sites;
 #[cfg(unix)]
 mod troubles;
 

@@ -102,9 +102,10 @@ pub use meetpoint_stun::{
     Family, IntegrityKey, IntegrityKind, Payload, Writer, attr, frame, message, read_xor_address,
 };
 pub use relay::{
-    Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair, Load,
-    MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota, QuotaRefusal,
-    RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage, Usage,
+    Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair,
+    Load, MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota,
+    QuotaRefusal, RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy,
+    ShardMessage, Usage,
 };
 pub use response::FailedLogin;
 pub use restrictions::Restrictions;

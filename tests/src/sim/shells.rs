@@ -180,7 +180,9 @@ impl World {
                         self.push_at(at, Arrival::ClosedAtNode { conn });
                     }
                 }
-                Out::Record { .. } => self.violations.push("a record that nobody has asked for".to_owned()),
+                Out::Record { .. } | Out::Holder { .. } => {
+                    self.violations.push("a record that nobody has asked for".to_owned());
+                }
                 Out::Admit(request) => self.admit(*request),
                 Out::Mint { conn, presence: session } => {
                     let credential = Some(self.credential(&session));

@@ -78,11 +78,12 @@ fn relayed_data_goes_on_without_the_leading_server() {
     let path = alice.event("path");
     assert_eq!(path["kind"], "relayed", "{path}");
     alice.event("echo");
-    let (status, relayed) = first.operate(lab.server(), "GET", "/v1/relay/sessions", "");
-    assert_eq!(
-        (status, relayed["items"].as_array().map(Vec::len)),
-        (200, Some(0)),
-        "the leading server relays nothing"
+    let items =
+        |path| first.operate(lab.server(), "GET", path, "").1["items"].as_array().cloned().expect("a list");
+    let leader = items("/v1/sites").into_iter().find(|site| site["role"] == "leader").expect("a leader");
+    assert!(
+        items("/v1/relay/sessions").iter().any(|session| session["relay"] != leader["id"]),
+        "a follower relays"
     );
 
     drop(first);

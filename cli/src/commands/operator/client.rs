@@ -99,11 +99,23 @@ impl Client {
 
     /// The items of all pages of a list, as an array.
     pub(crate) async fn list(&self, path: &str, limit: usize) -> Result<Value, Failure> {
+        self.list_pages(path, limit, |_| {}).await
+    }
+
+    /// Like `list`, and shows each whole page to `inspect`.
+    pub(crate) async fn list_pages(
+        &self,
+        path: &str,
+        limit: usize,
+        mut inspect: impl FnMut(&Value),
+    ) -> Result<Value, Failure> {
         let mut items = Vec::new();
         let mut after = String::new();
         let separator = if path.contains('?') { '&' } else { '?' };
         loop {
-            let page: Page = parse(&self.get(&format!("{path}{separator}limit={limit}{after}")).await?)?;
+            let page = self.get(&format!("{path}{separator}limit={limit}{after}")).await?;
+            inspect(&page);
+            let page: Page = parse(&page)?;
             items.extend(page.items);
             match page.next {
                 Some(cursor) => after = format!("&after={}", segment(&cursor)),

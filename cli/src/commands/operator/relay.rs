@@ -135,7 +135,7 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
         SessionsCommand::List { server } => {
             let mut missing = BTreeSet::new();
             let note = |page: &Value| {
-                missing.extend(Vec::<MissingRelay>::deserialize(&page["missing"]).unwrap_or_default())
+                missing.extend(Vec::<MissingRelay>::deserialize(&page["missing"]).unwrap_or_default());
             };
             let list = Client::new(&server, Access::Read)?.list_pages(SESSIONS, PAGE_SIZE, note).await?;
             for MissingRelay { relay, reason } in missing {

@@ -3,7 +3,9 @@
 use std::time::Instant;
 
 use meetpoint_proto::access::{Attributes, Permit};
-use meetpoint_proto::wire::{ClientMessage, Introduction, PEERS_PER_MESSAGE, Refusal, TAKES_PERMITS};
+use meetpoint_proto::wire::{
+    ClientMessage, Introduction, PEERS_PER_MESSAGE, Refusal, TAKES_PERMITS, TAKES_RESUMPTION,
+};
 use meetpoint_proto::{Code, NodeId};
 
 use super::Agent;
@@ -72,6 +74,12 @@ impl Agent {
 
     /// A presence has begun, and its server knows neither this node's rooms nor its paths.
     pub(super) fn restore_access(&mut self, now: Instant) {
+        let has_peers = !self.peers.is_empty() || !self.repairs.is_empty();
+        if has_peers && self.membership.as_ref().is_some_and(|server| server.revision >= TAKES_RESUMPTION) {
+            // A large cluster tells of removals only those nodes that have peers. An earlier server ignores the message, but a later one
+            // may have resumed its presence.
+            self.env.send(ClientMessage::WatchPermits { peers: Vec::new() });
+        }
         let Some(membership) = self.membership.as_ref().filter(|_| self.control.is_at_home()) else { return };
         // Rooms come first, because permits depend on them.
         self.rooms.set_server(&mut self.env, Some(membership.revision >= TAKES_PERMITS));

@@ -42,7 +42,9 @@ impl Agent {
 
     /// Starts a round of measurements if one is due, unless its mappings would spoil a prediction of ports.
     pub(super) fn survey_relays(&mut self, now: Instant) {
-        if !self.nat.is_settled() || !self.has_relay_choice() || !self.survey.is_due(now, &self.sites.relays)
+        if !self.nat.is_settled()
+            || !self.has_relay_choice()
+            || !self.survey.is_due(self.env.keepalive.last_beat().unwrap_or(now), &self.sites.relays)
         {
             return;
         }

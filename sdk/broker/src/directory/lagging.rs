@@ -65,10 +65,12 @@ impl Broker {
             return self.update_listing(conn);
         }
         let current = &cluster.versions.current;
-        let gone = told.iter().filter(|(peer, entry)| !current.contains_key(*peer) && Some(entry.node) != except);
+        let gone =
+            told.iter().filter(|(peer, entry)| !current.contains_key(*peer) && Some(entry.node) != except);
         let news = current.iter().filter(|(peer, _)| **peer != conn && cluster.is_news(member, **peer));
         let frames = gone.map(|(_, entry)| &entry.removed).chain(news.map(|(_, entry)| &entry.added));
-        let sends: Vec<Output> = frames.map(|frame| Output::SendFrame { conn, frame: Arc::clone(frame) }).collect();
+        let sends: Vec<Output> =
+            frames.map(|frame| Output::SendFrame { conn, frame: Arc::clone(frame) }).collect();
         self.outputs.extend(sends);
         self.note_told(conn);
     }

@@ -107,7 +107,10 @@ fn further_members_get_the_difference_with_a_keepalive() {
     rig.feed(Input::Holder { conn: held, report: HolderReport::RoundTrip(Duration::ZERO) });
     for conn in [own, held] {
         assert!(was_told(&rig, conn, "node-5") && !was_told(&rig, conn, "node-4"));
-        assert_eq!(rig.sent(conn).filter(|message| matches!(message, ServerMessage::PeerLeft { .. })).count(), 1);
+        assert_eq!(
+            rig.sent(conn).filter(|message| matches!(message, ServerMessage::PeerLeft { .. })).count(),
+            1
+        );
     }
     assert!(take_orders(&mut rig).contains(&HolderOrder::Report));
 }

@@ -46,7 +46,7 @@ pub struct Hello {
     /// The key lives only as long as the process: the registry may forget it with the session.
     #[serde(default)]
     pub ephemeral: bool,
-    /// The node's software version.
+    /// The node's software version. Its build metadata may name the operating system: `0.1.0+os.linux`.
     pub version: String,
     /// The cluster secrets that the node holds, the newest first. At most [`MAX_SECRETS`](super::MAX_SECRETS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

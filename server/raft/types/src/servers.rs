@@ -5,6 +5,8 @@ use thiserror::Error;
 /// One server, as the server that was asked sees it.
 #[derive(Debug)]
 pub struct ServerState {
+    /// The server's id in the Raft group.
+    pub id: u64,
     /// The name that the operator uses.
     pub name: String,
     /// The address for other servers.

@@ -309,14 +309,14 @@ fn of_relay(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
         "create_relay_credentials" => &[P::BadPass, P::LockedOut],
-        "export_relay_usage" => &[P::BadQuery],
+        "export_relay_usage" | "get_history" => &[P::BadQuery],
         "put_relay_quota" | "revoke_relay_credentials" => &[P::Invalid, P::RelayFull, P::OlderServers],
         "remove_relay_quota" | "restore_relay_credentials" => &[P::Invalid],
         "put_relay_user" => &[P::RelayFull],
         "remove_relay_user" => &[P::UnknownRelayUser],
         "add_relay_secret" => &[P::KnownRelaySecret, P::RelayFull],
         "drop_relay_secret" => &[P::UnknownRelaySecret, P::CurrentRelaySecret],
-        "end_relay_session" => &[P::UnknownRelaySession],
+        "end_relay_session" => &[P::UnknownRelaySession, P::RelayUnreachable],
         _ => of_blocks(id),
     }
 }

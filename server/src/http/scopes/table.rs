@@ -75,6 +75,7 @@ const GROUPS: &[Group] = &[
             ("GET", "/v1/api-tokens"),
             ("GET", "/v1/audit"),
             ("GET", "/v1/clusters"),
+            ("GET", "/v1/history"),
             ("GET", "/v1/relay/secrets"),
             ("GET", "/v1/relay/sessions"),
             ("GET", "/v1/relay/quotas"),

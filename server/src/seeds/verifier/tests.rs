@@ -63,6 +63,8 @@ impl Scan {
             verified_ms: None,
             registered_from: self.registered_from,
             issued_ms: None,
+            placement: Default::default(),
+            is_draining: false,
         };
         let (network, patience, cooldown) = (self.network, self.patience, Arc::clone(&self.cooldown));
         Attempt {

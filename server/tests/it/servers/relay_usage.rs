@@ -33,7 +33,7 @@ async fn quotas_and_revocations_hold_at_a_follower() {
     // The follower has the secret once it misses only the allocation.
     refused(&mut alice, 437).await;
     say_hello(&mut alice, &mut bob).await;
-    assert_eq!(admin(Method::GET, "/v1/relay/sessions").send(first.http).await.json()["items"], json!([]));
+    assert!(get("/metrics").send(second.metrics).await.text.contains("relay_allocations 2"));
     until(first.http, "/v1/relay/usage", token.trim(), |reply| {
         reply.json()["items"][0]["bytes_to_peer"] == 5
     })

@@ -24,9 +24,9 @@ use crate::relay::quota::Quotas;
 use crate::relay::rate::{Meters, Prepaid};
 use crate::relay::shard_messages::ShardMessage;
 use crate::relay::slab::{Key, Slab};
+use crate::relay::usage::Ledger;
 use crate::relay::{
     Addresses, AllocationId, AllocationInfo, RelayConfig, RelayId, RelayLimits, RelayPolicy, SharedRelay,
-    Usage,
 };
 use crate::shared::{ShardId, Shared};
 
@@ -85,8 +85,7 @@ pub(crate) struct AllocationTable {
     pub(super) introductions: Introductions,
     /// The presences of removed nodes, the oldest first.
     pub(super) removed: VecDeque<PresenceId>,
-    /// The last bytes of the allocations that have ended.
-    pub(super) usage_of_ended: Usage,
+    pub(super) ledger: Ledger,
     pub(super) offloads: Offloads,
     /// Number of the last indication, from which its transaction id is made. Indications get no response, so their ids only
     /// have to differ.
@@ -119,7 +118,7 @@ impl AllocationTable {
             can_refuse_fragments: config.dont_fragment,
             introductions: Introductions::default(),
             removed: VecDeque::new(),
-            usage_of_ended: Usage::new(),
+            ledger: Ledger::default(),
             offloads: Offloads::new(config.max_offloads),
             indications: 0,
             by_client: HashTable::new(),
@@ -240,7 +239,7 @@ impl AllocationTable {
     fn take(&mut self, key: Key) -> Option<Allocation> {
         let mut allocation = self.slab.remove(key)?;
         self.remove_idle(key, &allocation);
-        allocation.report_last(&mut self.usage_of_ended);
+        allocation.report_last(&mut self.ledger);
         self.stop_offloads(key);
         let hash = self.hasher.hash(&allocation.tuple);
         let rehash = rehash(&self.slab, self.hasher);
@@ -344,7 +343,7 @@ impl AllocationTable {
     }
 
     pub(crate) fn introduce(&mut self, now: Instant, a: PresenceId, b: PresenceId, until: Instant) {
-        self.introductions.introduce(now, a, b, until);
+        self.introductions.introduce(now, a, b, until, self.limits.introductions);
     }
 
     pub(crate) fn part(&mut self, node: PresenceId) {

@@ -91,8 +91,18 @@ fn sign_in(page: &mut Page, token: &str) {
 
 /// Goes to every page by the keyboard, and back.
 fn walk(page: &mut Page) {
-    let pages =
-        ["nodes", "members", "paths", "latency", "servers", "relay", "published", "tokens", "events", "audit"];
+    let pages = [
+        "nodes",
+        "members",
+        "paths",
+        "latency",
+        "servers",
+        "relay",
+        "published",
+        "tokens",
+        "events",
+        "audit",
+    ];
     for name in pages {
         tab_to(page, &format!("#tabs a[href='#/{name}']"));
         page.press("Enter");

@@ -38,7 +38,10 @@ fn servers_and_seeds_share_a_page() {
     sees(&mut page, "not listed: seed:second of default does not answer.");
     // The former route still leads there.
     show(&mut page, "seeds");
-    sees(&mut page, "first leader, server:1 open eu 0.1.0 nodes 24 ms leader 12 ms 40 of 500 5.0 MB 7 2.0 GB 3");
+    sees(
+        &mut page,
+        "first leader, server:1 open eu 0.1.0 nodes 24 ms leader 12 ms 40 of 500 5.0 MB 7 2.0 GB 3",
+    );
     sees(&mut page, "203.0.113.10:8080 full");
     page.eval(RECORD_SCRIPT);
     for (button, typed) in [("Drain: main", None), ("Undrain: second", None), ("Change: main", Some("us"))] {
@@ -76,7 +79,9 @@ fn curves_and_menu_work_by_keyboard_on_a_phone() {
     for key in ["Tab", "Tab", "Enter"] {
         page.press(key);
     }
-    page.until("document.title === 'Nodes · Meetpoint' && !document.querySelector('#tabs a').checkVisibility()");
+    page.until(
+        "document.title === 'Nodes · Meetpoint' && !document.querySelector('#tabs a').checkVisibility()",
+    );
     assert_eq!(page.complaints, [""; 0], "the console");
 }
 

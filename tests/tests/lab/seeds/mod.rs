@@ -3,6 +3,8 @@
 mod addresses;
 mod enrolment;
 mod linked;
+mod regions;
+mod sessions;
 mod witnesses;
 
 use std::net::Ipv4Addr;

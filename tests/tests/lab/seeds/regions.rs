@@ -18,7 +18,7 @@ fn credentials(home: &Home, field: &str, value: &str) -> (u16, Value) {
 
 /// Waits until the `iceServers` for a request with this field name these machines, and returns the first entry.
 #[track_caller]
-fn offers(home: &Home, field: &str, value: &str, hosts: &[&Host]) -> Value {
+pub(super) fn offers(home: &Home, field: &str, value: &str, hosts: &[&Host]) -> Value {
     let expected: Vec<Value> =
         hosts.iter().map(|host| format!("stun:{}:3478", host.public_addr()).into()).collect();
     poll(STEP_TIMEOUT, POLL_INTERVAL, || {
@@ -29,7 +29,7 @@ fn offers(home: &Home, field: &str, value: &str, hosts: &[&Host]) -> Value {
 }
 
 /// Has clients of coturn send messages to each other through the relay of an entry of `iceServers`.
-fn uclient(host: &Host, entry: &Value, transport: &str, messages: &str) -> Command {
+pub(super) fn uclient(host: &Host, entry: &Value, transport: &str, messages: &str) -> Command {
     let suffix = format!("?transport={transport}");
     let mut urls = entry["urls"].as_array().expect("URLs").iter().filter_map(Value::as_str);
     let addr = urls.find_map(|url| url.strip_prefix("turn:")?.strip_suffix(&suffix)?.rsplit_once(':'));

@@ -61,7 +61,9 @@ impl Servers {
         let runtime = Runtime::new().expect("a runtime");
         for server in &self.running {
             poll(STEP_TIMEOUT, POLL_INTERVAL, || {
-                let mut rows = runtime.block_on(log_rows(&server.data)).map_err(|error| error.to_string())?;
+                let mut rows = runtime
+                    .block_on(log_rows(&server.data))
+                    .map_err(|error| format!("{error}{}", self.logs()))?;
                 let entries = rows.remove("entries").unwrap_or_default();
                 let payloads = names.iter().map(|name| data_encoding::HEXUPPER.encode(name.as_bytes()));
                 let is_whole = entries.len() == names.len()

@@ -38,6 +38,8 @@ enum Known {
     PathEnd { nodes: [String; 2] },
     #[serde(rename = "seed:status")]
     SeedStatus { name: String, host: String, port: u16, status: String, reason: Option<String> },
+    #[serde(rename = "seed:relay")]
+    SeedRelay { name: String, state: String },
     #[serde(rename = "cluster:state")]
     ClusterState { effective: String, reason: Option<String> },
     #[serde(rename = "system:gap")]
@@ -137,6 +139,7 @@ fn sentence(event: &Event, names: &Names) -> String {
         Known::SeedStatus { name, host, port, status, reason } => {
             format!("the seed {name} at {host}:{port} is {status}{}", because(reason))
         }
+        Known::SeedRelay { name, state } => format!("the seed {name} is {state}"),
         Known::ClusterState { effective, reason } => {
             format!("the cluster is effectively {effective}{}", because(reason))
         }

@@ -41,6 +41,7 @@ pub(crate) async fn accept(app: App) {
     let mut links = app.raft_group.control_links.listen();
     let mut running: HashMap<Option<u64>, (CancellationToken, JoinHandle<()>)> = HashMap::new();
     let sites = LinkedSites::default();
+    publish_sites(&app, &BTreeMap::new()).await;
     let shutdown = &app.lifecycle.shutdown;
     while let Some(Some(link)) = shutdown.run_until_cancelled(links.recv()).await {
         let server = link.via.as_ref().map(|via| via.server);
@@ -58,6 +59,15 @@ pub(crate) async fn accept(app: App) {
         });
         running.insert(server, (end, task));
     }
+}
+
+/// Tells the broker the sites of the other servers, and the ids of all.
+async fn publish_sites(app: &App, sites: &BTreeMap<u64, Arc<Site>>) {
+    let own = app.raft_group.servers.as_ref().map(|servers| servers.own());
+    let numbers = Input::ServerNumbers { own, others: sites.keys().copied().collect() };
+    let servers = Input::Servers(sites.values().cloned().collect());
+    // This fails only if the broker's task has ended.
+    let _ = app.broker.tell(vec![numbers, servers]).await;
 }
 
 async fn serve(
@@ -117,9 +127,7 @@ impl Link {
         } else {
             sites.remove(&via.server);
         }
-        let servers = Input::Servers(sites.values().cloned().collect());
-        // This fails only if the broker's task has ended.
-        let _ = self.app.broker.tell(vec![servers]).await;
+        publish_sites(&self.app, &sites).await;
     }
 
     /// Passes the holding server's messages on to the broker. `conns` has the broker's number of each open connection.
@@ -167,7 +175,7 @@ impl Link {
                 self.report(*conn, HolderReport::RoundTrip(rtt)).await?;
             }
             Up::Silent { id } if let Some(conn) = conns.get(&id) => {
-                self.report(*conn, HolderReport::Silent).await?
+                self.report(*conn, HolderReport::Silent).await?;
             }
             Up::Closed { id: TAKES_ORDERS } => self.takes_orders.store(true, Ordering::Relaxed),
             Up::Closed { id } if let Some(conn) = conns.get(&id).copied() => {

@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::ws::rejection::WebSocketUpgradeRejection;
-use axum::extract::ws::{WebSocket, WebSocketUpgrade};
 use axum::extract::{ConnectInfo, State};
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode};
@@ -15,9 +13,9 @@ use axum::middleware::{from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use futures_util::StreamExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_proto::addr;
 use meetpoint_proto::secret::channel::ChannelBinding;
@@ -29,8 +27,7 @@ use tower::ServiceExt as _;
 
 use super::HeldConnections;
 use crate::http::arrival::{ByteStream, Security};
-use crate::http::control::{NoUpgrade, Writer, converse, secret_proof, with_limits};
-use crate::http::cork::{Cork, CorkedStream};
+use crate::http::control::{Socket, Upgrade, converse, secret_proof};
 use crate::http::problem::{self, Problem, ProblemCode};
 use crate::http::serve::MAX_HEAD_BYTES;
 use crate::http::{forwarded, limit, turn_socket};
@@ -97,9 +94,7 @@ impl ControlUpgrade {
             Security::Terminated(binding) => Transport { binding, is_exposed: false },
             _ => Transport { binding: None, is_exposed: !self.proxies.has(peer.ip()) },
         };
-        let (router, cork) = (self.router.clone(), Cork::default());
-        cork.set();
-        let stream = CorkedStream::new(stream, cork);
+        let router = self.router.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(ConnectInfo(peer));
             request.extensions_mut().insert(transport);
@@ -124,11 +119,10 @@ async fn upgrade(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Extension(Transport { binding, is_exposed }): Extension<Transport>,
     headers: HeaderMap,
-    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+    upgrade: Upgrade,
 ) -> Result<Response, Response> {
-    let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
     if turn_socket::is_requested(&headers) {
-        return Ok(turn_socket::open(upgrade, relay, source));
+        return Ok(turn_socket::open(upgrade.buffered, relay, source));
     }
     let source = addr::unmap(source);
     let verdict = async {
@@ -145,17 +139,16 @@ async fn upgrade(
         Some(verdict) => verdict.into_headers()?,
         None => HeaderMap::new(),
     };
-    let mut response = with_limits(upgrade).on_upgrade(move |socket| {
-        tasks.spawn("control connection", hold(socket, held, source, is_exposed));
-        std::future::ready(())
-    });
-    response.headers_mut().extend(proof);
+    let (response, pending) = upgrade.accept(proof);
+    tasks.spawn("control connection", Box::pin(hold(pending, held, source, is_exposed)));
     Ok(response)
 }
 
-async fn hold(socket: WebSocket, held: HeldConnections, source: SocketAddr, is_exposed: bool) {
-    let Ok(connection) = held.open(source, is_exposed).await else { return };
-    let ((sink, stream), id) = (socket.split(), connection.id);
-    converse(Writer { sink, permit: None }, stream, connection, &held).await;
-    held.closed(id).await;
+async fn hold(pending: OnUpgrade, held: HeldConnections, source: SocketAddr, is_exposed: bool) {
+    let Some(socket) = Socket::open(pending).await else { return };
+    let Ok(connection) = Box::pin(held.open(source, is_exposed)).await else { return };
+    let id = connection.id;
+    converse(&socket, None, connection, &held).await;
+    drop(socket);
+    Box::pin(held.closed(id)).await;
 }

@@ -89,7 +89,12 @@ impl State {
     pub(super) fn keep_alive(&mut self, id: u64, timing: KeepaliveTiming, rtt: Duration) {
         if let Some(held) = self.held.get_mut(&id) {
             let machine = Keepalive::new(Instant::now().into_std(), timing, OWN_SEQ, Some(rtt));
-            held.keepalive = Some(Box::new(Delegated { machine, reported_rtt: rtt, has_spoken: false, owes_report: false }));
+            held.keepalive = Some(Box::new(Delegated {
+                machine,
+                reported_rtt: rtt,
+                has_spoken: false,
+                owes_report: false,
+            }));
         }
     }
 
