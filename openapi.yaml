@@ -6685,7 +6685,7 @@ paths:
     delete:
       tags:
       - access
-      summary: Removes the access rules: all nodes may do everything.
+      summary: 'Removes the access rules: all nodes may do everything.'
       operationId: remove_rules
       parameters:
       - name: cluster
