@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use meetpoint_proto::Code;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -20,7 +21,9 @@ pub(super) async fn first_outcome(
     after_approval: Option<Duration>,
     waits_for_portal: bool,
 ) -> Option<Stage> {
-    let (mut is_absence_told, mut is_approval_told) = (false, false);
+    let mut is_absence_told = false;
+    let mut is_limit_told = false;
+    let mut is_approval_told = false;
     loop {
         let stage = stages.borrow_and_update().clone();
         let failures = match &stage {
@@ -30,7 +33,10 @@ pub(super) async fn first_outcome(
         if failures.are_refusals() && !std::mem::replace(&mut is_absence_told, true) {
             tracing::warn!("no server yet, so the node tries again: {failures}");
         }
-        if let Some(refusal) = failures.pending_approval() {
+        if failures.refusal_with(Code::ServerFull).is_some() && !std::mem::replace(&mut is_limit_told, true) {
+            tracing::warn!("{failures}");
+        }
+        if let Some(refusal) = failures.refusal_with(Code::ApprovalPending) {
             if !std::mem::replace(&mut is_approval_told, true) {
                 tracing::warn!("{}", refusal.detail.as_ref().unwrap_or(&refusal.hint));
             }

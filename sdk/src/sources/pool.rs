@@ -360,10 +360,10 @@ impl ConnectFailures {
         !self.may_grow && self.servers.iter().all(is_refusal)
     }
 
-    /// The refusal of a server at which the node waits for the operator's approval.
-    pub(crate) fn pending_approval(&self) -> Option<&Refusal> {
+    /// A server's refusal with this code.
+    pub(crate) fn refusal_with(&self, code: Code) -> Option<&Refusal> {
         self.servers.iter().find_map(|(_, failure)| match failure {
-            Some(ConnectFailure::Refused(refusal)) if refusal.code == Code::ApprovalPending => Some(refusal),
+            Some(ConnectFailure::Refused(refusal)) if refusal.code == code => Some(refusal),
             _ => None,
         })
     }
