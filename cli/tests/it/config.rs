@@ -52,6 +52,8 @@ const SERVE: &[Row] = &[
     ("--logs-quota", "plenty", BYTES),
     ("--metrics", "9100", "expected IP:PORT"),
     ("--node-network-type", "DYNAMIC", "PRIVATE|PUBLIC"),
+    ("--max-nodes", "0", NUMBER),
+    ("--region", "a!", "only ASCII letters"),
     ("--nodes-per-source", "0", NUMBER),
     ("--notify-ca", "/dev/null", "no certificate in PEM"),
     ("--notify-command", "/nonexistent/file", "No such file"),

@@ -244,6 +244,8 @@ async fn every_event_matches_the_contract() {
             seen.insert(kind.to_owned());
         }
         let mut all: BTreeSet<String> = told.keys().cloned().collect();
+        // This event needs a seed on another machine, so the NAT lab tests it.
+        all.remove("seed:relay");
         if transport == Transport::Sse {
             all.remove("system:pong");
         }

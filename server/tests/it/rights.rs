@@ -47,7 +47,7 @@ const BY_NODE: [Route; 3] = [
     ("addons/logs/http/session.rs", "/v1/clusters/default/log-session", Opened::Polling),
 ];
 /// The other files with long-lived connections.
-const OTHERS: [&str; 12] = [
+const OTHERS: [&str; 13] = [
     // The export is limited as a backup is.
     "http/relay/usage.rs",
     // `a_backup_breaks_off_with_its_token`
@@ -65,6 +65,7 @@ const OTHERS: [&str; 12] = [
     // Downloads of the program need no right.
     "http/install.rs",
     // These have no route of their own.
+    "http/control/socket.rs",
     "http/file_body.rs",
     "http/frames.rs",
     "http/right.rs",
@@ -72,7 +73,8 @@ const OTHERS: [&str; 12] = [
 
 /// The source files that upgrade a connection, stream a response or open a session.
 fn long_lived(path: PathBuf) -> Vec<PathBuf> {
-    const SIGNS: [&str; 7] = [
+    const SIGNS: [&str; 8] = [
+        "OnUpgrade",
         "WebSocketUpgrade",
         "upgrade::on",
         "from_stream(",

@@ -88,7 +88,10 @@ fn removal_reaches_those_that_could_meet_the_node() {
     assert!(was_told(&rig, returned, "revoked") && was_told(&rig, earlier, "revoked"));
     assert_eq!(rig.sent(idle).count(), 0);
     rig.say(peer, connect("node-4", false));
-    assert!(matches!(rig.sent(idle).next(), Some(ServerMessage::Revoked(_))), "it precedes the introduction");
+    let first = rig
+        .sent(idle)
+        .find(|sent| matches!(sent, ServerMessage::Revoked(_) | ServerMessage::Introduction(_)));
+    assert!(matches!(first, Some(ServerMessage::Revoked(_))), "it precedes the introduction");
 }
 
 #[test]
