@@ -1162,6 +1162,8 @@ paths:
           - cluster.remove
           - seed.put
           - seed.approve
+          - seed.drain
+          - seed.undrain
           - seed.delete
           - seed.register
           - join_token.create
@@ -4666,6 +4668,14 @@ paths:
         schema:
           type: string
         example: default
+      - name: search
+        in: query
+        description: |-
+          Only nodes that have this text in their name, system, version or observed address, in upper or lower case, or as their id or that
+          of their join token.
+        required: false
+        schema:
+          type: string
       - name: limit
         in: query
         description: The maximum number of entries.
@@ -4736,6 +4746,7 @@ paths:
                   refused: null
                   renamable: true
                   session_expires_unix_ms: 1795407968536
+                  system: linux
                   tags: []
                   version: 0.1.0
                 next: null
@@ -4899,6 +4910,7 @@ paths:
                 refused: null
                 renamable: true
                 session_expires_unix_ms: 1795407968536
+                system: linux
                 tags: []
                 version: 0.1.0
         '400':
@@ -5061,6 +5073,7 @@ paths:
                 refused: null
                 renamable: true
                 session_expires_unix_ms: 1795407968536
+                system: linux
                 tags: []
                 version: 0.1.0
         '400':
@@ -5191,6 +5204,7 @@ paths:
                 refused: null
                 renamable: true
                 session_expires_unix_ms: 1795407968536
+                system: linux
                 tags: []
                 version: 0.1.0
         '400':
@@ -6998,8 +7012,11 @@ paths:
                 $ref: '#/components/schemas/SeedList'
               example:
                 items:
-                - approved: true
+                - allocations: 212
+                  approved: true
+                  capacity: 5000
                   created_unix_ms: 1794934148047
+                  draining: false
                   hint: null
                   host: rendezvous.example.org
                   name: seed1
@@ -7009,6 +7026,8 @@ paths:
                   public: true
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
+                  region: eu
+                  state: open
                   status: up
                   verified_unix_ms: 1795321538536
         '401':
@@ -7076,8 +7095,11 @@ paths:
               schema:
                 $ref: '#/components/schemas/SeedView'
               example:
+                allocations: 212
                 approved: true
+                capacity: 5000
                 created_unix_ms: 1794934148047
+                draining: false
                 hint: null
                 host: rendezvous.example.org
                 name: seed1
@@ -7087,6 +7109,8 @@ paths:
                 public: true
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
+                region: eu
+                state: open
                 status: up
                 verified_unix_ms: 1795321538536
         '201':
@@ -7096,8 +7120,11 @@ paths:
               schema:
                 $ref: '#/components/schemas/SeedView'
               example:
+                allocations: 212
                 approved: true
+                capacity: 5000
                 created_unix_ms: 1794934148047
+                draining: false
                 hint: null
                 host: rendezvous.example.org
                 name: seed1
@@ -7107,6 +7134,8 @@ paths:
                 public: true
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
+                region: eu
+                state: open
                 status: up
                 verified_unix_ms: 1795321538536
         '400':
@@ -7286,8 +7315,11 @@ paths:
               schema:
                 $ref: '#/components/schemas/SeedView'
               example:
+                allocations: 212
                 approved: true
+                capacity: 5000
                 created_unix_ms: 1794934148047
+                draining: false
                 hint: null
                 host: rendezvous.example.org
                 name: seed1
@@ -7297,6 +7329,8 @@ paths:
                 public: true
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
+                region: eu
+                state: open
                 status: up
                 verified_unix_ms: 1795321538536
         '401':
@@ -7380,8 +7414,11 @@ paths:
                   - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
                   upgraded: 2
                 seed:
+                  allocations: 212
                   approved: true
+                  capacity: 5000
                   created_unix_ms: 1794934148047
+                  draining: false
                   hint: null
                   host: rendezvous.example.org
                   name: seed1
@@ -7391,6 +7428,8 @@ paths:
                   public: true
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
+                  region: eu
+                  state: open
                   status: up
                   verified_unix_ms: 1795321538536
                 warning: null
@@ -7412,8 +7451,11 @@ paths:
                   - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
                   upgraded: 2
                 seed:
+                  allocations: 212
                   approved: true
+                  capacity: 5000
                   created_unix_ms: 1794934148047
+                  draining: false
                   hint: null
                   host: rendezvous.example.org
                   name: seed1
@@ -7423,6 +7465,8 @@ paths:
                   public: true
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
+                  region: eu
+                  state: open
                   status: up
                   verified_unix_ms: 1795321538536
                 warning: null
@@ -7522,8 +7566,11 @@ paths:
                   - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
                   upgraded: 2
                 seed:
+                  allocations: 212
                   approved: true
+                  capacity: 5000
                   created_unix_ms: 1794934148047
+                  draining: false
                   hint: null
                   host: rendezvous.example.org
                   name: seed1
@@ -7533,6 +7580,8 @@ paths:
                   public: true
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
+                  region: eu
+                  state: open
                   status: up
                   verified_unix_ms: 1795321538536
                 warning: null
@@ -7623,8 +7672,11 @@ paths:
                   - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
                   upgraded: 2
                 seed:
+                  allocations: 212
                   approved: true
+                  capacity: 5000
                   created_unix_ms: 1794934148047
+                  draining: false
                   hint: null
                   host: rendezvous.example.org
                   name: seed1
@@ -7634,6 +7686,8 @@ paths:
                   public: true
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
+                  region: eu
+                  state: open
                   status: up
                   verified_unix_ms: 1795321538536
                 warning: null
@@ -7666,6 +7720,157 @@ paths:
                   $ref: '#/components/examples/invalid'
                 no_seed_in_public_cluster:
                   $ref: '#/components/examples/no_seed_in_public_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - seeds
+  /v1/clusters/{cluster}/seeds/{name}/drain:
+    put:
+      tags:
+      - seeds
+      summary: Drains a seed.
+      description: 'Nodes move to other relays, and new `iceServers` name others. No allocation is ended: the seed''s `allocations` show when it is empty.'
+      operationId: drain_seed
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: name
+        in: path
+        description: The seed's name
+        required: true
+        schema:
+          type: string
+        example: seed1
+      responses:
+        '200':
+          description: The seed
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/SeedView'
+              example:
+                allocations: 212
+                approved: true
+                capacity: 5000
+                created_unix_ms: 1794934148047
+                draining: false
+                hint: null
+                host: rendezvous.example.org
+                name: seed1
+                network_type: PUBLIC
+                origin: operator
+                port: 8080
+                public: true
+                public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
+                reason: null
+                region: eu
+                state: open
+                status: up
+                verified_unix_ms: 1795321538536
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                not_drainable:
+                  $ref: '#/components/examples/not_drainable'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - seeds
+    delete:
+      tags:
+      - seeds
+      summary: Ends the draining of a seed.
+      operationId: undrain_seed
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: name
+        in: path
+        description: The seed's name
+        required: true
+        schema:
+          type: string
+        example: seed1
+      responses:
+        '200':
+          description: The seed
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/SeedView'
+              example:
+                allocations: 212
+                approved: true
+                capacity: 5000
+                created_unix_ms: 1794934148047
+                draining: false
+                hint: null
+                host: rendezvous.example.org
+                name: seed1
+                network_type: PUBLIC
+                origin: operator
+                port: 8080
+                public: true
+                public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
+                reason: null
+                region: eu
+                state: open
+                status: up
+                verified_unix_ms: 1795321538536
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
         '429':
           $ref: '#/components/responses/rate_limited'
         '500':
@@ -8226,6 +8431,60 @@ paths:
               example:
                 expires_unix_ms: 1795321598536
                 ticket: sfbcoambf7yp67cpafef5ri57kb7xfp3c3e4emqwyfdflgrga2lq
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+  /v1/history:
+    get:
+      tags:
+      - status
+      summary: Shows key figures of the last hour or day.
+      description: The leader keeps them in memory, so they begin anew after a restart or a failover.
+      operationId: get_history
+      parameters:
+      - name: range
+        in: query
+        description: The last `hour` in steps of a minute, which is the default, or the last `day` in steps of ten minutes.
+        required: false
+        schema:
+          type: string
+          description: The time that a history covers.
+          enum:
+          - hour
+          - day
+        example: hour
+      responses:
+        '200':
+          description: The figures
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/HistoryView'
+              example:
+                items:
+                - direct_share: 0.9
+                  joins_per_minute: 4.0
+                  nodes: 120.0
+                  relayed_bytes_per_second: 52000.0
+                  unix_ms: 1795321568536
+        '400':
+          $ref: '#/components/responses/bad_query'
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -8810,7 +9069,8 @@ paths:
     get:
       tags:
       - relay
-      summary: Lists the allocations.
+      summary: Lists the allocations of all servers and seeds.
+      description: A page that ends within a seed may have fewer than `limit` entries.
       operationId: list_relay_sessions
       parameters:
       - name: limit
@@ -8829,7 +9089,7 @@ paths:
         required: false
         schema:
           type: string
-          pattern: ^[0-9]{1,19}$
+          pattern: ^[0-9]{1,38}$
       responses:
         '200':
           description: A page of allocations
@@ -8840,8 +9100,10 @@ paths:
               example:
                 items:
                 - client: 20.0.0.7:40001
+                  cluster: null
                   id: '3'
                   lifetime_left_s: 540
+                  relay: server:0
                   relayed:
                   - 203.0.113.10:50001
                   to_client:
@@ -8852,6 +9114,10 @@ paths:
                     packets: 1024
                   transport: udp
                   user: alice
+                missing:
+                - cluster: default
+                  reason: silent
+                  relay: seed:seed1
                 next: null
         '400':
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
@@ -8916,7 +9182,18 @@ paths:
         '500':
           $ref: '#/components/responses/internal-or-storage'
         '503':
-          $ref: '#/components/responses/not_leading-or-overloaded'
+          description: Service Unavailable
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                not_leading:
+                  $ref: '#/components/examples/not_leading'
+                overloaded:
+                  $ref: '#/components/examples/overloaded'
+                relay_unreachable:
+                  $ref: '#/components/examples/relay_unreachable'
         '507':
           $ref: '#/components/responses/disk_full'
         default:
@@ -9657,6 +9934,55 @@ paths:
       - admin: []
       - scoped:
         - admin
+  /v1/sites:
+    get:
+      tags:
+      - server
+      summary: Lists all servers and seeds with their state and load.
+      operationId: list_sites
+      responses:
+        '200':
+          description: The servers and seeds
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/SiteList'
+              example:
+                items:
+                - allocations: 212
+                  capacity: 5000
+                  cluster: default
+                  disk_free_bytes: 21474836480
+                  id: seed:seed1
+                  lag: null
+                  link_rtt_ms: 84.5
+                  name: seed1
+                  node_rtt_ms: 12.5
+                  nodes: null
+                  region: eu
+                  relayed_bytes: 73400320
+                  role: seed
+                  state: open
+                  version: 0.1.0
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
   /v1/status:
     get:
       tags:
@@ -10433,10 +10759,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/IceServer'
-          description: The relay's addresses with these credentials, for `new RTCPeerConnection({iceServers})`.
+          description: The two best relays among servers and seeds, each with its credentials, for `new RTCPeerConnection({iceServers})`.
         password:
           type: string
-          description: The password. It is shown only here, and is not stored.
+          description: The password for the servers' relays. It is shown only here, and is not stored.
         username:
           type: string
           description: Expiry and user, for the TURN client.
@@ -10696,6 +11022,48 @@ components:
           type: string
           description: Always `ok`.
           example: ok
+    HistoryPoint:
+      type: object
+      description: The mean values of one step, over all clusters.
+      required:
+      - unix_ms
+      - nodes
+      - joins_per_minute
+      - relayed_bytes_per_second
+      properties:
+        direct_share:
+          type:
+          - number
+          - 'null'
+          format: double
+          description: The direct pairs among those with a path, from 0 to 1; `null` without such pairs. At most 5,000 pairs of a cluster are counted.
+        joins_per_minute:
+          type: number
+          format: double
+          description: The rate of successful joins.
+        nodes:
+          type: number
+          format: double
+          description: The nodes that were present.
+        relayed_bytes_per_second:
+          type: number
+          format: double
+          description: The traffic of all servers and seeds.
+        unix_ms:
+          type: integer
+          format: int64
+          description: The time of the step's last sample.
+    HistoryView:
+      type: object
+      description: The key figures over time.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/HistoryPoint'
+          description: One point for each step, the oldest first.
     HolderView:
       type: object
       description: A node that has a block.
@@ -11453,6 +11821,25 @@ components:
           format: int64
           description: The time since the node's start.
           minimum: 0
+    MissingRelayView:
+      type: object
+      description: A relay that has not listed its allocations.
+      required:
+      - relay
+      - reason
+      properties:
+        cluster:
+          type:
+          - string
+          - 'null'
+          description: The seed's cluster; null for a server.
+        reason:
+          type: string
+          description: '`silent`: it does not answer. `outdated`: it needs an upgrade.'
+          example: silent
+        relay:
+          type: string
+          description: The server's or seed's id in `GET /v1/sites`.
     NamedMessage:
       type: object
       description: A message in the name of a node. Needs the admin token.
@@ -11505,6 +11892,14 @@ components:
       required:
       - user
       properties:
+        client_ip:
+          anyOf:
+          - type: string
+            format: ipv4
+          - type: string
+            format: ipv6
+          - type: 'null'
+          description: 'The client''s public address, so that it gets the relays nearest to the nodes of its network. With a pass it is ignored: the caller''s address counts.'
         lifetime_s:
           type:
           - integer
@@ -11514,6 +11909,12 @@ components:
           example: 43200
           maximum: 604800
           minimum: 1
+        region:
+          type:
+          - string
+          - 'null'
+          description: The region whose relays come first in `iceServers`. One without an open relay is ignored.
+          example: eu
         user:
           type: string
           description: |-
@@ -11757,6 +12158,14 @@ components:
       required:
       - name
       properties:
+        capacity:
+          type:
+          - integer
+          - 'null'
+          format: int32
+          description: The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+          example: 5000
+          minimum: 0
         host:
           type:
           - string
@@ -11776,6 +12185,13 @@ components:
           example: 8080
           maximum: 65535
           minimum: 1
+        region:
+          type:
+          - string
+          - 'null'
+          description: The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+          example: eu
+          pattern: ^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$
       additionalProperties: false
     NewTokenBody:
       type: object
@@ -12122,6 +12538,12 @@ components:
           description: |-
             When the node's resume token expires, which only servers of earlier releases ask for. `null` if the operator has ended the
             node's session, so that it needs a join token or a cluster secret to come back.
+        system:
+          type:
+          - string
+          - 'null'
+          description: The operating system, if the node reports it.
+          example: linux
         tags:
           type: array
           items:
@@ -13268,6 +13690,14 @@ components:
           - boolean
           - 'null'
           description: Whether the operator approves the seed; true if absent.
+        capacity:
+          type:
+          - integer
+          - 'null'
+          format: int32
+          description: The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+          example: 5000
+          minimum: 0
         host:
           type: string
           description: An IP address, or a DNS name of up to 253 characters.
@@ -13290,6 +13720,13 @@ components:
           - string
           - 'null'
           description: The seed's `seed_key`, as its `/v1/status` shows it. If absent, the first key that the seed proves is pinned.
+        region:
+          type:
+          - string
+          - 'null'
+          description: The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+          example: eu
+          pattern: ^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$
       additionalProperties: false
     SeedChange:
       type: object
@@ -13423,14 +13860,32 @@ components:
       - approved
       - status
       - created_unix_ms
+      - draining
       properties:
+        allocations:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The allocations at the seed's relay; `null` if it does not report them.
+          minimum: 0
         approved:
           type: boolean
           description: Whether the operator has approved the seed. Only approved seeds count for the cluster's effective network type.
+        capacity:
+          type:
+          - integer
+          - 'null'
+          format: int32
+          description: The number of allocations at which the seed is full, if the operator has set one.
+          minimum: 0
         created_unix_ms:
           type: integer
           format: int64
           description: When the seed was registered.
+        draining:
+          type: boolean
+          description: Whether the operator has the seed drained.
         hint:
           type:
           - string
@@ -13474,6 +13929,19 @@ components:
           - 'null'
           description: 'Why the seed is not up: a stable code.'
           example: seed_unreachable
+        region:
+          type:
+          - string
+          - 'null'
+          description: The region of the seed's relay.
+        state:
+          type:
+          - string
+          - 'null'
+          description: |-
+            The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if the seed is private, is not approved,
+            or is a server of this service.
+          example: open
         status:
           type: string
           description: '`unverified`, `up`, `down` or `refused`.'
@@ -13593,12 +14061,18 @@ components:
       description: A page of allocations.
       required:
       - items
+      - missing
       properties:
         items:
           type: array
           items:
             $ref: '#/components/schemas/SessionView'
           description: Ordered by id.
+        missing:
+          type: array
+          items:
+            $ref: '#/components/schemas/MissingRelayView'
+          description: The relays whose allocations this page lacks.
         next:
           type:
           - string
@@ -13609,6 +14083,7 @@ components:
       description: An allocation on the relay.
       required:
       - id
+      - relay
       - user
       - client
       - transport
@@ -13621,6 +14096,11 @@ components:
           type: string
           description: The client's address.
           example: 20.0.0.7:40001
+        cluster:
+          type:
+          - string
+          - 'null'
+          description: The seed's cluster; null for a server.
         id:
           type: string
           description: The allocation's id.
@@ -13629,6 +14109,10 @@ components:
           format: int64
           description: Seconds until the allocation expires unless its client refreshes it.
           minimum: 0
+        relay:
+          type: string
+          description: The server or seed that has the allocation, by its id in `GET /v1/sites`.
+          example: seed:paris
         relayed:
           type: array
           items:
@@ -13692,6 +14176,106 @@ components:
           description: Membership certificates that end by then are revoked. Seconds since 1970.
           minimum: 0
       additionalProperties: false
+    SiteList:
+      type: object
+      description: The servers and seeds.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/SiteView'
+          description: The servers, and then the seeds by cluster and name.
+    SiteView:
+      type: object
+      description: A server, or a seed on another machine. Values that are not known are `null`.
+      required:
+      - id
+      - name
+      - role
+      - state
+      properties:
+        allocations:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The allocations at its relay.
+          minimum: 0
+        capacity:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The number of allocations at which it is full. Idle ones of nodes do not count.
+          minimum: 0
+        cluster:
+          type:
+          - string
+          - 'null'
+          description: The cluster of a seed.
+        disk_free_bytes:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The free space for its data directory.
+          minimum: 0
+        id:
+          type: string
+          description: 'The relay''s id: `server:ID`, or `seed:NAME`, which is unique in its cluster.'
+        lag:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The number of changes that one of several servers does not have yet.
+          minimum: 0
+        link_rtt_ms:
+          type:
+          - number
+          - 'null'
+          format: double
+          description: The round trip from the leading server.
+        name:
+          type: string
+          description: The name of the server or seed.
+        node_rtt_ms:
+          type:
+          - number
+          - 'null'
+          format: double
+          description: The typical round trip that nodes have measured.
+        nodes:
+          type:
+          - integer
+          - 'null'
+          description: The nodes that are connected to a server.
+          minimum: 0
+        region:
+          type:
+          - string
+          - 'null'
+          description: The region that the operator has given it.
+        relayed_bytes:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The bytes that it has relayed since its start.
+          minimum: 0
+        role:
+          type: string
+          description: '`single`, `leader`, `follower`, `edge` or `seed`.'
+        state:
+          type: string
+          description: '`open`, `full`, `draining`, `failing` or `down`.'
+        version:
+          type:
+          - string
+          - 'null'
+          description: The version of its program.
     Status:
       type: object
       description: The server's state.
@@ -15073,6 +15657,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/not_aside
+    not_drainable:
+      summary: to drain a server, stop it by one SIGTERM
+      value:
+        code: not_drainable
+        detail: the particulars of the case
+        hint: to drain a server, stop it by one SIGTERM
+        status: 409
+        title: Conflict
+        type: /problems/not_drainable
     not_found:
       summary: compare the path with /openapi.yaml
       value:
@@ -15208,6 +15801,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/relay_off
+    relay_unreachable:
+      summary: GET /v1/sites shows its state and version; try again when it is back
+      value:
+        code: relay_unreachable
+        detail: the particulars of the case
+        hint: GET /v1/sites shows its state and version; try again when it is back
+        status: 503
+        title: Service Unavailable
+        type: /problems/relay_unreachable
     secret_differs:
       summary: compare the cluster secrets of node and server; if they are the same, something between them ends TLS
       value:
