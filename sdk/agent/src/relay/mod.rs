@@ -344,6 +344,10 @@ impl Relays {
     pub(crate) fn probe(&mut self, now: Instant, env: &mut Env) {
         if self.udp == Udp::Blocked {
             self.udp = Udp::Unknown;
+            if self.is_home() {
+                // Without a new verdict the node would give up its allocation, and no peer could reach it.
+                self.await_udp(now);
+            }
         }
         self.probe_allocations(now, env);
     }
