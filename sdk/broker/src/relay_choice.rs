@@ -125,11 +125,11 @@ impl Broker {
             let measured = both.iter().filter(|(member, _)| !member.rtts.is_empty());
             let rtt_us =
                 measured.map(|(member, _)| u64::from(member.rtt_us(relay).unwrap_or(MAX_RTT_US))).sum();
-            both.iter().all(|(_, pair)| !pair.failed.contains(&relay)).then_some(Rated {
-                relay,
-                state,
-                rtt_us,
-            })
+            if both.iter().all(|(_, pair)| !pair.failed.contains(&relay)) {
+                return Some(Rated { relay, state, rtt_us });
+            }
+            // A failed relay may only be slow, so the pair keeps it while no other can take its place.
+            (state == RelayState::Open).then_some(Rated { relay, state: RelayState::Full, rtt_us: u64::MAX })
         });
         // A report may have crossed a newer choice.
         let (_, current) = both.iter().max_by_key(|(_, pair)| pair.is_told)?;

@@ -31,6 +31,8 @@ pub struct Seed {
     /// The delay to each site.
     pub one_way: Vec<Duration>,
     pub fault: Option<Fault>,
+    /// The loss of datagrams from and to the seed.
+    pub loss_permille: u64,
     pub(super) ip: IpAddr,
     pub(super) machine: StunMachine,
     /// `None` for a server.
@@ -54,6 +56,22 @@ impl World {
     /// Links a seed that is so far from each site. Without a state it is another server.
     pub fn add_seed(&mut self, one_way_ms: &[u64], state: Option<RelayState>) -> usize {
         let ip = IpAddr::from([20, 0, 1, 1 + self.seeds.len() as u8]);
+        let machine = self.seed_machine(ip);
+        let one_way = one_way_ms.iter().copied().map(Duration::from_millis).collect();
+        self.seeds.push(Seed {
+            one_way,
+            fault: None,
+            loss_permille: 0,
+            ip,
+            machine,
+            state,
+            sockets: BTreeMap::new(),
+        });
+        self.tell_seeds();
+        self.seeds.len() - 1
+    }
+
+    fn seed_machine(&mut self, ip: IpAddr) -> StunMachine {
         // The listeners have the ids of the server's. Only the first one is announced.
         let mut listeners = listeners().to_vec();
         listeners[..2].iter_mut().for_each(|listener| listener.addr.set_ip(ip));
@@ -65,10 +83,13 @@ impl World {
         };
         let mut machine = StunMachine::new(config, self.rng.seed()).expect("a good configuration");
         machine.handle(self.start + self.now, Input::Wall { unix_ms: self.unix_s() * 1000 });
-        let one_way = one_way_ms.iter().copied().map(Duration::from_millis).collect();
-        self.seeds.push(Seed { one_way, fault: None, ip, machine, state, sockets: BTreeMap::new() });
-        self.tell_seeds();
-        self.seeds.len() - 1
+        machine
+    }
+
+    /// Ends a seed's allocations without a word to its clients.
+    pub fn restart_seed(&mut self, seed: usize) {
+        self.seeds[seed].machine = self.seed_machine(self.seeds[seed].ip);
+        self.seeds[seed].sockets.clear();
     }
 
     pub fn set_seed_state(&mut self, seed: usize, state: RelayState) {
@@ -135,6 +156,10 @@ impl World {
 
     /// Carries a datagram from or to a seed.
     pub(super) fn cross_by_seed(&mut self, seed: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8>) {
+        let loss_permille = self.seeds[seed].loss_permille;
+        if loss_permille > 0 && self.rng.chance(loss_permille) {
+            return;
+        }
         let is_at = |site: &usize| [from, to].iter().any(|end| self.external(*site) == Some(end.ip()));
         let site = (0..self.sites.len()).find(is_at);
         let delay = site.map_or(BETWEEN_RELAYS, |site| self.seeds[seed].one_way[site]) + self.jitter();

@@ -189,7 +189,6 @@ impl Agent {
 
     fn recheck_network(&mut self, now: Instant) {
         self.control(now, |control, env| control.network_changed(env, now));
-        self.survey.reset(&mut self.env);
         self.nat.forget(&mut self.env);
         self.survey.reset(&mut self.env);
         self.nat.suspect(now);

@@ -226,6 +226,7 @@ enum Timer {
     HoldDown,
     Upgrade,
     Detours,
+    RelayReport,
     MissingRelay,
     FailedRelays,
 }
@@ -321,7 +322,7 @@ impl PathAgent {
             }
             Input::Restrict => self.restrict(now, cx),
             Input::Carriers { carriers, after } => self.set_carriers(now, cx, carriers, after),
-            Input::RelayChoice(relays) => self.relays_chosen(cx, relays),
+            Input::RelayChoice(relays) => self.relays_chosen(now, cx, relays),
             Input::NewRelays => self.retry_relays(),
             Input::Busy => self.pairs.busy(now),
             Input::Unheard => {
@@ -359,6 +360,7 @@ impl PathAgent {
                 Timer::SizeTest => self.follow_probe(now, cx),
                 Timer::HoldDown => self.set_avoids_udp(cx, false),
                 Timer::Upgrade => self.upgrade(),
+                Timer::RelayReport => self.review_relays(now, cx),
                 Timer::MissingRelay => self.seek_relays(now),
                 Timer::FailedRelays => self.retry_relays(),
                 Timer::Detours => self.measure_detours(now, cx),

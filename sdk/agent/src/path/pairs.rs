@@ -8,6 +8,7 @@
 //! shortest round trip. A small difference changes the selection only if it lasts.
 
 mod avoidance;
+mod quality;
 mod standby;
 
 use std::collections::VecDeque;
@@ -21,6 +22,7 @@ use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
 use crate::small::{SmallMap, SmallTimers};
 use crate::stun::Avoidance;
 use avoidance::Penalty;
+use quality::Quality;
 pub(super) use standby::Via;
 
 /// Time between two consent checks of a pair that carries data (RFC 7675, section 5.1: 5 s, varied by a fifth). Where none flows,
@@ -139,6 +141,7 @@ pub(super) struct Pairs {
     relays: Vec<SocketAddr>,
     /// The relays that the server has chosen for the two, the better one first.
     chosen: Vec<IpAddr>,
+    quality: Quality,
     /// The peer's own addresses at a relay's IP. It has some if it is behind the same NAT as the relay.
     beside_relay: Vec<SocketAddr>,
     /// The pairs on which keyed checks of the peer came, the newest first.
@@ -258,6 +261,7 @@ impl Pairs {
         if !self.is_valid(answer.pair) && !self.has_room(kind) {
             return Change::None;
         }
+        self.rate_relay(now, answer);
         let rtt = answer.rtt;
         let is_double =
             matches!(answer.pair.base, Base::Relay(_)) && self.relays.contains(&answer.pair.remote);
@@ -288,8 +292,7 @@ impl Pairs {
             pair.place = pair.via.place(&self.chosen);
         }
         pair.is_ready |= answer.is_ready;
-        let weight = 1u32 << RTT_SHIFT;
-        pair.smoothed = (pair.smoothed * (weight - 1) + rtt) / weight;
+        pair.smoothed = smooth(pair.smoothed, rtt);
         pair.newest = rtt;
         pair.unanswered = 0;
         let part = f64::from(answer.random) / f64::from(u32::MAX);
@@ -535,6 +538,11 @@ impl Pairs {
         self.valid.retain(|pair, _| fits(*pair));
         self.select()
     }
+}
+
+fn smooth(smoothed: Duration, sample: Duration) -> Duration {
+    let weight = 1u32 << RTT_SHIFT;
+    (smoothed * (weight - 1) + sample) / weight
 }
 
 /// Whether one pair is enough better to replace the other. Round trips count only between pairs of one rank.

@@ -191,6 +191,10 @@ impl Punch {
         self.guesses = Some(guesses);
     }
 
+    pub(super) fn is_guessing(&self) -> bool {
+        self.guesses.as_ref().and_then(Guesses::deadline).is_some()
+    }
+
     /// Notes how many of the sockets for guesses are open.
     pub(super) fn sockets_opened(&mut self, first: u16, count: u16) {
         if let Some(guesses) = &mut self.guesses {

@@ -1,8 +1,8 @@
 //! Moves a relayed path to the relays that the server chooses for it.
 //!
-//! A path is reported only if it is still relayed when its tickets are over, so one that becomes direct costs nothing here. Both
+//! A path is reported only if it is still relayed after a second, so one that becomes direct at once costs nothing here. Both
 //! nodes allocate at the chosen relays, and a new ticket checks the pairs through them. Data moves when such a pair is valid.
-//! A relay that brings no pair is reported as failed, and the server chooses another.
+//! A relay that brings no pair, or is much worse than its standby, is reported as failed, and the server chooses another.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -11,9 +11,12 @@ use meetpoint_proto::TicketId;
 use meetpoint_proto::wire::{MAX_RELAYS, RELAYS_PER_PAIR};
 
 use super::context::Context;
+use super::punch::Punch;
 use super::{Output, PathAgent, Reason, Timer};
 use crate::api::{Base, CandidatePair, PathKind};
 
+/// The time that a relayed path gets to become direct before it is reported.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
 /// The time between two steps towards a missing relay. The two sides ask for a ticket in turns.
 const STEP_INTERVAL: Duration = Duration::from_secs(3);
 /// The steps after which a relay has failed. They leave time to fall back from UDP to a stream.
@@ -24,8 +27,8 @@ const FAILURE_HOLD_DOWN: Duration = Duration::from_secs(300);
 /// A path's dialogue with the server about relays.
 #[derive(Debug, Default)]
 pub(super) struct RelayChoice {
-    /// The path has outlasted its first tickets as a relayed one.
-    stays_relayed: bool,
+    /// Set while the path is relayed.
+    report_at: Option<Instant>,
     is_reported: bool,
     is_report_outdated: bool,
     failed: Vec<IpAddr>,
@@ -40,7 +43,11 @@ impl PathAgent {
     /// Whether pairs through a chosen relay are being sought. Afterwards an allocation stays only while a pair uses it.
     pub(crate) fn seeks(&self, relay: IpAddr) -> bool {
         let is_checking = !self.tickets.is_empty() && self.pairs.chosen().contains(&relay);
-        is_checking || self.pairs.missing_relays().any(|missing| missing == relay)
+        is_checking || self.sought_relays().any(|sought| sought == relay)
+    }
+
+    fn sought_relays(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        self.pairs.missing_relays().filter(|relay| !self.relay_choice.failed.contains(relay))
     }
 
     /// Whether a ticket checks this relayed pair.
@@ -58,12 +65,12 @@ impl PathAgent {
             && checking.max_by_key(|(_, punch)| punch.introduced).is_some_and(|(newest, _)| *newest != ticket)
     }
 
-    pub(super) fn relays_chosen(&mut self, cx: &mut Context<'_>, mut relays: Vec<IpAddr>) {
+    pub(super) fn relays_chosen(&mut self, now: Instant, cx: &mut Context<'_>, mut relays: Vec<IpAddr>) {
         relays.truncate(RELAYS_PER_PAIR);
         if self.relay_choice.is_reported && relays != self.pairs.chosen() {
             self.relay_choice.steps = 0;
             self.timers.set(Timer::MissingRelay, None);
-            let change = self.pairs.set_chosen(relays);
+            let change = self.pairs.set_chosen(now, relays);
             self.changed(cx, change);
             self.push(Output::RelayDemand);
         }
@@ -78,12 +85,19 @@ impl PathAgent {
     /// Keeps the report up to date, and looks for missing relays.
     pub(super) fn review_relays(&mut self, now: Instant, cx: &mut Context<'_>) {
         let is_relayed = self.kind() == Some(PathKind::Relayed);
-        self.relay_choice.stays_relayed =
-            is_relayed && (self.relay_choice.stays_relayed || self.tickets.is_empty());
-        let RelayChoice { is_reported, stays_relayed, is_report_outdated, .. } = self.relay_choice;
+        let report_at = is_relayed.then(|| self.relay_choice.report_at.unwrap_or(now + REPORT_DELAY));
+        self.relay_choice.report_at = report_at;
+        self.timers.set(Timer::RelayReport, report_at.filter(|at| cx.has_choice && now < *at));
+        // New allocations would spoil a prediction of ports.
+        let stays_relayed =
+            report_at.is_some_and(|at| at <= now) && !self.tickets.values().any(Punch::is_guessing);
+        if let Some(relay) = self.pairs.degraded_relay(now) {
+            self.fail_relay(now, relay);
+        }
+        let RelayChoice { is_reported, is_report_outdated, .. } = self.relay_choice;
         let is_due = if is_reported { is_report_outdated } else { stays_relayed };
         if is_reported && !is_relayed {
-            self.relays_chosen(cx, Vec::new());
+            self.relays_chosen(now, cx, Vec::new());
             self.relay_choice = RelayChoice::default();
             self.push(Output::Relayed { relays: Vec::new(), failed: Vec::new() });
         } else if let Some(relay) = self.pairs.selected_relay().filter(|_| is_due && cx.has_choice) {
@@ -93,9 +107,7 @@ impl PathAgent {
             let relays = if chosen.is_empty() { vec![relay] } else { chosen.to_vec() };
             self.push(Output::Relayed { relays, failed: self.relay_choice.failed.clone() });
         }
-        if !cx.has_choice
-            || self.pairs.missing_relays().all(|relay| self.relay_choice.failed.contains(&relay))
-        {
+        if !cx.has_choice || self.sought_relays().next().is_none() {
             self.relay_choice.steps = 0;
             self.timers.set(Timer::MissingRelay, None);
         } else if self.timers.get(&Timer::MissingRelay).is_none() {
@@ -103,15 +115,23 @@ impl PathAgent {
         }
     }
 
-    pub(super) fn seek_relays(&mut self, now: Instant) {
+    fn fail_relay(&mut self, now: Instant, relay: IpAddr) {
         let choice = &mut self.relay_choice;
-        choice.steps += 1;
-        self.timers.set(Timer::MissingRelay, Some(now + STEP_INTERVAL));
-        if choice.steps > MAX_STEPS {
-            choice.failed =
-                self.pairs.missing_relays().chain(choice.failed.iter().copied()).take(MAX_RELAYS).collect();
+        if !choice.failed.contains(&relay) {
+            choice.failed.insert(0, relay);
+            choice.failed.truncate(MAX_RELAYS);
             choice.is_report_outdated = true;
             self.timers.set(Timer::FailedRelays, Some(now + FAILURE_HOLD_DOWN));
+        }
+    }
+
+    pub(super) fn seek_relays(&mut self, now: Instant) {
+        self.relay_choice.steps += 1;
+        self.timers.set(Timer::MissingRelay, Some(now + STEP_INTERVAL));
+        if self.relay_choice.steps > MAX_STEPS {
+            for relay in self.pairs.missing_relays().collect::<Vec<IpAddr>>() {
+                self.fail_relay(now, relay);
+            }
             return;
         }
         self.push(Output::RelayDemand);

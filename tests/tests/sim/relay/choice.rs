@@ -1,5 +1,6 @@
 //! The choice among several relays. The server is 150 ms from each node.
 
+use meetpoint_agent::Power;
 use meetpoint_proto::wire::RelayState::{Draining, Failing, Full, Open};
 use meetpoint_tests::sim::seeds::Fault;
 
@@ -259,4 +260,119 @@ fn a_lossy_pair_does_not_flap_and_an_idle_one_is_drained_too() {
     rest(&mut world, 100);
     world.seeds[1].fault = Some(Fault::Silent);
     assert!(talk(&mut world, 3) < Duration::from_millis(1_500));
+}
+
+#[test]
+fn a_pair_of_new_nodes_soon_has_its_relay_and_a_standby() {
+    let mut world = far_world(&[SYMMETRIC; 2]);
+    let [near, far] = [3, 20].map(|ms| world.add_seed(&[ms; 2], Some(Open)));
+    connect(&mut world);
+    wait_for(&mut world, 2, PathKind::Relayed);
+    ends_at(&mut world, 1, Some(near));
+    world.seeds[near].fault = Some(Fault::Silent);
+    let pause = talk(&mut world, 3);
+    assert!(pause < Duration::from_millis(1_500), "{pause:?}");
+    ends_at(&mut world, 1, Some(far));
+}
+
+#[test]
+fn a_slow_or_lossy_relay_is_left() {
+    for (one_way_ms, loss_permille, seconds) in [(150, 150, 15), (150, 0, 15), (3, 150, 30)] {
+        let mut world = talking([false; 2], &[[3, 3], [20, 20]]);
+        ends_at(&mut world, 15, Some(0));
+        world.seeds[0].one_way.fill(Duration::from_millis(one_way_ms));
+        world.seeds[0].loss_permille = loss_permille;
+        println!("{one_way_ms} ms, {loss_permille} permille");
+        talk(&mut world, seconds);
+        ends_at(&mut world, 20, Some(1));
+    }
+}
+
+#[test]
+fn a_slow_relay_stays_on_standby_if_there_is_no_other() {
+    let mut world = far_world(&[SYMMETRIC; 2]);
+    world.relay_by_seeds_only();
+    let [near, far] = [3, 20].map(|ms| world.add_seed(&[ms; 2], Some(Open)));
+    start_talking(&mut world);
+    ends_at(&mut world, 5, Some(near));
+    world.seeds[near].one_way.fill(Duration::from_millis(100));
+    ends_at(&mut world, 25, Some(far));
+    world.set_seed_state(far, Draining);
+    ends_at(&mut world, 1, Some(near));
+}
+
+#[test]
+fn a_node_that_returns_in_another_region_soon_gets_its_best_relay() {
+    let mut world = talking([false; 2], &[[3, 3], [50, 15]]);
+    ends_at(&mut world, 5, Some(0));
+    world.conditions.loss_permille = 1000;
+    talk(&mut world, 20);
+    world.conditions.loss_permille = 0;
+    world.seeds[0].one_way[0] = Duration::from_millis(60);
+    world.seeds[1].one_way[0] = Duration::from_millis(3);
+    world.move_middlebox(0, 9);
+    world.move_node(0, 0, [10, 0, 1, 3].into());
+    let pause = talk(&mut world, 5);
+    assert!(pause < Duration::from_millis(1_500), "{pause:?}");
+    ends_at(&mut world, 1, Some(1));
+}
+
+#[test]
+fn a_slow_uplink_or_a_short_outage_is_not_blamed_on_the_relay() {
+    let mut world = talking([false; 2], &[[3, 3], [20, 20]]);
+    ends_at(&mut world, 15, Some(0));
+    world.conditions.loss_permille = 1000;
+    talk(&mut world, 3);
+    world.conditions.loss_permille = 0;
+    talk(&mut world, 3);
+    ends_at(&mut world, 15, Some(0));
+    world.seeds.iter_mut().for_each(|seed| seed.one_way[0] += Duration::from_millis(250));
+    ends_at(&mut world, 30, Some(0));
+}
+
+#[test]
+fn seeds_are_drained_and_restarted_in_turn_without_loss() {
+    let mut world = talking([false; 2], &[[3, 3], [20, 20]]);
+    ends_at(&mut world, 15, Some(0));
+    for seed in [0, 1, 0, 1] {
+        world.set_seed_state(seed, Draining);
+        ends_at(&mut world, 1, Some(1 - seed));
+        world.restart_seed(seed);
+        world.set_seed_state(seed, Open);
+    }
+    ends_at(&mut world, 5, Some(0));
+}
+
+#[test]
+fn a_path_that_only_one_side_has_lost_comes_back_at_once() {
+    for node in 0..2 {
+        let mut world = talking([false; 2], &[[3, 3], [20, 20]]);
+        ends_at(&mut world, 20, Some(0));
+        rest(&mut world, 30);
+        world.input(node, Input::Power(Power::Suspend));
+        world.input(node, Input::Power(Power::Resume));
+        wait_for(&mut world, 2, PathKind::Relayed);
+        assert!(talk(&mut world, 3) < Duration::from_millis(500));
+        ends_at(&mut world, 1, Some(0));
+    }
+}
+
+#[test]
+fn dormant_nodes_use_no_relay_and_get_the_best_one_when_they_wake() {
+    let mut world = far_world(&[SYMMETRIC; 2]);
+    world.add_seed(&[60; 2], None);
+    (0..2).for_each(|node| world.input(node, Input::Power(Power::AllowDormancy)));
+    for one_way_ms in [20, 3] {
+        rest(&mut world, 90);
+        let before = world.nodes[1].traffic.udp;
+        let seed = world.add_seed(&[one_way_ms; 2], Some(Open));
+        rest(&mut world, 400);
+        assert!(world.nodes.iter().all(|node| node.agent.is_dormant()));
+        assert_eq!(world.nodes[1].traffic.udp, before);
+        start_talking(&mut world);
+        ends_at(&mut world, 3, Some(seed));
+        (0..2).for_each(|node| world.input(node, Input::Release { peer: world.nodes[1 - node].id }));
+        rest(&mut world, 30);
+        assert!(world.seeds.iter().all(|seed| seed.allocations() == 0));
+    }
 }

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use super::{CONSENT_RETRY_INTERVAL, Change, DOUBTFUL_UNANSWERED, Pairs, Valid};
+use super::{CONSENT_RETRY_INTERVAL, Change, DOUBTFUL_UNANSWERED, Pairs, Quality, Valid};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};
 
 /// The time between two checks of a relay that carries data while another one is on standby.
@@ -45,10 +45,18 @@ impl Pairs {
         &self.chosen
     }
 
-    pub(crate) fn set_chosen(&mut self, chosen: Vec<IpAddr>) -> Change {
-        for valid in self.valid.values_mut().filter(|valid| valid.kind == PathKind::Relayed) {
+    /// A relay that was left may have been restarted since, so its remaining pairs have to answer before they carry data again.
+    pub(crate) fn set_chosen(&mut self, now: Instant, chosen: Vec<IpAddr>) -> Change {
+        let has_moved = self.is_at_chosen_relay();
+        for (pair, valid) in self.valid.iter_mut().filter(|(_, valid)| valid.kind == PathKind::Relayed) {
+            let was_left = has_moved && valid.place == self.chosen.len();
             valid.place = valid.via.place(&chosen);
+            if was_left && valid.place < chosen.len() {
+                valid.unanswered = DOUBTFUL_UNANSWERED;
+                self.consent.set(*pair, Some(now));
+            }
         }
+        self.quality = Quality::default();
         self.chosen = chosen;
         self.select()
     }
@@ -67,8 +75,11 @@ impl Pairs {
 
     /// Whether pairs through these relays are of no more use, because a chosen relay carries the data.
     pub(crate) fn has_left(&self, via: Via) -> bool {
-        !self.is_chosen(via)
-            && self.selected_valid().is_some_and(|valid| valid.works() && self.is_chosen(valid.via))
+        !self.is_chosen(via) && self.is_at_chosen_relay()
+    }
+
+    fn is_at_chosen_relay(&self) -> bool {
+        self.selected_valid().is_some_and(|valid| valid.works() && self.is_chosen(valid.via))
     }
 
     /// Whether a pair may take over from an allocation that is replaced. At a chosen relay only this node's next allocation there
