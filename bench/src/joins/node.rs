@@ -133,9 +133,7 @@ enum Next {
 impl Node {
     /// The node with this number, of `count`.
     pub(super) fn new(number: u32, count: u32, source: Ipv4Addr, server: Arc<Server>) -> Self {
-        let mut seed = [0; 32];
-        seed[..4].copy_from_slice(&number.to_be_bytes());
-        seed[31] = 1;
+        let mut seed = key_seed(number);
         let config = config(&seed, server.token.clone(), number);
         let sign = || Pass(passes::sign(NodeId::from(&config.key), &format!("user-{number}"), PASS_LIFETIME));
         let pass = server.token.is_none().then(sign);
@@ -158,9 +156,18 @@ impl Node {
             node.feed(Input::Interfaces { list, port_v4: Some(CANDIDATE_PORT), port_v6: None });
         }
         if place == CALLER && number + 1 < count {
-            node.call = Call::Planned(name(number + 1));
+            node.call = Call::Planned(node.peer());
         }
         node
+    }
+
+    /// The next node's name. With a pass it can't choose one, so its id stands in.
+    fn peer(&self) -> String {
+        let next = self.number + 1;
+        match self.server.token {
+            Some(_) => name(next),
+            None => NodeId::from(&SigningKey::from_bytes(&key_seed(next))).to_string(),
+        }
     }
 
     /// Joins when it is due, and stays until it is dropped or refused for good.
@@ -183,7 +190,7 @@ impl Node {
                 }
                 Next::ProbeDue(at) => {
                     self.probe = Probe::Sent(at);
-                    let peer = name(self.number + 1);
+                    let peer = self.peer();
                     self.send(&ClientMessage::Connect { request: 1, peer, wait: false, traceparent: None })
                         .await;
                 }
@@ -308,6 +315,13 @@ async fn alarm(due: Option<Instant>) -> Instant {
 /// The number of nodes at this place of their groups that have a next node.
 pub(super) const fn count_at(place: u32, nodes: u32) -> u32 {
     nodes.saturating_sub(place + 1).div_ceil(NODES_PER_CALLER)
+}
+
+fn key_seed(number: u32) -> [u8; 32] {
+    let mut seed = [0; 32];
+    seed[..4].copy_from_slice(&number.to_be_bytes());
+    seed[31] = 1;
+    seed
 }
 
 fn name(number: u32) -> String {
