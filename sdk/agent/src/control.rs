@@ -57,9 +57,6 @@ const PORTAL_RETRY_DELAY: Duration = Duration::from_secs(3);
 const PORTAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The jitter on a delay that the server has ordered is the backoff's first delay divided by this.
 const ORDERED_JITTER_DIVISOR: u32 = 4;
-/// The first delay after the loss of one of several servers is divided by this. A peer may wait for this node, and the next leader
-/// defers the joins of the others.
-const FAILOVER_DELAY_DIVISOR: u32 = 2;
 /// A node that a busy server tells to come back sooner than this tries no other one meanwhile. Those that share its registry would refuse it
 /// too, and each refusal lengthens the queue of all.
 const MAX_BUSY_WAIT: Duration = Duration::from_secs(5);
@@ -558,7 +555,6 @@ impl Control {
         let is_optional =
             was_member && refusal.is_none() && self.servers.are_several() && !self.backoff.has_failed();
         let retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(longest);
-        let retry_in = if is_optional { retry_in / FAILOVER_DELAY_DIVISOR } else { retry_in };
         env.push(Output::CloseControl);
         env.event(Event::Disconnected { refusal, retry_in });
         self.state = State::Waiting { until: now + retry_in, is_optional };

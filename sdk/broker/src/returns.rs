@@ -22,7 +22,7 @@ const AFTER_RESUMPTION: Duration = Duration::from_secs(5);
 const JOIN_BURST: u32 = 256;
 /// The time between two deferred challenges.
 const JOIN_INTERVAL: Duration = Duration::from_millis(1);
-/// The shortest deferral: the nodes of a lost server have all begun to join by then.
+/// The shortest deferral: the time over which the backoff spreads the nodes of a lost server.
 const MIN_DEFERRAL: Duration = Duration::from_secs(1);
 /// The longest deferral, well within the timeout of a handshake.
 const MAX_DEFERRAL: Duration = Duration::from_secs(4);
