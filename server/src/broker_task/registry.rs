@@ -95,9 +95,7 @@ impl BrokerTask {
         };
         let service = Arc::clone(&self.service);
         let peer = peer.clone();
-        self.ask(async move {
-            Answer::Wanted(service.node_named(cluster.as_str(), &peer).await.ok().map(|node| node.id))
-        });
+        self.ask(async move { Answer::Wanted(service.registered_id(cluster.as_str(), &peer).await.ok()) });
     }
 
     /// Asks the registry to renew a membership certificate.

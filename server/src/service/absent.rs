@@ -15,12 +15,12 @@ impl Service {
     /// leaves, and may come back. Also returns the node's id, if it is registered.
     pub(crate) async fn absent(&self, cluster: &ClusterName, peer: &str) -> (Refusal, Option<NodeId>) {
         let refusal = Refusal::new(Code::PeerOffline);
-        match self.node_named(cluster.as_str(), peer).await {
+        match self.registered_id(cluster.as_str(), peer).await {
             Err(ServiceError::UnknownNode) => {
                 let hint = self.unknown_name(cluster.as_str(), peer).await;
                 (Refusal { hint, ..refusal.detail("no node has this name") }, None)
             }
-            found => (refusal, found.ok().map(|node| node.id)),
+            found => (refusal, found.ok()),
         }
     }
 

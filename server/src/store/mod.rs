@@ -226,6 +226,8 @@ impl Store {
         space::shrink(&mut conn).await;
         let reads = SqlitePoolOptions::new()
             .max_connections(MAX_READERS)
+            // A connection to a file does not break, and the test costs two context switches.
+            .test_before_acquire(false)
             .connect_with(options.clone().read_only(true))
             .await?;
         let (times, is_replicated) = (SqliteTimes::default(), replicas.is_some());
