@@ -84,7 +84,7 @@ codes! {
     /// Too many failed attempts from this address.
     RateLimited = "rate_limited", "too many attempts came from this address; wait for the time given, then try again";
     /// The server has as many connections as it may.
-    ServerFull = "server_full", "the server is at a limit, such as --max-nodes or the cluster's max_nodes; the node tries again by itself";
+    ServerFull = "server_full", "the server is at a limit, such as its `max-nodes` or the cluster's `max_nodes`; the node tries again by itself";
     /// As many members as allowed come from this address.
     SourceFull = "source_full", "as many members as allowed come from this address; disconnect some of them, or have the operator raise the limit (`nodes-per-source`)";
     /// The server could not store the join; nothing was changed.
