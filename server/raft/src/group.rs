@@ -30,7 +30,7 @@ use crate::handle::state;
 use crate::log::Log;
 use crate::machine::Machine;
 use crate::participant::{Loss, Participant};
-use crate::store_machine::StoreMachine;
+use crate::store_machine::{StoreMachine, UNSETTLED_LOSS};
 use crate::types::{Generation, Members, Vote};
 use crate::{LOG_FILE, LOSS_NOTE, Store};
 
@@ -115,6 +115,7 @@ impl Group {
         }
     }
 
+    /// Opens the log and the store. After a recorded loss, the store is given up first.
     async fn open(&self) -> io::Result<StoreMachine> {
         create_private_folder(&self.folder)?;
         self.folder.parent().map_or(Ok(()), sync_folder)?;
@@ -124,6 +125,13 @@ impl Group {
                 self.folder.display()
             ))
         })?;
+        if let Some(loss) = log.note::<Option<Loss>>(UNSETTLED_LOSS).await?.flatten() {
+            // An interrupted attempt may have moved the store already.
+            if self.settings.store.state().await?.is_some() {
+                self.give_up_store(&loss).await?;
+            }
+            log.set_note(UNSETTLED_LOSS, &None::<Loss>).await?;
+        }
         StoreMachine::open(self.id, log, self.settings.store.clone()).await
     }
 
@@ -143,9 +151,7 @@ impl Group {
         };
         self.shutdown().await;
         if let Some(loss) = instance.participant.loss.get() {
-            // The store goes last: as long as it is there, the next start finds the loss again.
-            self.open().await?.forget_log(loss.leader_applied).await?;
-            return self.give_up_store(loss).await;
+            return self.open().await?.record_loss(*loss).await;
         }
         match instance.renewal.get() {
             Some(renewal) => self.renew(*renewal).await,
@@ -156,7 +162,7 @@ impl Group {
     async fn give_up_store(&self, loss: &Loss) -> io::Result<()> {
         let folder = loss.report(&self.diverged, self.settings.name)?;
         if let Err(error) = self.settings.store.move_into(&folder).await {
-            // The next attempt makes another folder.
+            // The next attempt may make another folder.
             std::fs::remove_file(folder.join(LOSS_NOTE)).and_then(|()| std::fs::remove_dir(&folder))?;
             return Err(error);
         }
@@ -172,8 +178,7 @@ impl Group {
         let store = self.settings.name;
         let had = machine.log.had().await?.last.max(machine.own(machine.position()));
         let is_next = machine.generation.number + 1 == generation.number;
-        let loss =
-            had.filter(|_| is_next && had > generation.after).map(|last| Loss { last, leader_applied: None });
+        let loss = had.filter(|_| is_next && had > generation.after).map(|last| Loss::new(last, None));
         if ordered_by.is_none() {
             if let Some(loss) = loss {
                 self.give_up_store(&loss).await?;
@@ -242,3 +247,6 @@ fn config() -> openraft::Config {
         ..openraft::Config::default()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -11,6 +11,7 @@ use openraft::EntryPayload;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use tokio::sync::SetOnce;
 use tracing::{error, warn};
 
@@ -24,18 +25,24 @@ use crate::rpc::{Appended, Request, Response};
 use crate::types::{Confirmed, LogId, Types, Vote, unix_ms};
 
 /// Applied entries that the other servers have lost.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Loss {
     /// The newest of them.
     pub(crate) last: LogId,
     /// The newest entry that the leader has applied.
     pub(crate) leader_applied: Option<LogId>,
+    /// Names the folder, so that an interrupted attempt and the next one use the same.
+    found_unix_ms: u64,
 }
 
 impl Loss {
+    pub(crate) fn new(last: LogId, leader_applied: Option<LogId>) -> Self {
+        Self { last, leader_applied, found_unix_ms: unix_ms() }
+    }
+
     /// Reports the loss, and makes the folder for the former copy of `what`.
     pub(crate) fn report(&self, diverged: &Path, what: &str) -> io::Result<PathBuf> {
-        let folder = diverged.join(format!("{}-{what}", unix_ms()));
+        let folder = diverged.join(format!("{}-{what}", self.found_unix_ms));
         let loss = format!(
             "the other servers went on without the last changes of the {what} that this one had, up to change {}, because disks were \
              rolled back or lost",
@@ -136,7 +143,7 @@ impl Participant {
         let is_newest = vote.leader_id >= state(&self.raft).vote.leader_id.max(entry.leader_id);
         if self.log().history(entry).await?.diverges(entry, leader, is_newest) {
             // Another connection may have found it too.
-            let _ = self.loss.set(Loss { last: entry, leader_applied: leader.applied });
+            let _ = self.loss.set(Loss::new(entry, leader.applied));
             return Err(failed("it has applied changes that the leader lacks"));
         }
         *self.compared.lock() = Some(vote);

@@ -16,11 +16,14 @@ use tracing::warn;
 
 use crate::codec::{failed, from_bytes, to_bytes};
 use crate::log::Log;
+use crate::participant::Loss;
 use crate::types::{Checkpoint, Entry, Generation, LogId, Members, Membership, Position, Types, size};
 use crate::{ID, Store, StoreState};
 
 const GENERATION: &str = "generation";
 const CHECKPOINT: &str = "checkpoint";
+/// The note of a [`Loss`] whose store is still to be given up.
+pub(crate) const UNSETTLED_LOSS: &str = "unsettled_loss";
 
 /// Applies commands to a store, within one generation. Clones share their state.
 #[derive(Clone)]
@@ -149,8 +152,14 @@ impl StoreMachine {
     }
 
     /// Empties the log. This server then votes only for servers that have the entry `had`.
-    pub(crate) async fn forget_log(&self, had: Option<LogId>) -> io::Result<()> {
+    async fn forget_log(&self, had: Option<LogId>) -> io::Result<()> {
         self.log.forget(had, vec![(GENERATION, to_bytes(&self.generation)?)]).await
+    }
+
+    /// Empties the log and records the loss in one transaction, because without the log the loss may not be found again.
+    pub(crate) async fn record_loss(&self, loss: Loss) -> io::Result<()> {
+        let notes = vec![(GENERATION, to_bytes(&self.generation)?), (UNSETTLED_LOSS, to_bytes(&Some(loss))?)];
+        self.log.forget(loss.leader_applied, notes).await
     }
 
     /// Empties the log for a later generation, which another server has founded.

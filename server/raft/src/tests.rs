@@ -28,7 +28,7 @@ const OTHER: u64 = 2;
 
 /// The scripted server. Its disk hangs: it votes and answers heartbeats, but stores no entry.
 #[derive(Default)]
-struct Other {
+pub(crate) struct Other {
     /// The confirmation that it reports for the server under test.
     confirmed: Confirmed,
     /// The number of requests for that. It closes the connection at the first one.
@@ -61,7 +61,7 @@ impl Other {
 }
 
 /// Starts a server whose log has one entry: the membership of both.
-async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir)) {
+pub(crate) async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir)) {
     let dir = tempfile::tempdir().unwrap();
     let (tasks, guard) = Tasks::new();
     let (tls, key) = (testing::acceptor(&[ALPN]), testing::credentials());
