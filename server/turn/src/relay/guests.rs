@@ -19,7 +19,7 @@ pub struct Load {
     pub idle_allocations: u32,
     /// In a guest's load: the allocations of all others that are not idle.
     pub other_allocations: u32,
-    /// The limit of allocations for all shards together; 0 if the relay is off or drains.
+    /// The limit of allocations for all shards together, by the quota and the ports; 0 if the relay is off or drains.
     pub limit: u32,
     /// Payload bytes in both directions since the start.
     pub relayed_bytes: u64,
@@ -43,7 +43,8 @@ impl StunServer {
     #[must_use]
     pub fn load(&self, guest: Option<SecretId>) -> Load {
         let Some(relay) = &self.relay else { return Load::default() };
-        let mut load = Load { limit: relay.limits.allocations, ..Load::default() };
+        let limit = relay.limits.allocations.min(relay.ports.range_len());
+        let mut load = Load { limit, ..Load::default() };
         load.relayed_bytes = relay.ledger.0.get(&guest).map_or(0, |sums| sums.total);
         for (_, allocation) in relay.slab.iter() {
             if guest.is_none() || allocation.credential.guest() == guest {

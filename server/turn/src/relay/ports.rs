@@ -44,6 +44,11 @@ impl Ports {
         !self.by_port[family.index()].is_empty()
     }
 
+    /// The number of ports in the range. Both families have the same range.
+    pub(crate) fn range_len(&self) -> u32 {
+        self.by_port.iter().map(|ports| ports.len() as u32).max().unwrap_or(0)
+    }
+
     /// Takes a free port of an address for an allocation, and the next one too if that is asked.
     pub(crate) fn take(
         &mut self,

@@ -126,3 +126,10 @@ fn the_load_counts_only_nodes_without_a_permission_as_idle() {
     let load = shards.at(0).rig.server.load(None);
     assert_eq!((load.allocations, load.idle_allocations), (3, 1));
 }
+
+#[test]
+fn the_limit_of_the_load_is_the_lower_one_of_ports_and_quota() {
+    for configure in [three_ports, three_allocations] {
+        assert_eq!(shards(2, configure).at(0).rig.server.load(None).limit, 3);
+    }
+}
