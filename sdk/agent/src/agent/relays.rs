@@ -112,7 +112,21 @@ impl Agent {
             chosen.filter_map(|key| self.sites.relays.iter().find(|relay| relay.key() == Some(*key)));
         for server in servers.cloned().collect::<Vec<relay::Server>>() {
             self.relays(now, |relays, cx| relays.want(now, cx, &server));
+            // The control connection may have died with the relay on the same machine.
+            if self.is_at_control_address(&server) && self.lacks_pair_through(peer, &server) {
+                self.control.probe(&mut self.env, now);
+            }
         }
+    }
+
+    fn is_at_control_address(&self, relay: &relay::Server) -> bool {
+        let control = self.membership.as_ref().map(|membership| membership.server);
+        control.is_some_and(|ip| ip == relay.ip || relay.access.relay.contains(&ip))
+    }
+
+    fn lacks_pair_through(&self, peer: NodeId, relay: &relay::Server) -> bool {
+        let mut sought = self.peers.get(&peer).into_iter().flat_map(|peer| peer.path.sought_relays());
+        sought.any(|key| Some(key) == relay.key())
     }
 
     pub(super) fn run_relays(&mut self, now: Instant) {

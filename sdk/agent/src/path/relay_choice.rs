@@ -46,7 +46,7 @@ impl PathAgent {
         is_checking || self.sought_relays().any(|sought| sought == relay)
     }
 
-    fn sought_relays(&self) -> impl Iterator<Item = IpAddr> + '_ {
+    pub(crate) fn sought_relays(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.pairs.missing_relays().filter(|relay| !self.relay_choice.failed.contains(relay))
     }
 

@@ -3,10 +3,11 @@
 use std::process::Command;
 
 use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
-use meetpoint_tests::binary::STEP_TIMEOUT;
+use meetpoint_tests::binary::{STEP_TIMEOUT, send_signal};
 use meetpoint_tests::command::{fails, succeeds};
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 use meetpoint_tests::poll::poll;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::{CLUSTER, Home, POLL_INTERVAL, connects};
@@ -130,4 +131,21 @@ fn relayed_nodes_leave_a_drained_seed_and_their_round_trips_are_listed() {
     home.run("seeds drain first --wait --patience 90s");
     offers(&home, "client_ip", &left.public_addr().to_string(), &[&second]);
     connects(&mut home.node(&right, SERVER_ADDRS[0], "carol", &["--connect", "bob"]), "relayed");
+}
+
+#[test]
+fn a_relayed_node_leaves_the_silent_seed_through_which_it_has_joined() {
+    let Some(mut lab) = lab_or_skip("a_relayed_node_leaves_the_silent_seed") else { return };
+    let (home, _office) = Home::in_office(&mut lab, &[]);
+    let second = lab.node(NatKind::Open).expect("a host");
+    let [left, right] = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
+    let first = home.add_seed("first", lab.server());
+    let _bob = home.node(&left, SERVER_ADDRS[0], "bob", &["--echo"]);
+    let mut alice = home.node(&right, SERVER_ADDRS[0], "alice", &["--connect", "bob"]);
+    connects(&mut alice, "relayed");
+    let _second = home.add_seed("second", &second);
+    home.wait_for(&format!("{CLUSTER}/seeds/second"), |seed| seed["allocations"].as_u64() >= Some(2));
+    send_signal(first.id(), Signal::SIGSTOP);
+    // A step's timeout is shorter than that of a control connection.
+    connects(&mut home.node(&right, second.public_addr(), "carol", &["--connect", "bob"]), "relayed");
 }
