@@ -359,7 +359,7 @@ impl Broker {
         self.set_membership_timer(now, conn, until_unix_s);
         self.timers.set(Timer::Handshake(conn), None);
         self.keepalive_changed(now, conn);
-        self.note_return(node);
+        self.note_return(now, node);
         self.record(conn);
         self.review_permits_of(now, &name, node, false);
         self.send_directory(conn);

@@ -248,6 +248,7 @@ impl Broker {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
                 Timer::Handshake(conn) => self.refuse(now, conn, Refusal::new(Code::HandshakeTimeout)),
+                Timer::DeferredJoins => self.release_joins(now),
                 Timer::Challenge(conn) => self.challenge_due(conn),
                 Timer::Keepalive(conn) => self.keepalive_due(now, conn),
                 Timer::Liveness(conn) => self.close(now, conn, Refusal::new(Code::TooSlow)),

@@ -3,7 +3,8 @@
 //! After a restart or a change of the leader, nodes come back one by one, and the first ones ask for peers that are not back yet. So for
 //! [`Limits::return_timeout`](crate::Limits::return_timeout) a request for a registered node waits, unless this broker has seen that node leave.
 //!
-//! The nodes of a lost leader all join at once, and the awaited ones are among them. So the challenges of the others are deferred.
+//! The nodes of a lost leader all join at once, and the awaited ones are among them. So the challenges of the others are deferred while awaited
+//! nodes keep coming, and are then sent a few at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -20,10 +21,11 @@ use crate::state::Timer;
 const AFTER_RESUMPTION: Duration = Duration::from_secs(5);
 /// The joins that are never deferred. Nodes that want to connect come first, because they skip their backoff.
 const JOIN_BURST: u32 = 256;
-/// The time between two deferred challenges.
-const JOIN_INTERVAL: Duration = Duration::from_millis(1);
-/// The shortest deferral: the time over which the backoff spreads the nodes of a lost server.
-const MIN_DEFERRAL: Duration = Duration::from_secs(1);
+/// The time between two further such joins, and between two releases of deferred challenges.
+const JOIN_INTERVAL: Duration = Duration::from_millis(20);
+const JOINS_PER_RELEASE: usize = 32;
+/// How long deferred challenges stay back after an awaited node has come. The remaining ones may be offline.
+const AWAITED_TIMEOUT: Duration = Duration::from_millis(400);
 /// The longest deferral, well within the timeout of a handshake.
 const MAX_DEFERRAL: Duration = Duration::from_secs(4);
 
@@ -98,7 +100,9 @@ impl Broker {
 
     /// Has a registered node resumed or admitted before the others. Then poll the outputs.
     pub fn prefer_return(&mut self, now: Instant, node: NodeId) {
-        let Some(returns) = self.running_returns(now) else { return };
+        // The node may have come while the registry was asked.
+        let is_back = self.clusters.values().any(|cluster| cluster.members.contains_key(&node));
+        let Some(returns) = self.running_returns(now).filter(|_| !is_back) else { return };
         if returns.awaited.insert(node)
             && let Some((&conn, _)) = returns.deferred.iter().find(|(_, (joining, _))| *joining == node)
         {
@@ -120,9 +124,13 @@ impl Broker {
         }
     }
 
-    pub(crate) fn note_return(&mut self, node: NodeId) {
-        if let Some(returns) = &mut self.returns {
-            returns.awaited.remove(&node);
+    pub(crate) fn note_return(&mut self, now: Instant, node: NodeId) {
+        if let Some(returns) = &mut self.returns
+            && returns.awaited.remove(&node)
+            && !returns.deferred.is_empty()
+        {
+            let pause = if returns.awaited.is_empty() { JOIN_INTERVAL } else { AWAITED_TIMEOUT };
+            self.timers.set(Timer::DeferredJoins, Some(now + pause));
         }
     }
 
@@ -132,16 +140,22 @@ impl Broker {
             && returns.is_failover
             && !returns.awaited.is_empty()
             && !returns.awaited.contains(&node)
+            && returns.joins.pass(now).is_none()
         {
-            let delay = returns.joins.delay(now);
-            if !delay.is_zero() {
-                returns.deferred.insert(conn, (node, challenge));
-                return self
-                    .timers
-                    .set(Timer::Challenge(conn), Some(now + MAX_DEFERRAL.min(MIN_DEFERRAL + delay)));
-            }
+            returns.deferred.insert(conn, (node, challenge));
+            let next = self.timers.get(&Timer::DeferredJoins).unwrap_or(now + AWAITED_TIMEOUT);
+            self.timers.set(Timer::DeferredJoins, Some(next));
+            return self.timers.set(Timer::Challenge(conn), Some(now + MAX_DEFERRAL));
         }
         self.send(conn, ServerMessage::Challenge(challenge));
+    }
+
+    /// Sends the oldest deferred challenges.
+    pub(crate) fn release_joins(&mut self, now: Instant) {
+        let deferred = self.returns.iter().flat_map(|returns| returns.deferred.keys());
+        let oldest: Vec<ConnId> = deferred.take(JOINS_PER_RELEASE).copied().collect();
+        self.timers.set(Timer::DeferredJoins, (!oldest.is_empty()).then_some(now + JOIN_INTERVAL));
+        oldest.into_iter().for_each(|conn| self.challenge_due(conn));
     }
 
     pub(crate) fn challenge_due(&mut self, conn: ConnId) {

@@ -135,7 +135,9 @@ pub(crate) struct Ticket {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
     Handshake(ConnId),
-    /// A deferred challenge is sent.
+    /// The oldest deferred challenges are sent.
+    DeferredJoins,
+    /// A challenge has been deferred for the longest time.
     Challenge(ConnId),
     Keepalive(ConnId),
     /// A member was asked for a sign of life, because another node wants its key or its name.

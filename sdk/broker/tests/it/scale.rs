@@ -118,13 +118,34 @@ fn further_members_get_the_difference_with_a_keepalive() {
     assert!(take_orders(&mut rig).contains(&HolderOrder::Report));
 }
 
+fn greet(rig: &mut Rig, hello: &Hello) -> ConnId {
+    let conn = rig.open("10.0.0.1:5000");
+    rig.say(conn, ClientMessage::Hello(Box::new(hello.clone())));
+    conn
+}
+
+#[test]
+fn crowd_waits_until_the_last_awaited_node_is_back() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    resume(&mut rig, record(1));
+    // The first of them is back already.
+    for n in 1..=6 {
+        rig.broker.prefer_return(rig.now, hello(n, "10.0.0.1").node_id);
+    }
+    let idle = hello(9, "10.0.0.1");
+    let crowd: Vec<_> = (0..260).map(|_| greet(&mut rig, &idle)).collect();
+    let is_challenged = |rig: &Rig| crowd.iter().all(|conn| rig.challenge(*conn).is_some());
+    for n in 2..=6 {
+        rig.pass(Duration::from_millis(300));
+        assert!(!is_challenged(&rig));
+        resume(&mut rig, record(n));
+    }
+    rig.pass(Duration::from_millis(50));
+    assert!(is_challenged(&rig));
+}
+
 #[test]
 fn awaited_node_passes_the_crowd_after_a_failover() {
-    let greet = |rig: &mut Rig, hello: &Hello| {
-        let conn = rig.open("10.0.0.1:5000");
-        rig.say(conn, ClientMessage::Hello(Box::new(hello.clone())));
-        conn
-    };
     let mut rig = Rig::new(EffectiveNetwork::Private);
     let [wanted, late, idle] = [2, 3, 4].map(|n| hello(n, "10.0.0.1"));
     let asker = resume(&mut rig, record(1));
