@@ -22,7 +22,7 @@ use crate::token_fault::TokenFault;
 const MAX_WAITING_REQUESTS: usize = 1024;
 /// Messages queued for one node: a full directory (three pages) and a burst of joins. A node with more than that is not reading.
 pub(crate) const MAX_WAITING_MESSAGES: usize = 512;
-/// Awaited nodes that wait for the slowest control link. Those that it misses are resumed in their turn.
+/// Awaited nodes that wait for the slowest control link. A link that misses some asks the broker for all.
 const MAX_WAITING_AWAITED: usize = 1024;
 
 /// The broker's side of a control connection, as the connection's task holds it.

@@ -43,6 +43,8 @@ const MAX_IDLE_RESUMPTIONS: usize = 64;
 const MAX_NEEDED_RESUMPTIONS: usize = 192;
 /// The time between two resumptions of idle connections while many nodes are joining.
 const CROWDED_RESUMPTION_INTERVAL: Duration = Duration::from_millis(5);
+/// The pause of idle connections while needed ones wait for their turn.
+const NEEDED_BACKLOG_PAUSE: Duration = Duration::from_millis(100);
 /// The time after which the idle nodes of a lost leader are joining, by their backoff.
 const NEEDED_HEAD_START: Duration = Duration::from_millis(250);
 /// The longest time in which idle connections give way. Their permits have to be confirmed within a minute.
@@ -158,14 +160,17 @@ impl HeldConnections {
         let head_start = if ids.len() > MAX_IDLE_RESUMPTIONS { NEEDED_HEAD_START } else { Duration::ZERO };
         let begun = Instant::now();
         for id in ids {
-            let gives_way = {
+            while begun.elapsed() < MAX_SLOW_TIME && !self.state.lock().needed.is_empty() {
+                sleep(NEEDED_BACKLOG_PAUSE).await;
+            }
+            let is_crowded = {
                 let state = self.state.lock();
                 if state.held.get(&id).is_none_or(|held| held.link.is_some()) {
                     continue;
                 }
-                state.is_crowded || !state.needed.is_empty()
+                state.is_crowded
             };
-            let slow_time = if gives_way { MAX_SLOW_TIME } else { head_start };
+            let slow_time = if is_crowded { MAX_SLOW_TIME } else { head_start };
             if begun.elapsed() < slow_time {
                 sleep(CROWDED_RESUMPTION_INTERVAL).await;
             }

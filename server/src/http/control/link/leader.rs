@@ -2,20 +2,21 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::iter::from_fn;
+use std::iter::{from_fn, once};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use meetpoint_broker::{Broker, ConnId, HolderOrder, HolderReport, Input, KeepaliveTiming, Site};
+use meetpoint_proto::NodeId;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{DecodeError, ServerMessage, encode};
 use meetpoint_raft::Channel;
 use meetpoint_relay::ConnectionPermit;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::mpsc;
+use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -255,23 +256,19 @@ impl Link {
     ) -> io::Result<()> {
         let (mut outputs, mut batch, mut shared) = (Vec::new(), Vec::new(), SharedTexts::default());
         let (mut awaited, mut is_crowded) = (self.app.broker.awaited(), false);
-        let earlier = self.app.broker.query(Broker::awaited).await.map_err(broker_ended)?;
-        batch.extend(earlier.into_iter().map(|node| Down::Awaited { node }));
+        batch.extend(all_awaited(&self.app).await?);
         writer.send(&mut batch).await?;
         loop {
             tokio::select! {
                 _ = queued.recv_many(&mut outputs, MAX_BATCH) => {}
                 _ = checked.recv_many(&mut batch, MAX_BATCH) => {}
-                node = awaited.recv() => batch.extend(node.map(|node| Down::Awaited { node })),
+                node = awaited.recv() => batch.extend(awaited_from(&self.app, node.ok(), &mut awaited).await?),
                 // The other end answers pings while it gets heartbeats, so these have to show that the broker runs.
                 () = sleep(HEARTBEAT_INTERVAL) => self.app.broker.query(|_| ()).await.map_err(broker_ended)?,
             }
             // Add the messages that wait in the other queues to the same frame.
             outputs.extend(from_fn(|| queued.try_recv().ok()).take(MAX_BATCH - outputs.len()));
             batch.extend(from_fn(|| checked.try_recv().ok()).take(MAX_BATCH));
-            batch.extend(
-                from_fn(|| awaited.try_recv().ok()).take(MAX_BATCH).map(|node| Down::Awaited { node }),
-            );
             // The broker closes all connections at shutdown. These closes are not forwarded: the connections
             // outlast the link.
             if self.app.lifecycle.shutdown.is_cancelled() {
@@ -313,6 +310,25 @@ impl Link {
             Linked::Close => Down::Close { id },
         }
     }
+}
+
+/// The awaited nodes in the queue, from `first` on. If the queue has overflowed, the broker names all again.
+async fn awaited_from(
+    app: &App,
+    first: Option<NodeId>,
+    queue: &mut broadcast::Receiver<NodeId>,
+) -> io::Result<Vec<Down>> {
+    let rest = (0..queue.len()).map(|_| queue.try_recv().ok());
+    if let Some(all) = once(first).chain(rest).map(|node| Some(Down::Awaited { node: node? })).collect() {
+        return Ok(all);
+    }
+    *queue = queue.resubscribe();
+    all_awaited(app).await
+}
+
+async fn all_awaited(app: &App) -> io::Result<Vec<Down>> {
+    let nodes = app.broker.query(Broker::awaited).await.map_err(broker_ended)?;
+    Ok(nodes.into_iter().map(|node| Down::Awaited { node }).collect())
 }
 
 fn broker_ended(_: Gone) -> io::Error {

@@ -70,6 +70,18 @@ async fn a_needed_connection_is_resumed_before_the_idle_ones() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn idle_connections_wait_while_needed_ones_are_queued() {
+    let held = HeldConnections::default();
+    let members = unlinked_members(&held, MAX_NEEDED_RESUMPTIONS + 3).await;
+    for member in &members[1..] {
+        held.text(member.id, "during the election").await.unwrap();
+    }
+    let (mut leader, _task) = link(&held).await;
+    let first = resumptions(&mut leader).await;
+    assert!(first.len() == MAX_NEEDED_RESUMPTIONS && !first.contains(&members[0].id.0), "{first:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn idle_connections_are_resumed_slowly_in_a_crowd() {
     const LATER: u32 = 10;
     for is_crowded in [false, true] {

@@ -80,6 +80,14 @@ async fn a_link_is_told_of_a_node_of_the_former_leader_that_a_peer_asks_for() {
         app.broker.message(asker.id, connect).await.unwrap();
         let awaited = next(link, |down| if let Down::Awaited { node } = down { Some(node) } else { None });
         assert_eq!(awaited.await, id(1));
+
+        // The node is named even if it was pushed out of the link's queue.
+        let (sender, mut queue) = broadcast::channel(1);
+        for key in [1, 3] {
+            sender.send(id(key)).unwrap();
+        }
+        let named = awaited_from(app, queue.recv().await.ok(), &mut queue).await.unwrap();
+        assert!(matches!(named[..], [Down::Awaited { node }] if node == id(1)));
     })
     .await;
 }
