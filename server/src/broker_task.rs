@@ -7,6 +7,7 @@
 
 mod events;
 mod limiters;
+mod lookups;
 mod registry;
 mod seeds;
 mod stun;
@@ -39,6 +40,7 @@ use crate::service::{CERTIFICATE_LIFETIME_S, Service, ServiceError};
 pub(crate) use events::{elapsed_ms, path_word};
 
 use limiters::Limiters;
+use lookups::{Lookup, Lookups};
 use registry::Answer;
 use stun::StunQueue;
 use traces::Traces;
@@ -94,6 +96,7 @@ pub(crate) struct BrokerTask {
     /// Limits the log lines for refused proofs of cluster secrets.
     logged_secrets: TokenBucket,
     limiters: Limiters,
+    lookups: Lookups,
     meetings: Meetings,
     traces: Traces,
 }
@@ -126,6 +129,7 @@ impl BrokerTask {
             noted_refusals: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             logged_secrets: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             limiters: Limiters::new(access),
+            lookups: Lookups::default(),
             meetings: Meetings::default(),
             traces: Traces::default(),
         }
@@ -321,7 +325,9 @@ impl BrokerTask {
                     self.renew_pass(conn, presence, cluster, node, pass);
                 }
                 Output::Mint { conn, presence } => self.mint(conn, presence),
-                Output::Search { conn, request, cluster, peer } => self.search(conn, request, cluster, peer),
+                Output::Search { conn, request, cluster, peer } => {
+                    self.look_up(Lookup { cluster, peer, request: Some((conn, request)) });
+                }
                 Output::EndAllocations { cluster, presence } => {
                     self.tell_relays(&cluster, StunRequest::removed(presence));
                 }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_broker::{AdmitRequest, ConnId, Input, LeaseChange, LeaseChanged, StunCredential};
-use meetpoint_proto::wire::{ClientMessage, Pass, Refusal};
+use meetpoint_proto::wire::{Pass, Refusal};
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName, PresenceId};
 use tracing::{debug, info, warn};
 
 use super::BrokerTask;
+use super::lookups::Lookup;
 use crate::clock::UnixMs;
 use crate::limits::{Key, Verdict};
 use crate::service::{Admission, CERTIFICATE_LIFETIME_S, Service, ServiceError};
@@ -20,10 +21,10 @@ use crate::store::attestations::Attestation;
 pub(super) enum Answer {
     /// The outcome of a join.
     Join(Join),
-    /// The refusal for a member that wants to connect to an absent node.
-    Absent { conn: ConnId, request: u32, registered: Option<NodeId>, refusal: Refusal },
-    /// The registered node that a waiting request names.
-    Wanted(Option<NodeId>),
+    /// Absent peers, and the id of each that is registered.
+    Peers(Vec<Lookup>, Result<Vec<Option<NodeId>>, ServiceError>),
+    /// The refusal for a member that wants to connect to a node that is not registered.
+    UnknownPeer { conn: ConnId, request: u32, refusal: Refusal },
     /// The outcome of a member's request to renew its certificate.
     Renewal(ConnId, Result<Admission, ServiceError>),
     /// The outcome of a member's next pass.
@@ -78,26 +79,6 @@ impl BrokerTask {
         });
     }
 
-    /// Asks the registry why the peer that a member wants to connect to is not present.
-    pub(super) fn search(&self, conn: ConnId, request: u32, cluster: ClusterName, peer: String) {
-        let service = Arc::clone(&self.service);
-        self.ask(async move {
-            let (refusal, registered) = service.absent(&cluster, &peer).await;
-            Answer::Absent { conn, request, registered, refusal }
-        });
-    }
-
-    /// Looks up the peer of a connect request that waits after a failover, so that it comes back first. The member is told nothing.
-    pub(super) fn look_up_wanted(&self, conn: ConnId, message: &ClientMessage) {
-        let ClientMessage::Connect { peer, wait, .. } = message else { return };
-        let Some(cluster) = self.broker.unreturned(Instant::now(), conn, peer, *wait).cloned() else {
-            return;
-        };
-        let service = Arc::clone(&self.service);
-        let peer = peer.clone();
-        self.ask(async move { Answer::Wanted(service.registered_id(cluster.as_str(), &peer).await.ok()) });
-    }
-
     /// Asks the registry to renew a membership certificate.
     pub(super) fn renew(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId) {
         let service = Arc::clone(&self.service);
@@ -143,7 +124,7 @@ impl BrokerTask {
         });
     }
 
-    fn ask(&self, question: impl Future<Output = Answer> + Send + 'static) {
+    pub(super) fn ask(&self, question: impl Future<Output = Answer> + Send + 'static) {
         let answers = self.answer_sender.clone();
         self.tasks.spawn(async move {
             // Sending fails only if the loop has ended.
@@ -154,10 +135,9 @@ impl BrokerTask {
     pub(super) fn answered(&mut self, answer: Answer) {
         let input = match answer {
             Answer::Join(join) => return self.joined(join),
-            Answer::Wanted(Some(node)) => return self.broker.prefer_return(Instant::now(), node),
-            Answer::Wanted(None) => return,
-            Answer::Absent { conn, request, registered, refusal } => {
-                Input::Absent { conn, request, registered, refusal }
+            Answer::Peers(batch, found) => return self.looked_up(batch, found),
+            Answer::UnknownPeer { conn, request, refusal } => {
+                Input::Absent { conn, request, registered: None, refusal }
             }
             Answer::Renewal(conn, Ok(Admission { not_after_unix_s, credential, .. })) => {
                 Input::Renewed { conn, not_after_unix_s, credential }

@@ -1,4 +1,4 @@
-//! The refusal for a member that wants to connect to a node that is absent or does not exist.
+//! Tells absent peers from those that do not exist.
 
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
@@ -11,17 +11,21 @@ use crate::util::nearest::nearest;
 const MAX_COMPARED_NAMES: u32 = 10_000;
 
 impl Service {
-    /// The refusal for connecting to `peer`. Absent and unknown nodes get the same code, because an ephemeral node is forgotten when it
-    /// leaves, and may come back. Also returns the node's id, if it is registered.
-    pub(crate) async fn absent(&self, cluster: &ClusterName, peer: &str) -> (Refusal, Option<NodeId>) {
-        let refusal = Refusal::new(Code::PeerOffline);
-        match self.registered_id(cluster.as_str(), peer).await {
-            Err(ServiceError::UnknownNode) => {
-                let hint = self.unknown_name(cluster.as_str(), peer).await;
-                (Refusal { hint, ..refusal.detail("no node has this name") }, None)
-            }
-            found => (refusal, found.ok()),
-        }
+    /// The id of each of these peers that is registered. A peer is given by its name or its id.
+    pub(crate) async fn registered_ids(
+        &self,
+        cluster: &ClusterName,
+        peers: &[&str],
+    ) -> Result<Vec<Option<NodeId>>, ServiceError> {
+        let cluster = self.cluster(cluster.as_str())?.id;
+        Ok(self.store.timed(nodes::ids_of(self.store.reads(), cluster, peers)).await?)
+    }
+
+    /// The refusal for connecting to a peer that is not registered. It has the code of an absent one, because an ephemeral node is
+    /// forgotten when it leaves, and may come back.
+    pub(crate) async fn unknown_peer(&self, cluster: &ClusterName, peer: &str) -> Refusal {
+        let hint = self.unknown_name(cluster.as_str(), peer).await;
+        Refusal { hint, ..Refusal::new(Code::PeerOffline).detail("no node has this name") }
     }
 
     /// The message that no node has this name, with the name that was probably meant.

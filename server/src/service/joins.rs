@@ -208,7 +208,7 @@ async fn look_up(
 ) -> Result<(AdmissionState, Damaged), StoreError> {
     let wanted = nodes::wanted(applicants.iter().map(|join| (&join.request.node, &join.request.name)));
     let standing = nodes::standing(tx, cluster, &wanted).await?;
-    let holders = nodes::holders(tx, cluster, &wanted).await?;
+    let holders = nodes::holders(&mut *tx, cluster, &wanted).await?;
     let Holders { sound, mut damaged } = holders;
     let shown: BTreeSet<TokenId> = applicants.iter().filter_map(|join| join.right.token()).collect();
     let mut known = Vec::with_capacity(shown.len());

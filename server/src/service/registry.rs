@@ -54,21 +54,12 @@ impl Service {
 
     /// The node with this name or id.
     pub(crate) async fn node_named(&self, cluster: &str, word: &str) -> Result<NodeRow, ServiceError> {
-        let id = match word.parse::<NodeId>() {
-            Ok(id) => id,
-            Err(_) => self.registered_id(cluster, word).await?,
-        };
-        self.node(cluster, &id).await
-    }
-
-    /// The id of the node with this name or id, by a single query: after a failover, connects wait for it.
-    pub(crate) async fn registered_id(&self, cluster: &str, word: &str) -> Result<NodeId, ServiceError> {
         if let Ok(id) = word.parse::<NodeId>() {
-            return Ok(self.node(cluster, &id).await?.id);
+            return self.node(cluster, &id).await;
         }
         let name = word.parse::<NodeName>().map_err(|_| ServiceError::UnknownNode)?;
-        let of = self.cluster(cluster)?.id;
-        self.store.timed(nodes::id_of(self.store.reads(), of, &name)).await?.ok_or(ServiceError::UnknownNode)
+        let id = self.store.timed(nodes::id_of(self.store.reads(), self.cluster(cluster)?.id, &name)).await?;
+        self.node(cluster, &id.ok_or(ServiceError::UnknownNode)?).await
     }
 
     /// How many nodes a cluster has, present or not.

@@ -2,7 +2,7 @@
 
 mod search;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use data_encoding::HEXLOWER;
@@ -283,6 +283,28 @@ pub(crate) async fn id_of(
     Ok(id.as_deref().and_then(node_id))
 }
 
+/// As [`id_of`] for many nodes in one query. Each word is a name or an id.
+pub(crate) async fn ids_of(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    words: &[&str],
+) -> Result<Vec<Option<NodeId>>, StoreError> {
+    let ids: Vec<Option<NodeId>> = words.iter().map(|word| word.parse().ok()).collect();
+    let wanted = words.iter().zip(&ids).map(|(word, id)| match id {
+        Some(id) => json!([HEXLOWER.encode(id.as_bytes()), null]),
+        None => json!(["", folded_name(word)]),
+    });
+    let found = holders(db, cluster, &Value::Array(wanted.collect()).to_string()).await?.sound;
+    let by_id: BTreeSet<NodeId> = found.iter().map(|node| node.id).collect();
+    let by_name: BTreeMap<_, _> = found.iter().map(|node| (node.name.as_str(), node.id)).collect();
+    let by_folded: BTreeMap<_, _> = by_name.iter().map(|(name, id)| (folded_name(name), *id)).collect();
+    let matches = words.iter().zip(ids).map(|(word, id)| match id {
+        Some(id) => by_id.get(&id).copied(),
+        None => by_name.get(word).or_else(|| by_folded.get(&folded_name(word))).copied(),
+    });
+    Ok(matches.collect())
+}
+
 /// At most `limit` names of nodes.
 pub(crate) async fn names(
     db: impl SqliteExecutor<'_>,
@@ -370,7 +392,7 @@ pub(crate) struct Holders {
 
 /// Finds the nodes that have the keys or names in `wanted`, the list that [`wanted`] makes.
 pub(crate) async fn holders(
-    db: &mut SqliteConnection,
+    db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
     wanted: &str,
 ) -> Result<Holders, StoreError> {

@@ -151,15 +151,18 @@ async fn mistyped_name_gets_a_suggestion() {
         code(&service, NOW, request(key, name, &token)).await.unwrap();
     }
     let cluster = CLUSTER.parse().unwrap();
+    let [home, laptop, stranger] = [1, 2, 3].map(|key| request(key, "any", &token).node);
+    let peers = ["HOME", "hoem", &laptop.to_string(), &stranger.to_string(), "", "laptop.", "home"];
+    let found = service.registered_ids(&cluster, &peers).await.unwrap();
+    assert_eq!(found, [Some(home), None, Some(laptop), None, None, Some(laptop), Some(home)]);
     for (peer, hint) in [
-        ("HOME", Code::PeerOffline.hint()),
         ("hoem", "no node is called hoem; did you mean home?"),
         ("printer", "no node is called printer; check the name, or wait until the node has joined"),
     ] {
-        let refusal = service.absent(&cluster, peer).await.0;
+        let refusal = service.unknown_peer(&cluster, peer).await;
         assert_eq!((refusal.code, refusal.hint.as_str()), (Code::PeerOffline, hint), "{peer}");
     }
-    let refusal = service.absent(&cluster, "<b>").await.0;
+    let refusal = service.unknown_peer(&cluster, "<b>").await;
     assert!(!refusal.hint.contains('<'), "{refusal:?}");
 }
 

@@ -1,0 +1,102 @@
+//! Looks up the absent peers of connect requests in the registry.
+//!
+//! After a failover thousands of requests wait for this at once. So they gather while a query runs, and the next one serves them all.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+use meetpoint_broker::{ConnId, Input};
+use meetpoint_proto::wire::{ClientMessage, Refusal};
+use meetpoint_proto::{ClusterName, Code, NodeId};
+
+use super::BrokerTask;
+use super::registry::Answer;
+use crate::service::ServiceError;
+
+/// The peers in one query.
+const MAX_BATCH: usize = 1024;
+/// The look-ups that wait. Further peers count as offline.
+const MAX_WAITING: usize = 64 * MAX_BATCH;
+
+/// A peer to look up.
+pub(super) struct Lookup {
+    pub(super) cluster: ClusterName,
+    /// Its name or id.
+    pub(super) peer: String,
+    /// The connect request that gets the result, if one does.
+    pub(super) request: Option<(ConnId, u32)>,
+}
+
+/// The look-ups that wait for the next query.
+#[derive(Default)]
+pub(super) struct Lookups {
+    waiting: VecDeque<Lookup>,
+    is_querying: bool,
+}
+
+impl BrokerTask {
+    /// Looks up the peer of a connect request that waits after a failover, so that it comes back first. The member is told nothing.
+    pub(super) fn look_up_wanted(&mut self, conn: ConnId, message: &ClientMessage) {
+        if let ClientMessage::Connect { peer, wait, .. } = message
+            && let Some(cluster) = self.broker.unreturned(Instant::now(), conn, peer, *wait).cloned()
+        {
+            self.look_up(Lookup { cluster, peer: peer.clone(), request: None });
+        }
+    }
+
+    pub(super) fn look_up(&mut self, lookup: Lookup) {
+        if self.lookups.waiting.len() >= MAX_WAITING {
+            return self.report_offline(&lookup, None);
+        }
+        self.lookups.waiting.push_back(lookup);
+        if !self.lookups.is_querying {
+            self.query_waiting();
+        }
+    }
+
+    /// Starts a query in the cluster of the oldest look-up, if there is one.
+    fn query_waiting(&mut self) {
+        let Lookups { waiting, is_querying } = &mut self.lookups;
+        *is_querying = !waiting.is_empty();
+        let Some(cluster) = waiting.front().map(|oldest| oldest.cluster.clone()) else { return };
+        let (batch, others): (Vec<_>, Vec<_>) =
+            waiting.drain(..waiting.len().min(MAX_BATCH)).partition(|lookup| lookup.cluster == cluster);
+        others.into_iter().rev().for_each(|lookup| waiting.push_front(lookup));
+        let service = Arc::clone(&self.service);
+        self.ask(async move {
+            let peers: Vec<&str> = batch.iter().map(|lookup| lookup.peer.as_str()).collect();
+            let found = service.registered_ids(&cluster, &peers).await;
+            Answer::Peers(batch, found)
+        });
+    }
+
+    pub(super) fn looked_up(&mut self, batch: Vec<Lookup>, found: Result<Vec<Option<NodeId>>, ServiceError>) {
+        self.query_waiting();
+        let Ok(found) = found else {
+            return batch.iter().for_each(|lookup| self.report_offline(lookup, None));
+        };
+        for (lookup, registered) in batch.into_iter().zip(found) {
+            match registered {
+                Some(node) if lookup.request.is_none() => self.broker.prefer_return(Instant::now(), node),
+                Some(node) => self.report_offline(&lookup, Some(node)),
+                None => self.report_unknown(lookup),
+            }
+        }
+    }
+
+    fn report_offline(&mut self, lookup: &Lookup, registered: Option<NodeId>) {
+        let Some((conn, request)) = lookup.request else { return };
+        let refusal = Refusal::new(Code::PeerOffline);
+        self.broker.handle(Instant::now(), Input::Absent { conn, request, registered, refusal });
+    }
+
+    fn report_unknown(&self, lookup: Lookup) {
+        let Some((conn, request)) = lookup.request else { return };
+        let service = Arc::clone(&self.service);
+        self.ask(async move {
+            let refusal = service.unknown_peer(&lookup.cluster, &lookup.peer).await;
+            Answer::UnknownPeer { conn, request, refusal }
+        });
+    }
+}
