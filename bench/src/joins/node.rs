@@ -26,6 +26,9 @@ use crate::BenchError;
 /// Ten thousand nodes must not take the memory that the server's are measured in.
 const BUFFER_BYTES: usize = 4 * 1024;
 
+/// The start of a page of the directory. Nodes read it but do not decode it, which would take the cores from the servers.
+const DIRECTORY_PAGE: &str = r#"{"type":"peers","#;
+
 /// One node in so many connects to the next one when the leader is killed.
 const NODES_PER_CALLER: u32 = 20;
 /// The place of the caller in each such group.
@@ -177,6 +180,7 @@ impl Node {
         let mut first = Some(due);
         while self.perform(&reporter, &mut first).await {
             match self.next().await {
+                Next::Frame(Some(Message::Text(text))) if text.starts_with(DIRECTORY_PAGE) => {}
                 Next::Frame(Some(Message::Text(text))) => match decode_server(&text) {
                     Ok(message) => self.take(message, &reporter),
                     Err(_) => self.close(),
