@@ -52,7 +52,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         &[
             "coalesce codec handover release tasks",
             "accept channel restart types",
-            "history registry survey",
+            "history loss registry survey",
             "rpc",
             "confirmations released",
             "log",

@@ -38,6 +38,7 @@ mod history;
 mod join;
 mod leadership;
 mod log;
+mod loss;
 mod machine;
 mod membership;
 mod network;

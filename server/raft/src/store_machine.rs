@@ -16,7 +16,7 @@ use tracing::warn;
 
 use crate::codec::{failed, from_bytes, to_bytes};
 use crate::log::Log;
-use crate::participant::Loss;
+use crate::loss::Loss;
 use crate::types::{Checkpoint, Entry, Generation, LogId, Members, Membership, Position, Types, size};
 use crate::{ID, Store, StoreState};
 
