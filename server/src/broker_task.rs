@@ -173,7 +173,7 @@ impl BrokerTask {
                 }
                 Some(seen) = self.observations.recv() => self.seen(seen),
                 () = self.stun.has_room() => self.stun.pass_on(),
-                () = self.sites.changed.notified() => self.refresh_all_seeds(),
+                () = self.sites.changed.notified() => self.refresh_sites(),
                 _ = wall.tick() => self.tell_wall(),
                 () = clock::sleep_until(due) => {}
             }

@@ -89,7 +89,7 @@ pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};
 pub use limits::Limits;
 pub use reports::MemberReports;
 
-use meetpoint_proto::wire::{Refusal, ServerMessage};
+use meetpoint_proto::wire::{Refusal, RelayState, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, PresenceId, TicketId, Timers, addr};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -119,6 +119,8 @@ pub struct Broker {
     relay: RelayAccess,
     /// The other servers that are up.
     servers: Vec<Arc<Site>>,
+    /// The servers' relays that are not open, by their keys.
+    closed_relays: BTreeMap<IpAddr, RelayState>,
     round_trips: RoundTrips,
     clusters: BTreeMap<ClusterName, Cluster>,
     conns: BTreeMap<ConnId, Conn>,
@@ -153,6 +155,7 @@ impl Broker {
             returns: None,
             relay: RelayAccess::default(),
             servers: Vec::new(),
+            closed_relays: BTreeMap::new(),
             round_trips: RoundTrips::default(),
             clusters: BTreeMap::new(),
             conns: BTreeMap::new(),
@@ -213,6 +216,7 @@ impl Broker {
             }
             Input::Relay(access) => self.relay = access,
             Input::Servers(servers) => self.set_servers(now, servers),
+            Input::ServerRelayStates(states) => self.set_server_relay_states(now, states),
             Input::ServerNumbers { own, others } => self.round_trips.number_servers(own, others),
             Input::Moved(site) => self.moved(now, site),
             Input::Cluster(config) => self.set_cluster(now, config),

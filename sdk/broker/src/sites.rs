@@ -1,5 +1,6 @@
 //! The STUN servers and relays that a member is told of: those of the server that it has reached, and those of all seeds.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
@@ -95,7 +96,10 @@ impl Broker {
     pub(crate) fn relay_states(&self, conn: ConnId) -> impl Iterator<Item = (&RelayAccess, RelayState)> {
         let reached = self.site(conn).map_or(&self.relay, |site| &site.relay);
         let others = self.other_servers(conn).map(|(_, relay)| relay);
-        let servers = [reached].into_iter().chain(others).map(|relay| (relay, RelayState::Open));
+        let servers = [reached].into_iter().chain(others).map(|relay| {
+            let closed = relay_key(&relay.ips).and_then(|key| self.closed_relays.get(&key));
+            (relay, closed.copied().unwrap_or(RelayState::Open))
+        });
         let linked = self.cluster_of(conn).into_iter().flat_map(|cluster| &cluster.seeds.linked);
         linked.map(|seed| (&seed.site.relay, seed.state)).chain(servers)
     }
@@ -115,9 +119,21 @@ impl Broker {
     pub(crate) fn set_servers(&mut self, now: Instant, servers: Vec<Arc<Site>>) {
         if self.servers != servers {
             self.servers = servers;
-            for conn in self.presences.values().copied().collect::<Vec<ConnId>>() {
-                self.review_relays(now, conn);
-            }
+            self.review_all_relays(now);
+        }
+    }
+
+    pub(crate) fn set_server_relay_states(&mut self, now: Instant, mut states: BTreeMap<IpAddr, RelayState>) {
+        states.retain(|_, state| *state != RelayState::Open);
+        if self.closed_relays != states {
+            self.closed_relays = states;
+            self.review_all_relays(now);
+        }
+    }
+
+    fn review_all_relays(&mut self, now: Instant) {
+        for conn in self.presences.values().copied().collect::<Vec<ConnId>>() {
+            self.review_relays(now, conn);
         }
     }
 

@@ -13,14 +13,15 @@ use crate::clock::UnixMs;
 use crate::service::DEFAULT_CLUSTER;
 
 impl BrokerTask {
-    /// Gives the broker the present addresses of all clusters' seeds.
-    pub(super) fn refresh_all_seeds(&mut self) {
+    /// Gives the broker the present addresses of all clusters' seeds, and the states of all relays.
+    pub(super) fn refresh_sites(&mut self) {
+        self.broker.handle(Instant::now(), Input::ServerRelayStates(self.sites.relays.server_states()));
         let own = self.service.cache().clusters();
         let foreign = self.service.cache().foreign();
         own.keys().chain(foreign.keys()).for_each(|name| self.refresh_seeds(name));
     }
 
-    /// Does so for one cluster. A foreign one has the addresses that this server has in its own.
+    /// Gives the broker the seeds of one cluster. A foreign one has the addresses that this server has in its own.
     pub(super) fn refresh_seeds(&mut self, name: &ClusterName) {
         let cache = self.service.cache();
         let is_foreign = cache.foreign().contains_key(name);

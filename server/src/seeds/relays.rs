@@ -3,11 +3,12 @@
 //! A relay closes at once and opens with a margin, so that nodes do not move back and forth.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_broker::seed_relay_id;
 use meetpoint_proto::ClusterName;
-use meetpoint_proto::wire::RelayState;
+use meetpoint_proto::wire::{RelayState, relay_key};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -101,7 +102,7 @@ impl Relay {
 }
 
 impl Relays {
-    /// Keeps the states up to date, and notifies `changed` when that of a seed changes. Never returns.
+    /// Keeps the states up to date, and notifies `changed` when one changes. Never returns.
     pub(super) async fn follow(&self, service: &Service, changed: &Notify) {
         let mut clusters = service.cache().watch_clusters();
         let mut reports = service.fleet().changes();
@@ -130,13 +131,8 @@ impl Relays {
             }
             let before = known.get(&key);
             let relay = Relay::new(now, report, seed, before.map(|before| before.health).unwrap_or_default());
-            if let Some((cluster, seed)) = cluster.zip(seed)
-                && relay.state != before.map_or(RelayState::Open, |before| before.state)
-            {
-                let name = seed.addr.name.clone();
-                let state = state_name(relay.state);
-                info!(cluster = %cluster.name, %name, state, "a seed's relay has changed its state");
-                service.events().publish(&cluster.name, Sender::Server, &Event::SeedRelay { name, state });
+            if relay.state != before.map_or(RelayState::Open, |before| before.state) {
+                publish_state(service, &relay, seed);
                 changed.notify_one();
             }
             relays.insert(key, relay);
@@ -161,6 +157,23 @@ impl Relays {
     pub(crate) fn of_servers(&self) -> Vec<Relay> {
         self.0.lock().values().filter(|relay| relay.report.cluster.is_none()).cloned().collect()
     }
+
+    /// The states of the servers' public relays, by their keys.
+    pub(crate) fn server_states(&self) -> BTreeMap<IpAddr, RelayState> {
+        let entry = |relay: &Relay| Some((relay_key(&relay.report.site.relay.ips)?, relay.state));
+        self.of_servers().iter().filter_map(entry).collect()
+    }
+}
+
+/// Logs a relay's new state. That of a seed is also an event of its cluster.
+fn publish_state(service: &Service, relay: &Relay, seed: Option<&SeedRow>) {
+    let state = state_name(relay.state);
+    let Some((cluster, seed)) = relay.report.cluster.as_ref().zip(seed) else {
+        return info!(relay = relay.report.id, state, "a server's relay has changed its state");
+    };
+    let name = seed.addr.name.clone();
+    info!(%cluster, %name, state, "a seed's relay has changed its state");
+    service.events().publish(cluster, Sender::Server, &Event::SeedRelay { name, state });
 }
 
 /// A state's name in REST and events.

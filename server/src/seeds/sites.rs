@@ -40,7 +40,7 @@ pub(crate) struct Sites {
     machine: Mutex<Machine>,
     pub(crate) links: LinkTable,
     pub(crate) relays: Relays,
-    /// Notified when [`Self::of`] may have another result.
+    /// Notified when [`Self::of`] or [`Relays::server_states`] may have another result.
     pub(crate) changed: Notify,
 }
 

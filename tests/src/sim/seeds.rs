@@ -97,6 +97,13 @@ impl World {
         self.tell_seeds();
     }
 
+    /// Sets the state of the relay of the server that the nodes have joined.
+    pub fn set_server_state(&mut self, state: RelayState) {
+        let states = self.relay_access().ips.into_iter().map(|ip| (ip, state)).collect();
+        self.broker.handle(self.start + self.now, BrokerInput::ServerRelayStates(states));
+        self.drain_broker();
+    }
+
     /// Leaves relaying to the seeds. Call it before any node joins.
     pub fn relay_by_seeds_only(&mut self) {
         self.broker.handle(self.start + self.now, BrokerInput::Relay(RelayAccess::default()));

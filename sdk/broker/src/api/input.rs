@@ -1,5 +1,6 @@
 //! The broker's inputs: messages of nodes, answers of the registry, and events of the shell.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,7 +10,8 @@ use meetpoint_proto::access::{Attributes, PassTerms, Rules};
 use meetpoint_proto::directory::Announcement;
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::wire::{
-    CertificateText, ClientMessage, DecodeError, PresenceRecord, Refusal, RevocationText, StunServer,
+    CertificateText, ClientMessage, DecodeError, PresenceRecord, Refusal, RelayState, RevocationText,
+    StunServer,
 };
 use meetpoint_proto::{
     Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, LeaseName, NodeId, NodeName,
@@ -189,6 +191,8 @@ pub enum Input {
     Moved(Site),
     /// The sites of the service's other servers that are up.
     Servers(Vec<Arc<Site>>),
+    /// The states of the servers' relays, by their keys. A relay that is not named is open.
+    ServerRelayStates(BTreeMap<IpAddr, RelayState>),
     /// The servers' numbers, for the ids of their relays.
     ServerNumbers {
         /// This server's.

@@ -149,3 +149,21 @@ fn a_relayed_node_leaves_the_silent_seed_through_which_it_has_joined() {
     // A step's timeout is shorter than that of a control connection.
     connects(&mut home.node(&right, second.public_addr(), "carol", &["--connect", "bob"]), "relayed");
 }
+
+#[test]
+fn a_new_pair_relays_at_a_seed_while_the_server_is_full() {
+    let Some(mut lab) = lab_or_skip("a_new_pair_relays_at_a_seed") else { return };
+    let rented = lab.node(NatKind::Open).expect("a host");
+    let [left, right] = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
+    let home = Home::start(lab.server(), &["--public", "20.0.0.1", "--relay-allocations", "2"]);
+    let relayed_pair = |caller: &str, callee: &str| {
+        let echo = home.node(&left, SERVER_ADDRS[0], callee, &["--echo"]);
+        let mut caller = home.node(&right, SERVER_ADDRS[0], caller, &["--connect", callee]);
+        connects(&mut caller, "relayed");
+        [echo, caller]
+    };
+    let _first = relayed_pair("alice", "bob");
+    let _seed = home.add_seed("cloud", &rented);
+    home.wait_for("/v1/sites", |sites| sites["items"][0]["state"] == "full");
+    relayed_pair("carol", "dave");
+}

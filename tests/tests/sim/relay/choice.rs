@@ -142,6 +142,32 @@ fn a_full_or_failing_seed_keeps_its_pairs_and_gets_no_new_ones() {
 }
 
 #[test]
+fn a_full_server_gets_no_new_pairs_and_a_draining_one_is_left() {
+    let mut world = far_world(&[SYMMETRIC; 2]);
+    let far = world.add_seed(&[150; 2], Some(Open));
+    rest(&mut world, 15);
+    world.set_server_state(Full);
+    start_talking(&mut world);
+    ends_at(&mut world, 15, Some(far));
+    for (state, relay) in [(Open, None), (Full, None), (Draining, Some(far))] {
+        world.set_server_state(state);
+        ends_at(&mut world, 25, relay);
+    }
+    assert_eq!(world.relayed_addresses(), 0);
+}
+
+#[test]
+fn a_server_without_seeds_keeps_its_pairs_in_every_state() {
+    for blocked in UPLINKS {
+        let mut world = talking(blocked, &[]);
+        for state in [Full, Failing, Draining] {
+            world.set_server_state(state);
+            ends_at(&mut world, 20, None);
+        }
+    }
+}
+
+#[test]
 fn the_only_relay_works_while_it_drains_and_is_emptied_when_another_comes() {
     let mut world = far_world(&[SYMMETRIC; 3]);
     world.relay_by_seeds_only();
