@@ -164,7 +164,7 @@ codes! {
     /// A certificate is not the wanted member's, or not signed by the cluster's key.
     BadCertificate = "bad_certificate", "the certificate is not the wanted member's, or not signed by the cluster's key; check that both nodes are in the same cluster, and their clocks";
     /// The ticket ended without a direct path.
-    NoPath = "no_path", "the NATs between the two nodes allow no direct path, and no relay was available; have the operator start the relay (`relay-ip`)";
+    NoPath = "no_path", "the NATs between the two nodes allow no direct path, and no relay was available; have the operator start the relay (`relay-ip`), or check its ports and quotas";
     /// The pass is not valid for this node and cluster.
     BadPass = "bad_pass", "the pass is not valid for this node and cluster; check its claims, and that its issuer and key are registered (`meetpoint issuers list`)";
     /// The pass has ended. The node may come back with a new one.

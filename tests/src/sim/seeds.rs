@@ -24,6 +24,8 @@ pub enum Fault {
     Silent,
     /// The seed answers its clients' requests, and relays nothing.
     DropsData,
+    /// The seed can open no relay socket.
+    NoPorts,
 }
 
 /// A machine with a relay.
@@ -33,6 +35,8 @@ pub struct Seed {
     pub fault: Option<Fault>,
     /// The loss of datagrams from and to the seed.
     pub loss_permille: u64,
+    /// The allocations that [`Fault::NoPorts`] has prevented.
+    pub refusals: usize,
     pub(super) ip: IpAddr,
     pub(super) machine: StunMachine,
     /// `None` for a server.
@@ -62,6 +66,7 @@ impl World {
             one_way,
             fault: None,
             loss_permille: 0,
+            refusals: 0,
             ip,
             machine,
             state,
@@ -224,6 +229,10 @@ impl World {
                 Output::TransmitRelayed { from, to, payload, .. } => {
                     let from = seed.sockets[&from];
                     self.cross(Duration::ZERO, from, to, payload.to_vec());
+                }
+                Output::OpenRelay { id, .. } if seed.fault == Some(Fault::NoPorts) => {
+                    seed.refusals += 1;
+                    seed.machine.handle(now, Input::RelayFailed { id, is_port_taken: false });
                 }
                 Output::OpenRelay { id, bind } => {
                     seed.sockets.insert(id, bind);

@@ -45,6 +45,7 @@ impl Agent {
                         self.want_relay(now);
                     }
                 }
+                News::Refused => self.try_next_relay(now),
                 News::Candidates => self.send_candidates(),
                 News::Leave { id, all: false } => {
                     let peers = self.peers_with(|path| path.depends_on(id));
@@ -56,6 +57,19 @@ impl Agent {
                     peers.into_iter().for_each(|peer| self.ask_anew(now, peer));
                 }
             }
+        }
+    }
+
+    /// Asks the next relay after a refusal. The server closes a relay only if it is full for everybody, and with a delay.
+    fn try_next_relay(&mut self, now: Instant) {
+        if self
+            .relays
+            .home
+            .key()
+            .is_some_and(|key| self.sites.note_refusal(now, key, &self.relay_list.closed))
+        {
+            self.choose_relay();
+            self.relays(now, |relays, cx| relays.home.want(now, cx));
         }
     }
 

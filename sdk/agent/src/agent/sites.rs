@@ -5,6 +5,7 @@
 //! let a node reach its neighbour's public address, and a seed may be down.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
@@ -17,6 +18,8 @@ use crate::{nat, relay};
 
 /// STUN servers accepted of one site. The protocol has one for each address family.
 const MAX_STUN_SERVERS: usize = 2;
+/// How long a relay that has refused an allocation is no alternative to another one that does so.
+const REFUSAL_LIFETIME: Duration = Duration::from_secs(20);
 
 /// The sites of the newest welcome: machines with STUN servers, and perhaps a relay.
 #[derive(Debug, Default)]
@@ -25,6 +28,8 @@ pub(super) struct Sites {
     pub(super) relays: Vec<relay::Server>,
     /// The relays that this round has tried in vain, each by its addresses.
     unreachable: Vec<Vec<IpAddr>>,
+    /// The keys of the relays that the node has left because they had no room, and when.
+    refusals: Vec<(IpAddr, Instant)>,
 }
 
 /// The server's additions to the welcome's relays.
@@ -88,7 +93,7 @@ impl Sites {
     }
 
     /// The relay to use: one that peers on the internet reach, preferably beside the STUN server that observes the node, whose
-    /// keepalives hold the NAT open for it. In place of a closed relay it is the nearest one.
+    /// keepalives hold the NAT open for it. In place of a closed or refusing relay it is the nearest one.
     pub(super) fn relay(
         &self,
         observer: Option<SocketAddr>,
@@ -99,11 +104,12 @@ impl Sites {
         let is_private = |relay: &relay::Server| !relay.access.relay.iter().copied().any(addr::is_public);
         let best = self.relays.iter().min_by_key(|relay| {
             let is_closed = relay.key().is_some_and(|key| closed.contains(&key));
-            let rtt = survey.rtt(relay).filter(|_| !closed.is_empty());
+            let rtt = survey.rtt(relay).filter(|_| !closed.is_empty() || !self.refusals.is_empty());
             (
                 self.is_unreachable(relay),
                 is_private(relay),
                 is_closed,
+                self.has_refused(relay),
                 relay.stun.iter().all(is_other),
                 rtt.is_none(),
                 rtt,
@@ -125,6 +131,21 @@ impl Sites {
         if !has_other {
             self.unreachable.clear();
         }
+        has_other
+    }
+
+    fn has_refused(&self, relay: &relay::Server) -> bool {
+        self.refusals.iter().any(|(key, _)| relay.key() == Some(*key))
+    }
+
+    /// Notes that a relay has no room. True if an open one is left to try; else the node stays and asks again later.
+    pub(super) fn note_refusal(&mut self, now: Instant, key: IpAddr, closed: &[IpAddr]) -> bool {
+        self.refusals.retain(|(known, at)| *known != key && now < *at + REFUSAL_LIFETIME);
+        let untried =
+            self.relays.iter().filter(|relay| !self.is_unreachable(relay) && !self.has_refused(relay));
+        let has_other =
+            untried.filter_map(relay::Server::key).any(|other| other != key && !closed.contains(&other));
+        self.refusals.extend(has_other.then_some((key, now)));
         has_other
     }
 

@@ -112,8 +112,8 @@ pub(crate) struct Client {
     has_cleared: bool,
     /// The allocation has ended because the server was silent.
     pub(crate) is_unanswered: bool,
-    /// The relay has no room for the allocation, or has ended it.
-    pub(crate) is_displaced: bool,
+    /// The error code with which the relay has refused or ended the allocation.
+    last_error: Option<u16>,
     /// The mobility ticket (RFC 8016).
     ticket: Option<Vec<u8>>,
     /// Servers that have redirected the client.
@@ -146,7 +146,7 @@ impl Client {
             relayed: [None; 2],
             has_cleared: false,
             is_unanswered: false,
-            is_displaced: false,
+            last_error: None,
             ticket: None,
             left: Vec::new(),
             transactions: SmallMap::default(),

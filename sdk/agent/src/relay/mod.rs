@@ -94,6 +94,8 @@ pub(crate) enum News {
     Channel { pair: CandidatePair, channel: Option<Channel> },
     /// Neither UDP nor a stream reaches the relay.
     Unreachable,
+    /// The relay for new pairs has no room for this node.
+    Refused,
     /// The relayed addresses to offer may be other ones.
     Candidates,
     /// Peers that are reached through this allocation should be introduced anew: all, or the ones that no other pair reaches.
@@ -479,13 +481,7 @@ impl Relays {
                         self.allocations.channels.remove(&pair(remote));
                         self.news.push_back(News::Channel { pair: pair(remote), channel: None });
                     }
-                    client::News::Over { retry } => {
-                        self.lost(id);
-                        self.is_displaced = !self.is_needed
-                            && self.clients.get(&id).is_some_and(|client| client.is_displaced);
-                        self.retry = Some(if self.fall_back_from_udp(id) { now } else { now + retry });
-                        self.news.push_back(News::Candidates);
-                    }
+                    client::News::Over { retry } => self.ended(now, id, retry),
                 }
             }
             if self.clients.get(&id).is_some_and(Client::is_over)
@@ -496,6 +492,17 @@ impl Relays {
             }
         }
         self.settle();
+    }
+
+    /// An allocation has failed, and the relay may be asked again after `retry`.
+    fn ended(&mut self, now: Instant, id: AllocationId, retry: Duration) {
+        self.lost(id);
+        self.is_displaced = !self.is_needed && self.clients.get(&id).is_some_and(Client::is_displaced);
+        self.retry = Some(if self.fall_back_from_udp(id) { now } else { now + retry });
+        self.news.push_back(News::Candidates);
+        if self.is_home() && !self.has_allocation() && self.clients.get(&id).is_some_and(Client::is_refused) {
+            self.news.push_back(News::Refused);
+        }
     }
 
     /// Updates the paths' view of the allocations.

@@ -167,6 +167,40 @@ fn a_server_without_seeds_keeps_its_pairs_in_every_state() {
     }
 }
 
+/// Two nodes that have not joined yet, and seeds in the order of their distance. The server has no relay.
+fn with_faulty_seeds(blocked: [bool; 2], faults: &[Option<Fault>]) -> World {
+    println!("UDP is blocked: {blocked:?}; {faults:?}");
+    let mut world = far_world(&[SYMMETRIC; 2]);
+    (0..2).for_each(|site| world.block_udp(site, blocked[site]));
+    world.relay_by_seeds_only();
+    for (fault, one_way_ms) in faults.iter().zip([2, 20, 40]) {
+        let seed = world.add_seed(&[one_way_ms; 2], Some(Open));
+        world.seeds[seed].fault = *fault;
+    }
+    world
+}
+
+#[test]
+fn a_pair_begins_at_the_relay_that_has_room_for_it() {
+    for blocked in UPLINKS {
+        let mut world = with_faulty_seeds(blocked, &[Some(Fault::NoPorts), Some(Fault::NoPorts), None]);
+        start_talking(&mut world);
+        ends_at(&mut world, 60, Some(2));
+    }
+}
+
+#[test]
+fn idle_nodes_stop_asking_when_all_relays_refuse() {
+    for blocked in UPLINKS {
+        let mut world = with_faulty_seeds(blocked, &[Some(Fault::NoPorts); 3]);
+        rest(&mut world, 600);
+        assert_eq!([0, 1, 2].map(|seed| world.seeds[seed].refusals), [2; 3]);
+        world.seeds[0].fault = None;
+        start_talking(&mut world);
+        ends_at(&mut world, 15, Some(0));
+    }
+}
+
 #[test]
 fn the_only_relay_works_while_it_drains_and_is_emptied_when_another_comes() {
     let mut world = far_world(&[SYMMETRIC; 3]);

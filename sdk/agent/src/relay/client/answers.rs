@@ -165,7 +165,17 @@ impl Client {
             }
             (Ask::Bind { peer, .. }, _) => self.peer_asked(peer, now + PEER_RETRY_DELAY),
         }
-        self.is_displaced = self.is_over() && matches!(code, 437 | 486 | 508);
+        self.last_error = self.is_over().then_some(code);
+    }
+
+    /// The relay has no room for the allocation.
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self.last_error, Some(486 | 508))
+    }
+
+    /// The relay has no room for the allocation, or has ended it.
+    pub(crate) fn is_displaced(&self) -> bool {
+        self.is_refused() || self.last_error == Some(437)
     }
 }
 
