@@ -105,6 +105,8 @@ pub(crate) struct Allocations {
     pub(crate) servers: Vec<IpAddr>,
     /// The keys of the relays, by each of their addresses.
     pub(crate) keys: SmallMap<IpAddr, IpAddr>,
+    /// The key of the relay for new pairs.
+    pub(crate) home: Option<IpAddr>,
     /// The relay of each allocation.
     pub(crate) relays: SmallMap<AllocationId, IpAddr>,
     /// The allocations that are not at the relay for new pairs.

@@ -3,6 +3,7 @@
 //! A path is reported only if it is still relayed after a second, so one that becomes direct at once costs nothing here. Both
 //! nodes allocate at the chosen relays, and a new ticket checks the pairs through them. Data moves when such a pair is valid.
 //! A relay that brings no pair, or is much worse than its standby, is reported as failed, and the server chooses another.
+//! A path that gets no pair at all is reported too, because its first relay may grant allocations and drop their data.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -17,6 +18,8 @@ use crate::api::{Base, CandidatePair, PathKind};
 
 /// The time that a relayed path gets to become direct before it is reported.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
+/// The time that a ticket gets to bring the first pair before its path is reported.
+const STALL_DELAY: Duration = Duration::from_secs(3);
 /// The time between two steps towards a missing relay. The two sides ask for a ticket in turns.
 const STEP_INTERVAL: Duration = Duration::from_secs(3);
 /// The steps after which a relay has failed. They leave time to fall back from UDP to a stream.
@@ -29,10 +32,18 @@ const FAILURE_HOLD_DOWN: Duration = Duration::from_secs(300);
 pub(super) struct RelayChoice {
     /// Set while the path is relayed.
     report_at: Option<Instant>,
+    /// Set while the path waits for its first pair.
+    stalls_at: Option<Instant>,
     is_reported: bool,
     is_report_outdated: bool,
     failed: Vec<IpAddr>,
     steps: u32,
+}
+
+impl RelayChoice {
+    pub(super) fn await_pair(&mut self, now: Instant) {
+        self.stalls_at.get_or_insert(now + STALL_DELAY);
+    }
 }
 
 impl PathAgent {
@@ -84,34 +95,42 @@ impl PathAgent {
 
     /// Keeps the report up to date, and looks for missing relays.
     pub(super) fn review_relays(&mut self, now: Instant, cx: &mut Context<'_>) {
-        let is_relayed = self.kind() == Some(PathKind::Relayed);
-        let report_at = is_relayed.then(|| self.relay_choice.report_at.unwrap_or(now + REPORT_DELAY));
-        self.relay_choice.report_at = report_at;
-        self.timers.set(Timer::RelayReport, report_at.filter(|at| cx.has_choice && now < *at));
-        // New allocations would spoil a prediction of ports.
-        let stays_relayed =
-            report_at.is_some_and(|at| at <= now) && !self.tickets.values().any(Punch::is_guessing);
         if let Some(relay) = self.pairs.degraded_relay(now) {
             self.fail_relay(now, relay);
         }
-        let RelayChoice { is_reported, is_report_outdated, .. } = self.relay_choice;
-        let is_due = if is_reported { is_report_outdated } else { stays_relayed };
-        if is_reported && !is_relayed {
-            self.relays_chosen(now, cx, Vec::new());
-            self.relay_choice = RelayChoice::default();
-            self.push(Output::Relayed { relays: Vec::new(), failed: Vec::new() });
-        } else if let Some(relay) = self.pairs.selected_relay().filter(|_| is_due && cx.has_choice) {
-            self.relay_choice.is_reported = true;
-            self.relay_choice.is_report_outdated = false;
-            let chosen = self.pairs.chosen();
-            let relays = if chosen.is_empty() { vec![relay] } else { chosen.to_vec() };
-            self.push(Output::Relayed { relays, failed: self.relay_choice.failed.clone() });
-        }
+        self.report_relays(now, cx);
         if !cx.has_choice || self.sought_relays().next().is_none() {
             self.relay_choice.steps = 0;
             self.timers.set(Timer::MissingRelay, None);
         } else if self.timers.get(&Timer::MissingRelay).is_none() {
             self.timers.set(Timer::MissingRelay, Some(now));
+        }
+    }
+
+    fn report_relays(&mut self, now: Instant, cx: &mut Context<'_>) {
+        let stalls_at = self.relay_choice.stalls_at.filter(|_| !self.is_open() && !self.is_over());
+        self.relay_choice.stalls_at = stalls_at;
+        let is_stalled = stalls_at.is_some_and(|at| at <= now);
+        let is_relayed = self.kind() == Some(PathKind::Relayed);
+        let report_at = is_relayed.then(|| self.relay_choice.report_at.unwrap_or(now + REPORT_DELAY));
+        self.relay_choice.report_at = report_at;
+        self.timers.set(Timer::RelayReport, report_at.or(stalls_at).filter(|at| cx.has_choice && now < *at));
+        // New allocations would spoil a prediction of ports.
+        let stays_relayed =
+            report_at.is_some_and(|at| at <= now) && !self.tickets.values().any(Punch::is_guessing);
+        let RelayChoice { is_reported, is_report_outdated, .. } = self.relay_choice;
+        let is_due = if is_reported { is_report_outdated } else { stays_relayed || is_stalled };
+        let relay = if is_stalled { cx.allocations.home } else { self.pairs.selected_relay() };
+        if is_reported && !is_relayed && !is_stalled {
+            self.relays_chosen(now, cx, Vec::new());
+            self.relay_choice = RelayChoice::default();
+            self.push(Output::Relayed { relays: Vec::new(), failed: Vec::new() });
+        } else if let Some(relay) = relay.filter(|_| is_due && cx.has_choice) {
+            self.relay_choice.is_reported = true;
+            self.relay_choice.is_report_outdated = false;
+            let chosen = self.pairs.chosen();
+            let relays = if chosen.is_empty() { vec![relay] } else { chosen.to_vec() };
+            self.push(Output::Relayed { relays, failed: self.relay_choice.failed.clone() });
         }
     }
 
@@ -135,7 +154,8 @@ impl PathAgent {
             return;
         }
         self.push(Output::RelayDemand);
-        if self.relay_choice.steps.is_multiple_of(2) != self.is_held {
+        // A stalled path has to end with its ticket, to which the server adds the chosen relays.
+        if self.is_open() && self.relay_choice.steps.is_multiple_of(2) != self.is_held {
             self.push(Output::Introduce(Reason::Roam));
         }
     }

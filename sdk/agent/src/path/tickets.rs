@@ -29,6 +29,9 @@ impl PathAgent {
         // A side that loses a direct path without data on it asks again if no other is found, and for a relay then.
         let is_well_off = punch.is_unhurried && self.kind() == Some(PathKind::Direct);
         punch.probe = introduced.is_probe;
+        if !punch.probe {
+            self.relay_choice.await_pair(now);
+        }
         punch.is_told_elsewhere =
             is_well_off && self.tickets.is_empty() && !introduced.is_asked && !introduced.is_probe;
         let all = introduced.candidates.iter().take(MAX_CANDIDATES);

@@ -88,6 +88,7 @@ impl RelaySet {
             }
         }
         let ips = || all.iter().flat_map(|server| server.access.relay.iter().map(|ip| (*ip, server.key())));
+        self.allocations.home = key;
         self.allocations.servers = ips().map(|(ip, _)| ip).collect();
         self.allocations.keys = ips().filter_map(|(ip, key)| Some((ip, key?))).collect();
         self.merge();

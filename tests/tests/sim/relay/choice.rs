@@ -202,6 +202,25 @@ fn idle_nodes_stop_asking_when_all_relays_refuse() {
 }
 
 #[test]
+fn a_pair_begins_although_the_first_relay_drops_data() {
+    for blocked in UPLINKS {
+        let mut world = with_faulty_seeds(blocked, &[Some(Fault::DropsData), None]);
+        start_talking(&mut world);
+        ends_at(&mut world, 60, Some(1));
+    }
+}
+
+#[test]
+fn a_connect_fails_with_its_ticket_if_all_relays_drop_data() {
+    let mut world = with_faulty_seeds([false; 2], &[Some(Fault::DropsData); 3]);
+    rest(&mut world, 15);
+    world.input(0, Input::Connect { request: 1, peer: "node-1".to_owned(), wait: true });
+    rest(&mut world, 60);
+    assert_eq!(world.nodes[0].agent.counters().tickets, 1);
+    assert_eq!([0, 1, 2].map(|seed| world.seeds[seed].allocations()), [2, 0, 0]);
+}
+
+#[test]
 fn the_only_relay_works_while_it_drains_and_is_emptied_when_another_comes() {
     let mut world = far_world(&[SYMMETRIC; 3]);
     world.relay_by_seeds_only();
