@@ -51,9 +51,14 @@ impl Network {
     }
 
     /// The machine has an address of this family from which other machines might be reached.
-    pub(crate) fn has_uplink(&self, ipv6: bool) -> bool {
+    pub(crate) fn has_outbound_ip(&self, ipv6: bool) -> bool {
         let leads_out = |ip: IpAddr| ip.is_ipv6() == ipv6 && !ip.is_loopback() && !is_link_local_v6(ip);
-        self.has_family(ipv6) && self.interfaces.iter().any(|interface| leads_out(interface.ip))
+        self.interfaces.iter().any(|interface| leads_out(interface.ip))
+    }
+
+    /// The node also has a UDP socket of that family, which a relay-only node lacks.
+    pub(crate) fn has_uplink(&self, ipv6: bool) -> bool {
+        self.has_family(ipv6) && self.has_outbound_ip(ipv6)
     }
 
     fn port(&self, ipv6: bool) -> Option<u16> {

@@ -52,13 +52,9 @@ impl Agent {
         if self.budget.sockets.guessing().is_some() || (is_sequential && self.tickets.are_running()) {
             return;
         }
-        self.survey.start(
-            now,
-            &mut self.env,
-            &self.network,
-            &self.sites.relays,
-            self.relays.is_udp_blocked(),
-        );
+        let has_socket = self.network.has_uplink(false) || self.network.has_uplink(true);
+        let by_tcp = !has_socket || self.relays.is_udp_blocked();
+        self.survey.start(now, &mut self.env, &self.network, &self.sites.relays, by_tcp);
         if is_sequential {
             self.nat.start(&mut self.env, &self.network, now);
         }

@@ -55,8 +55,10 @@ impl Sites {
         for access in all {
             let stun = resolve(&access, control);
             // Streams go where the control connection has got through, if that is the same machine.
-            let elsewhere =
-                stun.iter().map(|server| server.primary.ip()).find(|ip| network.has_uplink(ip.is_ipv6()));
+            let elsewhere = stun
+                .iter()
+                .map(|server| server.primary.ip())
+                .find(|ip| network.has_outbound_ip(ip.is_ipv6()));
             let ip = elsewhere.filter(|_| access.seed != reached_seed).unwrap_or(control);
             sites.add(relay::Server { ip, stun, access, round_trip: membership.round_trip });
         }
@@ -169,7 +171,7 @@ fn other_server(
 ) -> Option<relay::Server> {
     let stun = resolve(server, UNKNOWN_SERVER_IP);
     let ips = stun.iter().map(|server| server.primary.ip());
-    let ip = ips.min_by_key(|ip| !network.has_uplink(ip.is_ipv6()))?;
+    let ip = ips.min_by_key(|ip| !network.has_outbound_ip(ip.is_ipv6()))?;
     let access = StunAccess {
         username: credential.username.clone(),
         password: credential.password.clone(),

@@ -500,7 +500,10 @@ impl Relays {
         self.is_displaced = !self.is_needed && self.clients.get(&id).is_some_and(Client::is_displaced);
         self.retry = Some(if self.fall_back_from_udp(id) { now } else { now + retry });
         self.news.push_back(News::Candidates);
-        if self.is_home() && !self.has_allocation() && self.clients.get(&id).is_some_and(Client::is_refused) {
+        let is_refused = self.clients.get(&id).is_some_and(Client::is_refused);
+        // A refusal shows that the stream carries TURN.
+        self.fallbacks.is_port_suspect &= !is_refused;
+        if is_refused && self.is_home() && !self.has_allocation() {
             self.news.push_back(News::Refused);
         }
     }

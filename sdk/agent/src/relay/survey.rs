@@ -60,7 +60,7 @@ impl Survey {
         relays: &[Server],
         by_tcp: bool,
     ) {
-        let ipv6 = !network.has_uplink(false);
+        let ipv6 = if by_tcp { !network.has_outbound_ip(false) } else { !network.has_uplink(false) };
         let target = |relay: &Server| {
             let mut stun = relay.stun.iter().map(|server| server.primary);
             let to = stun.find(|to| to.is_ipv6() == ipv6)?;
