@@ -35,7 +35,7 @@ impl Driver {
                         *traceparent = self.parts.shared.traced_connects.of(peer);
                     }
                     if self.channel.as_ref().is_some_and(|channel| !channel.send(message)) {
-                        // The channel is stuck or has ended. To the agent it is closed.
+                        // The channel is stuck. To the agent it is closed.
                         self.channel = None;
                         self.channel_number += 1;
                         self.feed(Input::ControlClosed);

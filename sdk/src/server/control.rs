@@ -7,6 +7,7 @@ use futures_util::{FutureExt, SinkExt, StreamExt};
 use meetpoint_agent::Trial;
 use meetpoint_proto::wire::{self, ClientMessage, ServerMessage};
 use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
@@ -72,10 +73,10 @@ impl Channel {
         (Self { outgoing }, task)
     }
 
-    /// Queues a message; false if the channel is stuck or gone.
+    /// Queues a message; false if the channel is stuck. One that has ended says so by its events, after the server's last messages.
     #[must_use]
     pub(crate) fn send(&self, message: ClientMessage) -> bool {
-        self.outgoing.try_send(message).is_ok()
+        !matches!(self.outgoing.try_send(message), Err(TrySendError::Full(_)))
     }
 }
 
