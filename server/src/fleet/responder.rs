@@ -32,6 +32,8 @@ pub(crate) struct Responder {
     /// Locked while the disk is asked, so that a hung one takes only one thread.
     data: Arc<Mutex<PathBuf>>,
     region: Option<String>,
+    /// The quota of allocations at the start. A status without one means that the relay drains.
+    initial_limit: u32,
     listen_addrs: ListenAddrs,
     addresses: AddressWatch,
 }
@@ -54,6 +56,7 @@ impl Responder {
             relay: relay.clone(),
             data: Arc::new(Mutex::new(config.data.clone())),
             region: config.region.clone(),
+            initial_limit: config.relay.as_ref().map_or(0, |_| config.stun_limits.relay.allocations),
             listen_addrs: listen_addrs.clone(),
             addresses: addresses.clone(),
         }
@@ -79,7 +82,8 @@ impl Responder {
         let stun = self.listen_addrs.stun_servers(now.external);
         let RelayAccess { ips, tcp, tls } = self.listen_addrs.relay_access(&now);
         let location = Some(Location { region: self.region.clone(), stun, ips, tcp, tls });
-        Status { version: env!("CARGO_PKG_VERSION").to_owned(), location, ..Status::default() }
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        Status { version, location, max_allocations: self.initial_limit, ..Status::default() }
     }
 
     async fn status(&self) -> Option<Status> {
