@@ -50,6 +50,8 @@ use crate::clock::millis;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection stays open after the last message, so that a TCP reset does not discard it.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
+/// The longest wait that a draining server asks for. It may be empty, and restarted, long before its deadline.
+const MAX_DRAIN_RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Burst of messages from a node: enough for the candidates and connect requests of a node that rejoins.
 const MESSAGE_BURST: u32 = 256;
 /// The interval between messages after the burst. A busy node sends a few per second.
@@ -169,7 +171,7 @@ async fn converse(
 fn admit(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
     if let Some(until) = app.lifecycle.drain.until() {
         let left = until.at.saturating_duration_since(Instant::now());
-        let wait_ms = millis(left).max(1);
+        let wait_ms = millis(left.min(MAX_DRAIN_RETRY_AFTER)).max(1);
         return Err(Refusal::new(Code::Shutdown).retry_after_ms(wait_ms).detail("the server is draining"));
     }
     app.access.joining_connections.acquire(Some(source.ip())).map_err(|_| {
