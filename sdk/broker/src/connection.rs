@@ -159,6 +159,8 @@ impl Broker {
 
     /// Tells all members that the server will shut down.
     pub(crate) fn drain(&mut self, now: Instant, until: Instant) {
+        // Members that move to another server would miss a later choice of relays.
+        self.drain_own_relay(now);
         let message = ServerMessage::Draining { in_ms: millis(until.saturating_duration_since(now)) };
         let frame: Arc<str> = encode(&message).into();
         let members = self.presences.values();

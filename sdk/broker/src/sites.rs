@@ -131,6 +131,11 @@ impl Broker {
         }
     }
 
+    pub(crate) fn drain_own_relay(&mut self, now: Instant) {
+        self.closed_relays.extend(relay_key(&self.relay.ips).map(|key| (key, RelayState::Draining)));
+        self.review_all_relays(now);
+    }
+
     fn review_all_relays(&mut self, now: Instant) {
         for conn in self.presences.values().copied().collect::<Vec<ConnId>>() {
             self.review_relays(now, conn);

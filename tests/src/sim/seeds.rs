@@ -109,6 +109,13 @@ impl World {
         self.drain_broker();
     }
 
+    /// Has the server begin to drain, as after SIGTERM.
+    pub fn drain_server(&mut self, timeout: Duration) {
+        let now = self.start + self.now;
+        self.broker.handle(now, BrokerInput::Drain { until: now + timeout });
+        self.drain_broker();
+    }
+
     /// Leaves relaying to the seeds. Call it before any node joins.
     pub fn relay_by_seeds_only(&mut self) {
         self.broker.handle(self.start + self.now, BrokerInput::Relay(RelayAccess::default()));

@@ -149,10 +149,12 @@ fn a_full_server_gets_no_new_pairs_and_a_draining_one_is_left() {
     world.set_server_state(Full);
     start_talking(&mut world);
     ends_at(&mut world, 15, Some(far));
-    for (state, relay) in [(Open, None), (Full, None), (Draining, Some(far))] {
+    for state in [Open, Full] {
         world.set_server_state(state);
-        ends_at(&mut world, 25, relay);
+        ends_at(&mut world, 25, None);
     }
+    world.drain_server(Duration::from_secs(60));
+    ends_at(&mut world, 25, Some(far));
     assert_eq!(world.relayed_addresses(), 0);
 }
 
