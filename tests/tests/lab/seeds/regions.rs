@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
-use meetpoint_tests::binary::{STEP_TIMEOUT, send_signal};
+use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint, send_signal};
 use meetpoint_tests::command::{fails, succeeds};
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 use meetpoint_tests::poll::poll;
@@ -150,20 +150,61 @@ fn a_relayed_node_leaves_the_silent_seed_through_which_it_has_joined() {
     connects(&mut home.node(&right, second.public_addr(), "carol", &["--connect", "bob"]), "relayed");
 }
 
+/// Starts a caller and its peer at the lab's server, and waits for relayed data.
+fn relayed_pair(home: &Home, hosts: &[Host; 2], name: &str, flags: &[&str]) -> [Node; 2] {
+    let peer = format!("peer-of-{name}");
+    let echo = home.node(&hosts[0], SERVER_ADDRS[0], &peer, &[flags, &["--echo"]].concat());
+    let mut caller = home.node(&hosts[1], SERVER_ADDRS[0], name, &[flags, &["--connect", &peer]].concat());
+    connects(&mut caller, "relayed");
+    [caller, echo]
+}
+
 #[test]
-fn a_new_pair_relays_at_a_seed_while_the_server_is_full() {
-    let Some(mut lab) = lab_or_skip("a_new_pair_relays_at_a_seed") else { return };
+fn new_pairs_relay_at_a_seed_while_the_server_has_no_room() {
+    for quota in ["--relay-allocations=2", "--relay-allocations-per-source=1"] {
+        let Some(mut lab) = lab_or_skip("new_pairs_relay_at_a_seed") else { return };
+        let rented = lab.node(NatKind::Open).expect("a host");
+        let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
+        let home = Home::start(lab.server(), &["--public", "20.0.0.1", quota]);
+        let _first = relayed_pair(&home, &hosts, "alice", &[]);
+        let _seed = home.add_seed("cloud", &rented);
+        relayed_pair(&home, &hosts, "bob", &[]);
+        relayed_pair(&home, &hosts, "carol", &["--relay-only"]);
+    }
+}
+
+#[test]
+fn relay_only_nodes_measure_a_seed_and_keep_it_on_standby() {
+    let Some(mut lab) = lab_or_skip("relay_only_nodes_measure_a_seed") else { return };
     let rented = lab.node(NatKind::Open).expect("a host");
-    let [left, right] = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
-    let home = Home::start(lab.server(), &["--public", "20.0.0.1", "--relay-allocations", "2"]);
-    let relayed_pair = |caller: &str, callee: &str| {
-        let echo = home.node(&left, SERVER_ADDRS[0], callee, &["--echo"]);
-        let mut caller = home.node(&right, SERVER_ADDRS[0], caller, &["--connect", callee]);
-        connects(&mut caller, "relayed");
-        [echo, caller]
-    };
-    let _first = relayed_pair("alice", "bob");
+    let hosts = [(); 2].map(|()| lab.node(NatKind::PortRestricted).expect("a host"));
+    let home = Home::start(lab.server(), &["--public", "20.0.0.1"]);
     let _seed = home.add_seed("cloud", &rented);
-    home.wait_for("/v1/sites", |sites| sites["items"][0]["state"] == "full");
-    relayed_pair("carol", "dave");
+    let _pair = relayed_pair(&home, &hosts, "alice", &["--relay-only"]);
+    home.wait_for("/v1/sites", |sites| {
+        let seed = &sites["items"][1];
+        seed["node_rtt_ms"].is_number() && seed["relayed_bytes"].as_u64() > Some(0)
+    });
+}
+
+/// The seed leads to the same server, whose refusal arrives before the node has sent its hello.
+#[test]
+fn a_node_that_leaves_a_draining_server_for_its_seed_returns_soon_and_by_websocket() {
+    let Some(mut lab) = lab_or_skip("a_node_that_leaves_a_draining_server") else { return };
+    let rented = lab.node(NatKind::Open).expect("a host");
+    let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
+    let flags = ["--public", "20.0.0.1", "--drain-timeout", "10m"];
+    let mut home = Home::start(lab.server(), &flags);
+    let _seed = home.add_seed("cloud", &rented);
+    let [mut alice, _peer] = relayed_pair(&home, &hosts, "alice", &[]);
+    alice.event("joined");
+    let log = home.server.process.output().to_string();
+    assert!(!log.contains("draining"), "{log}");
+    send_signal(home.server.process.id(), Signal::SIGTERM);
+    alice.process.expect_log("the server is shutting down", STEP_TIMEOUT).expect("a refusal");
+    home.server.process.kill().expect("SIGKILL");
+    let _server = Server::start(home.host.command(meetpoint()), &home.server.data, &flags);
+    alice.event("joined");
+    let log = alice.process.output().to_string();
+    assert!(!log.contains("long polling"), "{log}");
 }
