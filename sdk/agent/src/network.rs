@@ -56,7 +56,7 @@ impl Network {
         self.interfaces.iter().any(|interface| leads_out(interface.ip))
     }
 
-    /// The node also has a UDP socket of that family, which a relay-only node lacks.
+    /// The node has an outbound address and a UDP socket of this family. A relay-only node has no socket.
     pub(crate) fn has_uplink(&self, ipv6: bool) -> bool {
         self.has_family(ipv6) && self.has_outbound_ip(ipv6)
     }

@@ -62,12 +62,8 @@ impl Agent {
 
     /// Asks the next relay after a refusal. The server closes a relay only if it is full for everybody, and with a delay.
     fn try_next_relay(&mut self, now: Instant) {
-        if self
-            .relays
-            .home
-            .key()
-            .is_some_and(|key| self.sites.note_refusal(now, key, &self.relay_list.closed))
-        {
+        let Some(key) = self.relays.home.key() else { return };
+        if self.sites.note_refusal(now, key, &self.relay_list.closed) {
             self.choose_relay();
             self.relays(now, |relays, cx| relays.home.want(now, cx));
         }

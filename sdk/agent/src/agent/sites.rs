@@ -18,7 +18,7 @@ use crate::{nat, relay};
 
 /// STUN servers accepted of one site. The protocol has one for each address family.
 const MAX_STUN_SERVERS: usize = 2;
-/// How long a relay that has refused an allocation is no alternative to another one that does so.
+/// How long a relay is skipped after a refusal. This ends the search when all relays refuse.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(20);
 
 /// The sites of the newest welcome: machines with STUN servers, and perhaps a relay.
