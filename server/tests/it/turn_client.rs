@@ -1,7 +1,9 @@
 //! A TURN client of a few lines, over UDP, TCP or TLS. The tests of the binary use it too.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use meetpoint_turn::credentials::{PasswordAlgorithm, long_term_key, mint};
@@ -26,11 +28,22 @@ pub(crate) enum Wire {
     Stream(Box<dyn Stream>, Vec<u8>),
 }
 
+/// Connects a socket from a port that `server` has not seen. The allocation of a dropped client lives on, so a client that got the
+/// same port from the kernel would be refused with 437 (RFC 8656, section 7.2).
+pub(crate) fn fresh_socket(server: SocketAddr, bind: impl Fn() -> std::net::UdpSocket) -> UdpSocket {
+    static USED: Mutex<BTreeSet<(SocketAddr, SocketAddr)>> = Mutex::new(BTreeSet::new());
+    let is_fresh = |socket: &std::net::UdpSocket| {
+        USED.lock().expect("a lock").insert((socket.local_addr().expect("an address"), server))
+    };
+    let socket = std::iter::repeat_with(bind).find(is_fresh).expect("a socket");
+    socket.connect(server).expect("a route");
+    socket.set_nonblocking(true).expect("a socket that does not block");
+    UdpSocket::from_std(socket).expect("a runtime")
+}
+
 impl Wire {
-    async fn udp(server: SocketAddr) -> Self {
-        let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
-        socket.connect(server).await.expect("an address of this machine");
-        Self::Udp(socket)
+    fn udp(server: SocketAddr) -> Self {
+        Self::Udp(fresh_socket(server, || std::net::UdpSocket::bind("127.0.0.1:0").expect("a socket")))
     }
 
     pub(crate) fn stream(stream: impl Stream + 'static) -> Self {
@@ -81,7 +94,7 @@ pub(crate) struct Client {
 impl Client {
     /// By UDP, with credentials that it mints for itself by the secret in the data directory.
     pub(crate) async fn new(server: SocketAddr, data: &Path, user: &str) -> Self {
-        Self::over(Wire::udp(server).await, data, user).await
+        Self::over(Wire::udp(server), data, user).await
     }
 
     /// Like [`Self::new`], over any transport.
@@ -95,7 +108,7 @@ impl Client {
 
     /// By UDP, with these credentials.
     pub(crate) async fn with(server: SocketAddr, username: &str, password: &str) -> Self {
-        Self::log_in_over(Wire::udp(server).await, username, password).await
+        Self::log_in_over(Wire::udp(server), username, password).await
     }
 
     /// Asks for the challenge.
@@ -157,8 +170,7 @@ impl Client {
         peer: Option<SocketAddr>,
     ) -> Option<u16> {
         let response = self.signed(method, attributes, peer).await;
-        let response = Message::parse(&response).expect("STUN");
-        response.attribute(attr::ERROR_CODE).map(|value| u16::from(value[2]) * 100 + u16::from(value[3]))
+        error_code(&Message::parse(&response).expect("STUN"))
     }
 
     pub(crate) async fn refresh(&mut self) -> Option<u16> {
@@ -180,16 +192,15 @@ impl Client {
         let response = self.signed(method, attributes, peer).await;
         let response = Message::parse(&response).expect("STUN");
         assert!(response.method() == method && response.verify(&self.key));
-        // Port and address are masked with the magic cookie.
-        let relayed = response.attribute(attr::XOR_RELAYED_ADDRESS).map(|value| {
-            let ip = [value[4] ^ 0x21, value[5] ^ 0x12, value[6] ^ 0xA4, value[7] ^ 0x42];
-            SocketAddr::from((ip, u16::from_be_bytes([value[2] ^ 0x21, value[3] ^ 0x12])))
-        });
-        (response.class(), relayed)
+        (response.class(), relayed_address(&response))
     }
 
     pub(crate) async fn allocate(&mut self) -> SocketAddr {
-        self.ask(ALLOCATE, &[TRANSPORT], None).await.1.expect("a relayed address")
+        let response = self.signed(ALLOCATE, &[TRANSPORT], None).await;
+        let response = Message::parse(&response).expect("STUN");
+        assert_eq!(error_code(&response), None, "the allocation is refused");
+        assert!(response.method() == ALLOCATE && response.verify(&self.key));
+        relayed_address(&response).expect("a relayed address")
     }
 
     pub(crate) async fn send(&mut self, peer: SocketAddr, data: &[u8]) {
@@ -203,4 +214,15 @@ impl Client {
         let datagram = self.wire.receive().await;
         Message::parse(&datagram).expect("STUN").attribute(attr::DATA).expect("data").to_vec()
     }
+}
+
+fn error_code(response: &Message<'_>) -> Option<u16> {
+    response.attribute(attr::ERROR_CODE).map(|value| u16::from(value[2]) * 100 + u16::from(value[3]))
+}
+
+fn relayed_address(response: &Message<'_>) -> Option<SocketAddr> {
+    // Port and address are masked with the magic cookie.
+    let value = response.attribute(attr::XOR_RELAYED_ADDRESS)?;
+    let ip = [value[4] ^ 0x21, value[5] ^ 0x12, value[6] ^ 0xA4, value[7] ^ 0x42];
+    Some(SocketAddr::from((ip, u16::from_be_bytes([value[2] ^ 0x21, value[3] ^ 0x12]))))
 }

@@ -11,7 +11,7 @@ use meetpoint_turn::{Family, attr, read_xor_address};
 use tokio::net::UdpSocket;
 use tokio::time::{sleep, timeout};
 
-use super::turn_client::{Client, TRANSPORT, Wire};
+use super::turn_client::{Client, TRANSPORT, Wire, fresh_socket};
 use crate::clients::rig::Rig;
 
 pub(super) const CHANNEL: u16 = 0x4abc;
@@ -35,11 +35,9 @@ impl Endpoint {
     pub(super) fn socket(host: &Host, to: SocketAddr) -> UdpSocket {
         let any: IpAddr =
             if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        let socket =
-            host.run_in(|| std::net::UdpSocket::bind((any, 0))).expect("the host").expect("a socket");
-        socket.connect(to).expect("a route");
-        socket.set_nonblocking(true).expect("a socket that does not block");
-        UdpSocket::from_std(socket).expect("a runtime")
+        fresh_socket(to, || {
+            host.run_in(|| std::net::UdpSocket::bind((any, 0))).expect("the host").expect("a socket")
+        })
     }
 
     fn wire(&mut self) -> &mut Wire {
