@@ -7,6 +7,7 @@ mod relay;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Json;
@@ -42,7 +43,9 @@ const TRANSACTION: std::ops::Range<usize> = 8..20;
 
 /// The cached result of the last readiness checks.
 #[derive(Default)]
-pub(super) struct Readiness(Mutex<Option<(Instant, Vec<Check>)>>);
+pub(super) struct Readiness(Arc<Mutex<Option<TimedChecks>>>);
+
+type TimedChecks = (Instant, Vec<Check>);
 
 /// The answer of the liveness probe.
 #[derive(Serialize, ToSchema)]
@@ -92,16 +95,18 @@ pub(super) async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Proble
         return Err(Problem::new(ProblemCode::NotReady, StoreError::NoLeader.to_string()));
     }
     // Requests that arrive while the checks run wait for them and share the result.
-    let mut last = app.diagnostics.readiness.0.lock().await;
-    let checks = match &*last {
-        Some((at, checks)) if at.elapsed() < RESULT_LIFETIME => checks.clone(),
-        _ => {
-            let checks = try_all(&app).await;
-            *last = Some((Instant::now(), checks.clone()));
-            checks
-        }
-    };
-    judged(checks)
+    let mut last = Arc::clone(&app.diagnostics.readiness.0).lock_owned().await;
+    if let Some((_, checks)) = last.as_ref().filter(|(at, _)| at.elapsed() < RESULT_LIFETIME) {
+        return judged(checks.clone());
+    }
+    // Checks that ended with the client's connection would leave their allocations behind, and nothing in the cache.
+    let checked = app.clone();
+    app.finish(async move {
+        let checks = try_all(&checked).await;
+        *last = Some((Instant::now(), checks.clone()));
+        judged(checks)
+    })
+    .await
 }
 
 pub(super) fn check_disk_answers(troubles: &Troubles) -> Result<(), Problem> {

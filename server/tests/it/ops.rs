@@ -12,6 +12,8 @@ use meetpoint_proto::{Code, PresenceId};
 use meetpoint_server::{ConfigSource, Invocation, ReloadedConfig};
 use meetpoint_turn::message::{CREATE_PERMISSION, Class};
 use serde_json::json;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 
 use crate::client::{call, get};
 use crate::node::{Control, Node};
@@ -161,6 +163,26 @@ async fn readiness_lists_its_checks() {
     assert_eq!(value(&text, "meetpoint_relay_allocations "), 0.0);
     assert!(value(&text, "meetpoint_relay_bytes_total{direction=\"inside\"}") >= 16.0);
     drop(dir);
+    server.stop().await.unwrap();
+}
+
+/// Client and server share a thread, so each round hangs up at a later step of the checks, until one is answered.
+#[tokio::test]
+async fn readiness_probes_that_hang_up_leave_no_allocations() {
+    let (server, _dir) = Running::fresh(&FLAGS).await;
+    let http = server.info.http;
+    for steps in 0..1000 {
+        let mut probe = TcpStream::connect(http).await.unwrap();
+        probe.write_all(b"GET /readyz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
+        for _ in 0..steps {
+            tokio::task::yield_now().await;
+        }
+        if probe.try_read(&mut [0]).is_ok() {
+            break;
+        }
+    }
+    assert_eq!(get("/readyz").send(http).await.status.as_u16(), 200);
+    assert_eq!(value(&scraped(http).await, "meetpoint_relay_allocations "), 0.0);
     server.stop().await.unwrap();
 }
 
