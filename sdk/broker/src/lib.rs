@@ -121,6 +121,8 @@ pub struct Broker {
     servers: Vec<Arc<Site>>,
     /// The servers' relays that are not open, by their keys.
     closed_relays: BTreeMap<IpAddr, RelayState>,
+    /// This server will shut down.
+    is_draining: bool,
     round_trips: RoundTrips,
     clusters: BTreeMap<ClusterName, Cluster>,
     conns: BTreeMap<ConnId, Conn>,
@@ -156,6 +158,7 @@ impl Broker {
             relay: RelayAccess::default(),
             servers: Vec::new(),
             closed_relays: BTreeMap::new(),
+            is_draining: false,
             round_trips: RoundTrips::default(),
             clusters: BTreeMap::new(),
             conns: BTreeMap::new(),

@@ -125,6 +125,10 @@ impl Broker {
 
     pub(crate) fn set_server_relay_states(&mut self, now: Instant, mut states: BTreeMap<IpAddr, RelayState>) {
         states.retain(|_, state| *state != RelayState::Open);
+        // The relay's last report may be older than the drain.
+        if self.is_draining {
+            states.extend(relay_key(&self.relay.ips).map(|key| (key, RelayState::Draining)));
+        }
         if self.closed_relays != states {
             self.closed_relays = states;
             self.review_all_relays(now);
@@ -132,8 +136,8 @@ impl Broker {
     }
 
     pub(crate) fn drain_own_relay(&mut self, now: Instant) {
-        self.closed_relays.extend(relay_key(&self.relay.ips).map(|key| (key, RelayState::Draining)));
-        self.review_all_relays(now);
+        self.is_draining = true;
+        self.set_server_relay_states(now, self.closed_relays.clone());
     }
 
     fn review_all_relays(&mut self, now: Instant) {

@@ -154,6 +154,8 @@ fn a_full_server_gets_no_new_pairs_and_a_draining_one_is_left() {
         ends_at(&mut world, 25, None);
     }
     world.drain_server(Duration::from_secs(60));
+    // A report from before the drain arrives late.
+    world.set_server_state(Open);
     ends_at(&mut world, 25, Some(far));
     assert_eq!(world.relayed_addresses(), 0);
 }
