@@ -153,3 +153,19 @@ async fn converse(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The driver discards the events of a stuck channel, which may hold the server's refusal.
+    #[test]
+    fn a_full_channel_is_stuck_and_an_ended_one_is_not() {
+        let (outgoing, messages) = mpsc::channel(1);
+        let channel = Channel { outgoing };
+        assert!(channel.send(ClientMessage::Leave));
+        assert!(!channel.send(ClientMessage::Leave));
+        drop(messages);
+        assert!(channel.send(ClientMessage::Leave));
+    }
+}

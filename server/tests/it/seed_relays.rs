@@ -1,10 +1,15 @@
-//! Tests of the region, capacity and draining of seeds in the registry.
+//! Tests of the region, capacity and state of the relays of seeds and servers.
+
+use std::net::{IpAddr, Ipv4Addr};
 
 use hyper::Method;
+use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use serde_json::{Value, json};
 
 use crate::client::{Reply, call, get};
+use crate::node::{Control, Node};
 use crate::running::Running;
+use crate::turn_client::{Client, STEP_TIMEOUT};
 
 const SEED: &str = "/v1/clusters/default/seeds/far";
 
@@ -43,5 +48,38 @@ async fn a_server_is_one_site_and_is_not_drained_as_a_seed() {
         let path = format!("/v1/clusters/default/seeds/{name}/drain");
         call(Method::PUT, &path).admin(&server).await.assert_problem(status, code);
     }
+    server.stop().await.unwrap();
+}
+
+/// The next list of closed relays. An idle node gets it only in answer to its candidates.
+async fn closed_relays(node: &mut Control) -> Vec<IpAddr> {
+    let candidates = ClientMessage::Candidates { host: vec![], relay: vec![], mapped: vec![] };
+    let closed = |message| match message {
+        ServerMessage::Relays { closed, .. } => Some(closed),
+        _ => None,
+    };
+    for _ in 0..20 {
+        node.send(&candidates).await;
+        if let Ok(closed) = tokio::time::timeout(STEP_TIMEOUT / 20, node.until(closed)).await {
+            return closed;
+        }
+    }
+    panic!("the node gets no list of relays");
+}
+
+#[tokio::test]
+async fn nodes_learn_that_the_servers_relay_is_full_and_open_again() {
+    let flags = ["--external-ip=20.0.0.1", "--relay-ip=127.0.0.1", "--relay-allocations=1"];
+    let (server, dir) = Running::fresh(&flags).await;
+    let mut node = Node::new(1, "alice", &server.join_token()).joins(server.info.http).await;
+    // Only a public cluster relays.
+    let seed = json!({ "host": "20.0.0.9", "port": 8080 });
+    assert!(call(Method::PUT, SEED).json(&seed).admin(&server).await.status.is_success());
+    let stun = (Ipv4Addr::LOCALHOST, server.info.stun[0].primary.port()).into();
+    let mut client = Client::new(stun, dir.path(), "bob").await;
+    client.allocate().await;
+    assert_eq!(closed_relays(&mut node).await, [Ipv4Addr::new(20, 0, 0, 1)]);
+    client.release().await;
+    assert!(closed_relays(&mut node).await.is_empty());
     server.stop().await.unwrap();
 }

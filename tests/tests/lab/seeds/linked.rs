@@ -1,10 +1,9 @@
 //! A server in an office, without an open port, and a seed on a public machine.
 
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
-use meetpoint_tests::binary::{Node, meetpoint};
+use meetpoint_tests::binary::meetpoint;
 use meetpoint_tests::command::{shell, succeeds};
-use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
-use meetpoint_tests::networks::{Site, without_proxy};
+use meetpoint_tests::lab::lab_or_skip;
 
 use super::{CLUSTER, Home, connects, event, forward_ports, is_disconnected, is_seen_at};
 
@@ -117,26 +116,4 @@ fn a_node_without_udp_tries_the_relay_of_the_next_seed() {
     let _seeds = [home.add_seed("first", lab.server()), home.add_seed("second", &second)];
     let _desk = home.node(&desk, server.addr(), "desk", &["--echo"]);
     connects(&mut home.node(&laptop, SERVER_ADDRS[0], "laptop", &["--connect", "desk"]), "relayed");
-}
-
-#[test]
-fn a_seed_relays_for_a_node_behind_a_proxy() {
-    let name = "a_seed_relays_for_a_node_behind_a_proxy";
-    if !is_installed("tinyproxy") {
-        return skip(name, "tinyproxy is not installed");
-    }
-    let Some(mut lab) = lab_or_skip(name) else { return };
-    let (home, mut office) = Home::in_office(&mut lab, &[]);
-    let desk = lab.host_behind(&mut office).expect("a host");
-    let site = Site::new(&mut lab);
-    site.filter("drop");
-    let _proxy = site.tinyproxy("ConnectPort 8080");
-    let _seed = home.add_seed("cloud", lab.server());
-    let _desk = home.node(&desk, home.host.addr(), "desk", &["--echo"]);
-    let mut command = without_proxy(site.host.command(meetpoint()));
-    command.env("HTTPS_PROXY", site.proxy("http://"));
-    let url = format!("https://{}:8080", SERVER_ADDRS[0]);
-    let mut laptop =
-        Node::start(command, &url, "laptop", Some(&home.server.join_token()), &["--connect", "desk"]);
-    connects(&mut laptop, "relayed");
 }

@@ -3,6 +3,7 @@
 mod addresses;
 mod enrolment;
 mod linked;
+mod proxies;
 mod regions;
 mod sessions;
 mod witnesses;
