@@ -60,7 +60,7 @@ use crate::identity::Identity;
 use crate::listen::{bind_http_of, bind_metrics, shown};
 use crate::relay::RunningTurn;
 use crate::server::{LeaderContext, RunError, StartError, probe_address};
-use crate::store::{OpenError, check_at_start, replica};
+use crate::store::{OpenError, check_at_start, older_schema, replica};
 use crate::unverified_tls::unverified_connector;
 use crate::warning::Troubles;
 use control_link::ControlLinker;
@@ -330,7 +330,8 @@ fn unusable_data(data: &Path, source: io::Error) -> StartError {
 
 /// Checks the data directory, and creates the log's folder, the registry and the certificate.
 async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> {
-    if joins && data.join(files::REGISTRY).exists() && !data.join(RAFT_FOLDER).join(RAFT_LOG).exists() {
+    let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
+    if joins && data.join(files::REGISTRY).exists() && !has_log {
         let why = "it has a registry of its own, which joining other servers would replace: use an empty one";
         return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));
     }
@@ -339,7 +340,11 @@ async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> 
     let data = crate::data_dir::DataDir::open(data)?;
     data.make_dir(RAFT_FOLDER)?;
     // The registry may be that of a newer release. Opening it here gives a clearer error than the consensus would.
-    replica::open(&data.file(files::REGISTRY)).await?.close().await.map_err(OpenError::from)?;
+    let mut registry = replica::open(&data.file(files::REGISTRY)).await?;
+    if !has_log {
+        older_schema::init_common_schema(&mut registry).await.map_err(io::Error::other)?;
+    }
+    registry.close().await.map_err(OpenError::from)?;
     // A server that joins others gets their certificate in place of this one.
     Ok(Arc::new(Identity::load_or_make(&data)?))
 }

@@ -13,7 +13,7 @@ use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, SqliteConnection
 
 use super::changeset::{self, Changeset, TableChanges};
 use super::replica;
-use super::{MIGRATIONS, OpenError, Store, StoreError};
+use super::{MIGRATIONS, OpenError, Store, StoreError, newest_schema};
 
 /// The name of the shared file that stores the newest schema that all servers know. Servers ignore names that they do not know.
 const COMMON_SCHEMA_FILE: &str = "schema";
@@ -116,6 +116,11 @@ pub(crate) async fn common_schema(store: &Store) -> Result<i64, StoreError> {
         sqlx::query_scalar(sql).bind(COMMON_SCHEMA_FILE).fetch_optional(store.reads()).await?;
     let number = kept.and_then(|kept| String::from_utf8(kept).ok()?.parse().ok());
     Ok(number.unwrap_or(FIRST_SCHEMA))
+}
+
+/// Sets the common schema of a registry that belongs to no service yet. A founder is the only server, and a joiner's registry is replaced.
+pub(crate) async fn init_common_schema(registry: &mut SqliteConnection) -> Result<(), StoreError> {
+    changeset::write_file(registry, COMMON_SCHEMA_FILE, newest_schema().to_string().as_bytes()).await
 }
 
 pub(crate) async fn set_common_schema(store: &Store, schema: i64) -> Result<(), StoreError> {

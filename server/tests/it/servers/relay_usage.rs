@@ -1,4 +1,4 @@
-//! A follower's relay reports its bytes, and obeys quotas and revocations.
+//! The relay's usage, quotas and revocations in a replicated service.
 
 use hyper::Method;
 use serde_json::json;
@@ -49,4 +49,18 @@ async fn quotas_and_revocations_hold_at_a_follower() {
     for server in running {
         server.join().unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_service_takes_a_quota_as_soon_as_it_answers() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = Member::new(dir.path(), "127.0.0.1");
+    let running = first.start_with(&format!("a@{}", first.http), &[], &FLAGS);
+    until(first.http, "/v1/status", "", |reply| reply.status == 200).await;
+    let token = std::fs::read_to_string(first.data.join("admin-token")).unwrap();
+    let quota = call(Method::PUT, "/v1/relay/quotas/alice").json(&json!({ "bytes_per_day": 5 }));
+    let reply = quota.bearer(token.trim()).send(first.http).await;
+    assert_eq!(reply.status, 204, "{reply:?}");
+    first.stop.cancel();
+    running.join().unwrap();
 }
