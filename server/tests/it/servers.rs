@@ -8,6 +8,7 @@ mod troubles;
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -33,9 +34,10 @@ struct Member {
 }
 
 impl Member {
-    /// With ports that are free on its own address.
-    fn new(dir: &Path, ip: &str) -> Self {
-        let ip: IpAddr = ip.parse().unwrap();
+    /// With free ports on an address of its own. At a shared one, another test could take them before the server starts.
+    fn new(dir: &Path) -> Self {
+        static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
+        let ip = IpAddr::from([127, 0, 77, NEXT_HOST.fetch_add(1, Ordering::Relaxed)]);
         let ports = [0; 3].map(|port| TcpListener::bind((ip, port)).unwrap());
         let [http, raft, metrics] = ports.map(|port| port.local_addr().unwrap());
         Self { data: dir.join(ip.to_string()), http, raft, metrics, stop: CancellationToken::new() }
@@ -91,7 +93,8 @@ fn checks(ready: &Reply) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_server_reports_its_own_health_and_metrics() {
     let dir = tempfile::tempdir().unwrap();
-    let (first, second) = (Member::new(dir.path(), "127.0.0.1"), Member::new(dir.path(), "127.0.0.2"));
+    let first = Member::new(dir.path());
+    let second = Member::new(dir.path());
     let seeds = format!("a@{},b@{}", first.http, second.http);
     let mut running = vec![second.start(&seeds, &[&first])];
     // The second server waits for the first. Its liveness probe must succeed meanwhile, or it would be restarted.

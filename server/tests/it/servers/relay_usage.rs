@@ -11,8 +11,8 @@ use crate::relay::{CREDENTIALS, Client, FLAGS};
 #[tokio::test(flavor = "multi_thread")]
 async fn quotas_and_revocations_hold_at_a_follower() {
     let dir = tempfile::tempdir().unwrap();
-    let first = Member::new(dir.path(), "127.0.0.1");
-    let second = Member::new(dir.path(), "127.0.0.2");
+    let first = Member::new(dir.path());
+    let second = Member::new(dir.path());
     let seeds = format!("a@{},b@{}", first.http, second.http);
     let running = [first.start_with(&seeds, &[], &FLAGS), second.start_with(&seeds, &[&first], &FLAGS)];
     until(second.http, "/v1/status", "", |reply| reply.status == 200).await;
@@ -54,7 +54,7 @@ async fn quotas_and_revocations_hold_at_a_follower() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_service_takes_a_quota_as_soon_as_it_answers() {
     let dir = tempfile::tempdir().unwrap();
-    let first = Member::new(dir.path(), "127.0.0.1");
+    let first = Member::new(dir.path());
     let running = first.start_with(&format!("a@{}", first.http), &[], &FLAGS);
     until(first.http, "/v1/status", "", |reply| reply.status == 200).await;
     let token = std::fs::read_to_string(first.data.join("admin-token")).unwrap();

@@ -13,8 +13,8 @@ const SESSIONS: &str = "/v1/relay/sessions";
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_are_paged_and_ended_at_all_servers() {
     let dir = tempfile::tempdir().unwrap();
-    let first = Member::new(dir.path(), "127.0.0.1");
-    let second = Member::new(dir.path(), "127.0.0.2");
+    let first = Member::new(dir.path());
+    let second = Member::new(dir.path());
     let seeds = format!("a@{},b@{}", first.http, second.http);
     let running = [first.start_with(&seeds, &[], &FLAGS), second.start_with(&seeds, &[&first], &FLAGS)];
     until(second.http, "/v1/status", "", |reply| reply.status == 200).await;

@@ -15,8 +15,8 @@ fn standing(reply: &Reply, region: &str) -> Option<Value> {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_server_is_listed_with_its_own_report() {
     let dir = tempfile::tempdir().unwrap();
-    let first = Member::new(dir.path(), "127.0.0.1");
-    let second = Member::new(dir.path(), "127.0.0.2");
+    let first = Member::new(dir.path());
+    let second = Member::new(dir.path());
     let seeds = format!("a@{},b@{}", first.http, second.http);
     let [eu, us] = ["eu", "us"].map(|region| [&FLAGS[..], &["--region", region]].concat());
     let running = [first.start_with(&seeds, &[], &eu), second.start_with(&seeds, &[&first], &us)];

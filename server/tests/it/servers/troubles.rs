@@ -16,7 +16,7 @@ struct Group {
 
 impl Group {
     async fn start(dir: &Path, count: usize) -> Self {
-        let members: Vec<_> = (1..=count).map(|n| Member::new(dir, &format!("127.0.0.{n}"))).collect();
+        let members: Vec<_> = (1..=count).map(|_| Member::new(dir)).collect();
         let seeds: Vec<_> = members.iter().enumerate().map(|(n, one)| format!("s{n}@{}", one.http)).collect();
         let seeds = seeds.join(",");
         let first = &members[0];
