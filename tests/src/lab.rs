@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use meetpoint_lab::probe::Dependence;
 use meetpoint_lab::{Gateway, Host, Lab};
 
+use crate::command::{shell, succeeds};
+
 /// `required` turns a lab that this machine cannot run from a skipped test into a failed one; `off` skips all.
 pub const LAB_SWITCH: &str = "MEETPOINT_LAB";
 
@@ -40,6 +42,23 @@ pub fn keep_apart(lab: &Lab, gateway: &Gateway, other: &Gateway) {
     );
     let status = lab.router(gateway).command("nft").arg(rules).status().expect("nft runs");
     assert!(status.success(), "{status}");
+}
+
+/// Silently drops all IP packets between a public machine and the rest of the lab, until
+/// [`restore_lines`]. Neither end loses its carrier or gets an ICMP error.
+pub fn cut_line(lab: &Lab, machine: &Host) {
+    let port = shell(machine, "cat /sys/class/net/wan/iflink");
+    let port = port.trim();
+    let rules = format!(
+        "table bridge cut {{ chain lines {{ type filter hook forward priority 0; \
+         ether type arp accept; iif {port} drop; oif {port} drop; }}; }}"
+    );
+    succeeds(lab.switch().command("nft").arg(rules));
+}
+
+/// Undoes all calls of [`cut_line`].
+pub fn restore_lines(lab: &Lab) {
+    succeeds(lab.switch().command("nft").arg("delete table bridge cut"));
 }
 
 /// Reports a skipped test. Writes to standard error directly, because the test runner captures the print macros of a passing test.

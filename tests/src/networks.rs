@@ -6,12 +6,14 @@ use std::process::Command;
 use meetpoint_lab::{Gateway, Host, Lab, NatKind, Process, SERVER_ADDRS};
 use tempfile::TempDir;
 
-use crate::command::shell;
+use crate::command::{shell, succeeds};
 use crate::poll::wait_until;
 
 pub const PROXY_PORT: u16 = 3128;
 /// The lines of nginx that pass on WebSockets.
 pub const WEBSOCKETS: &str = "proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;";
+/// Matches the ports that a router forwards to a server with `--relay-ports 61000-61999`.
+const SERVER_PORTS: &str = "meta l4proto { tcp, udp } th dport { 443, 3478, 3479, 5349, 8080, 61000-61999 }";
 
 /// A machine behind a router with a port-restricted NAT.
 #[derive(Debug)]
@@ -118,14 +120,20 @@ impl Site {
 
     /// Starts nginx on any machine, with TLS for the server's address at this port. Also returns the file of its authority.
     pub fn nginx(&self, host: &Host, port: u16, lines: &str) -> (Process, String) {
-        let folder = self.folder.path().display();
         let [authority, identity] = self.certificate(&SERVER_ADDRS[0].to_string());
+        let config = self.nginx_config(port, &identity, lines);
+        (listening(host, port, "nginx", &["-c", &config]), authority)
+    }
+
+    /// Writes a configuration for nginx with one TLS server, and returns its path.
+    pub fn nginx_config(&self, port: u16, identity: &str, lines: &str) -> String {
+        let folder = self.folder.path().display();
         let config = format!(
             "daemon off; master_process off; pid {folder}/nginx.pid; error_log stderr; events {{}} http {{ access_log off; \
              client_body_temp_path {folder}/bodies; proxy_temp_path {folder}/answers; \
              server {{ listen {port} ssl; ssl_certificate {identity}; ssl_certificate_key {identity}; {lines} }} }}"
         );
-        (listening(host, port, "nginx", &["-c", &self.file("nginx.conf", &config)]), authority)
+        self.file("nginx.conf", &config)
     }
 
     /// Puts [`Self::nginx`] at port 443 before the server's port 8080, and lets only that port pass.
@@ -152,6 +160,29 @@ pub fn link_privately(hosts: [&Host; 2], addrs: [Ipv4Addr; 2]) {
             ),
         );
     }
+}
+
+/// Makes a gateway forward a server's ports to `host`, for packets from outside only.
+pub fn forward_ports(lab: &Lab, gateway: &Gateway, host: &Host) {
+    let rules = format!(
+        "table ip ports {{ chain inbound {{ type nat hook prerouting priority -110; \
+         iifname wan {SERVER_PORTS} dnat to {}; }}; }}",
+        host.addr()
+    );
+    succeeds(lab.router(gateway).command("nft").arg(rules));
+}
+
+/// Extends [`forward_ports`] to packets that the gateway's own hosts send to its public address.
+pub fn enable_hairpinning(lab: &Lab, gateway: &Gateway, host: &Host) {
+    let rules = format!(
+        "table ip hairpin {{ chain inbound {{ type nat hook prerouting priority -110; \
+         iifname lan ip daddr {public} {SERVER_PORTS} dnat to {}; }}; \
+         chain back {{ type nat hook postrouting priority 90; \
+         iifname lan oifname lan ct status dnat snat to {public}; }}; }}",
+        host.addr(),
+        public = gateway.addr(),
+    );
+    succeeds(lab.router(gateway).command("nft").arg(rules));
 }
 
 /// Keeps the proxy of the machine that runs the lab from a command.

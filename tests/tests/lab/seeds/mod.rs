@@ -16,6 +16,7 @@ use std::time::Duration;
 use meetpoint_lab::{Gateway, Host, Lab, NatKind, Process};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::command::{started, succeeds};
+use meetpoint_tests::networks::forward_ports;
 use meetpoint_tests::poll::poll;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -133,14 +134,4 @@ fn connects(node: &mut Node, kind: &str) {
     event(node, "path", "kind", kind);
     while node.take_passed("echo").is_some() {}
     node.event("echo");
-}
-
-/// Has a gateway forward a server's ports to `host`, for packets from outside only.
-fn forward_ports(lab: &Lab, gateway: &Gateway, host: &Host) {
-    let rules = format!(
-        "table ip ports {{ chain inbound {{ type nat hook prerouting priority -110; \
-         iifname wan meta l4proto {{ tcp, udp }} th dport {{ 3478, 3479, 5349, 8080, 61000-61999 }} dnat to {}; }}; }}",
-        host.addr()
-    );
-    succeeds(lab.router(gateway).command("nft").arg(rules));
 }
