@@ -106,8 +106,11 @@ fn private_server(it: &mut Infrastructure, flags: &str) {
 /// A private server has no relay by default, and most node networks need one.
 fn private_server_with_relay(it: &mut Infrastructure) {
     let host = it.lab.get_mut().host_behind(&mut it.office.gateway).expect("a host");
-    let flags =
-        format!("--http 0.0.0.0:{} --relay-ip auto --relay-ports 61000-61999 --admit-relayed", it.port);
+    let flags = format!(
+        "--http 0.0.0.0:{} --external-ip {} --relay-ip auto --relay-ports 61000-61999 --admit-relayed",
+        it.port,
+        it.office.gateway.addr()
+    );
     it.serve("server", &host, it.port, &flags);
 }
 

@@ -10,7 +10,7 @@
 //! | `MEETPOINT_CASE` | [`pairwise`] runs only these comma-separated cases: full names, or parts of names |
 //! | `MEETPOINT_FIRST_SEED` | the seed of the first sequence of [`random`] |
 //! | `MEETPOINT_SEQUENCES` | the number of random sequences |
-//! | `MEETPOINT_CONCURRENCY` | the most cases that run at the same time |
+//! | `MEETPOINT_CONCURRENCY` | a fixed number of concurrent cases, instead of as many as the CPU allows |
 //! | `MEETPOINT_LOG` | the log level of all processes |
 
 mod case;
@@ -19,6 +19,7 @@ mod deployments;
 mod events;
 mod guarantees;
 mod networks;
+mod pace;
 mod play;
 mod program;
 mod record;
@@ -28,6 +29,7 @@ mod world;
 use std::time::Duration;
 
 use case::Case;
+use pace::Pace;
 use runner::{Runner, variable};
 
 /// The cases of the default run. They include each deployment and each node network.
@@ -46,11 +48,15 @@ const SUBSET_ALLOWANCE: Duration = Duration::from_secs(20);
 
 const DEFAULT_SEQUENCES: u64 = 200;
 
+fn pace() -> Pace {
+    variable("MEETPOINT_CONCURRENCY").map_or(Pace::Adaptive, Pace::Fixed)
+}
+
 #[test]
 #[ignore = "the product does not meet all guarantees yet"]
 fn subset() {
     let cases = SUBSET.map(|name| Case::parse(name).expect("a valid case"));
-    Runner::new("combinations::subset", SUBSET_ALLOWANCE).run(cases.into());
+    Runner::new("combinations::subset", SUBSET_ALLOWANCE, Pace::Fixed(SUBSET.len())).run(cases.into());
 }
 
 #[test]
@@ -60,7 +66,7 @@ fn pairwise() {
         Some(patterns) => patterns.split(',').flat_map(case::select).collect(),
         None => case::covering_array(),
     };
-    Runner::new("combinations::pairwise", Duration::ZERO).run(cases);
+    Runner::new("combinations::pairwise", Duration::ZERO, pace()).run(cases);
 }
 
 #[test]
@@ -69,7 +75,7 @@ fn random() {
     let first = variable("MEETPOINT_FIRST_SEED").unwrap_or(0);
     let count = variable("MEETPOINT_SEQUENCES").unwrap_or(DEFAULT_SEQUENCES);
     let cases = (first..first + count).map(Case::random).collect();
-    Runner::new("combinations::random", Duration::ZERO).run(cases);
+    Runner::new("combinations::random", Duration::ZERO, pace()).run(cases);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::case::Case;
 use super::events::{Action, Event, Fault, Remains};
 use super::guarantees::{g1, g2, g3, g4, g5, g6};
+use super::networks::NETWORKS;
 use super::program::sleep_until;
 use super::record::Record;
 use super::world::{Route, World};
@@ -21,7 +22,10 @@ pub(crate) fn play(case: &Case, record: &Record, allowance: Duration) {
     world.busy.keep_busy();
 
     let mut quiet_since = Instant::now();
-    g1::node_on_the_servers_machine_connects(&world);
+    // The node network does not matter for this check, so one of them is enough.
+    if case.network.name == NETWORKS[0].name {
+        g1::node_on_the_servers_machine_connects(&world);
+    }
     let mut is_direct = g4::takes_best_route(&world, quiet_since);
 
     for (index, event) in case.events.iter().enumerate() {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::io::Write as _;
 use std::panic::{self, AssertUnwindSafe};
 use std::str::FromStr;
-use std::thread;
+use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
 use meetpoint_tests::binary::meetpoint;
@@ -12,38 +12,23 @@ use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 use parking_lot::Mutex;
 
 use super::case::Case;
+use super::pace::Pace;
 use super::play::play;
 use super::record::Record;
 
 const REQUIRED_PROGRAMS: [&str; 5] = ["curl", "nginx", "socat", "tayga", "tinyproxy"];
 
-/// Cases at a time for each processor.
-const CASES_PER_CPU: usize = 10;
-
-/// The time between the starts of two cases on one processor. A start needs the most CPU time.
-const START_INTERVAL_PER_CPU: Duration = Duration::from_secs(6);
-
 pub(crate) struct Runner {
     test: &'static str,
     allowance: Duration,
-    next_start: Mutex<Instant>,
-    start_interval: Duration,
-    concurrency: usize,
+    pace: Pace,
     failures: Mutex<Vec<String>>,
 }
 
 impl Runner {
     /// `allowance` is added to each time bound.
-    pub(crate) fn new(test: &'static str, allowance: Duration) -> Self {
-        let cpus = thread::available_parallelism().map_or(1, usize::from);
-        Self {
-            test,
-            allowance,
-            next_start: Mutex::new(Instant::now()),
-            start_interval: START_INTERVAL_PER_CPU.div_f64(cpus as f64),
-            concurrency: variable("MEETPOINT_CONCURRENCY").unwrap_or(CASES_PER_CPU * cpus).max(1),
-            failures: Mutex::default(),
-        }
+    pub(crate) fn new(test: &'static str, allowance: Duration, pace: Pace) -> Self {
+        Self { test, allowance, pace, failures: Mutex::default() }
     }
 
     /// Runs all cases, and then panics if any of them has failed.
@@ -57,16 +42,12 @@ impl Runner {
         // Long cases start first, so that the run does not wait for one of them at its end.
         cases.sort_by_key(|case| Reverse(case.events.iter().map(|event| event.seconds).sum::<u64>()));
         let total = cases.len();
-        let queue = Mutex::new(cases.iter().zip(1..));
-        let next = || queue.lock().next();
         thread::scope(|scope| {
-            for _ in 0..self.concurrency.min(total) {
-                scope.spawn(|| {
-                    while let Some((case, number)) = next() {
-                        self.wait_for_turn();
-                        self.run_case(case, &format!("[{number}/{total}]"));
-                    }
-                });
+            let runner = &self;
+            let mut running: Vec<ScopedJoinHandle<()>> = Vec::new();
+            for (case, number) in cases.iter().zip(1..) {
+                self.pace.wait_for_room(|| running.iter().filter(|case| !case.is_finished()).count());
+                running.push(scope.spawn(move || runner.run_case(case, &format!("[{number}/{total}]"))));
             }
         });
 
@@ -87,12 +68,6 @@ impl Runner {
             return false;
         }
         true
-    }
-
-    fn wait_for_turn(&self) {
-        let mut next_start = self.next_start.lock();
-        thread::sleep(next_start.saturating_duration_since(Instant::now()));
-        *next_start = Instant::now() + self.start_interval;
     }
 
     fn run_case(&self, case: &Case, position: &str) {
