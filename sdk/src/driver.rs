@@ -223,7 +223,6 @@ impl Driver {
         if let Some((_, first)) = self.parts.pass.clone() {
             self.feed(Input::Pass(Some(first)));
         }
-        self.feed(Input::ControlPortRelay);
         if self.parts.allows_dormancy {
             self.feed(Input::Power(Power::AllowDormancy));
         }

@@ -3,7 +3,8 @@
 //! While the server runs, [`verifier`] verifies the seeds ([`probe`]), at the rate that [`probe_cooldown`] allows; [`seed_identity`]
 //! proves this server to others; [`registrar`] registers it as a seed of another server's cluster; and [`revocation_push`] sends
 //! revocations to the seeds. [`linker`] opens the links to seeds on other machines, [`link`] serves one, and [`sites`] has the
-//! addresses that nodes are told. [`relays`] decides which relays take new clients.
+//! addresses that nodes are told. [`relays`] decides which relays take new clients, and [`relay_tunnel`]
+//! forwards TURN streams to seeds.
 
 mod http_client;
 mod link;
@@ -12,6 +13,7 @@ pub(crate) mod linker;
 mod probe;
 mod probe_cooldown;
 pub(crate) mod registrar;
+pub(crate) mod relay_tunnel;
 pub(crate) mod relays;
 pub(crate) mod revocation_push;
 pub(crate) mod seed_identity;

@@ -32,8 +32,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::explain::BlackHole;
-use meetpoint_proto::id::Fingerprint;
-use meetpoint_proto::wire::{ClientMessage, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage};
+use meetpoint_proto::wire::{ClientMessage, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage, StunAccess};
 use meetpoint_proto::{Capability, NodeId, NodeName, Timers, addr};
 use meetpoint_stun::is_channel_data;
 
@@ -46,7 +45,7 @@ use crate::leases::Leases;
 use crate::nat::{self, Nat};
 use crate::network::Network;
 use crate::path;
-use crate::relay::{RelaySet, Survey};
+use crate::relay::{RelaySet, Relays, Survey};
 use crate::requests::Requests;
 use crate::rooms::Rooms;
 use crate::stun::{Class, Datagram, Method};
@@ -202,10 +201,12 @@ impl Agent {
         self.nat.observed().values().copied().collect()
     }
 
-    /// The TLS identity of the relay to which a stream is being opened, if it is not that of the control channel.
+    /// The relay to which a stream is being opened.
     #[must_use]
-    pub fn relay_fingerprint(&self, stream: StreamId) -> Option<Fingerprint> {
-        self.relays.all().find(|relays| relays.is_opening(stream))?.server()?.access.fingerprint
+    pub fn relay_access(&self, stream: StreamId) -> Option<&StunAccess> {
+        let allocating = self.relays.all().find(|relays| relays.is_opening(stream));
+        let server = allocating.and_then(Relays::server).or_else(|| self.survey.relay_of(stream))?;
+        Some(&server.access)
     }
 
     /// The packets that some path to the peer drops although it passes checks.
@@ -285,7 +286,6 @@ impl Agent {
             }
             Input::DataLost { peer, loss } => self.feed_path(now, peer, path::Input::DataLost(loss)),
             Input::Tunnels(tunnels) => self.tunnels = tunnels,
-            Input::ControlPortRelay => self.relays.home.allow_control_port(),
             Input::Release { peer } => self.release(now, peer),
             Input::Introducer { peer, open } => self.introducer_opened(now, peer, open),
             Input::FromIntroducer { peer, message } => self.introducer_said(now, peer, message),
@@ -506,7 +506,7 @@ impl Agent {
         let pair = |base| CandidatePair { base, remote: source };
         let (env, network) = (&mut self.env, &self.network);
         match (socket, datagram.class()) {
-            (Socket::Survey, _) => self.survey.answered(now, datagram.id(), source),
+            (Socket::Survey | Socket::Stream(_), _) => self.survey.answered(now, env, datagram.id(), source),
             (Socket::Probe, _) => self.nat.probe_heard(env, network, now, source, &datagram),
             (Socket::Extra(number), Class::Request) if self.budget.sockets.is_open(number) => {
                 self.check(now, pair(Base::Extra(number)), &datagram);
@@ -527,8 +527,7 @@ impl Agent {
             (Socket::Carrier(carrier), Class::Success | Class::Error) => {
                 self.check_answered(now, pair(Base::Carrier(carrier)), &datagram);
             }
-            // Nothing but the relay's own messages belongs on a stream.
-            (Socket::Extra(_) | Socket::Stream(_) | Socket::Carrier(_), _) => {
+            (Socket::Extra(_) | Socket::Carrier(_), _) => {
                 self.env.counters.unsolicited += 1;
             }
         }

@@ -51,6 +51,19 @@ pub enum Socket {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u32);
 
+/// How a stream reaches a relay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StreamTransport {
+    /// The relay's port for TURN over TCP.
+    Tcp,
+    /// The relay's port for TURN over TLS.
+    Tls,
+    /// The relay's HTTP port. If the relay lists none, this is the port of the control channel.
+    HttpPort,
+    /// The route of the control channel, from which the server forwards the stream to a seed.
+    ViaServer,
+}
+
 /// A TURN channel: the shell sends data through an allocation behind a ChannelData header (RFC 8656, section 12.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Channel {
@@ -313,8 +326,6 @@ pub enum Input<'a> {
     },
     /// These addresses of the next [`Input::Interfaces`] belong to tunnels, such as a VPN's.
     Tunnels(Vec<IpAddr>),
-    /// The shell can reach the relay at the server's control port.
-    ControlPortRelay,
     /// The last connection to this peer is closed: its path is given up (and [`Output::Path`] says so).
     Release {
         /// The peer.
@@ -449,21 +460,15 @@ pub enum Output {
     },
     /// Drop the survey socket.
     CloseSurvey,
-    /// Open a connection to the server's relay; answer with [`Input::Stream`].
+    /// Open a stream to the relay that [`Agent::relay_access`](crate::Agent::relay_access)
+    /// describes, and respond with [`Input::Stream`].
     OpenStream {
         /// The id of the new stream.
         stream: StreamId,
-        /// The relay's address.
+        /// The source to report for the stream's frames. For TCP and TLS it is the address to dial.
         to: SocketAddr,
-        /// TLS, with [`Agent::relay_fingerprint`](crate::Agent::relay_fingerprint) or else the control channel's trust in the server.
-        tls: bool,
-    },
-    /// Like [`Output::OpenStream`], by the route of the control channel. Only after [`Input::ControlPortRelay`].
-    OpenControlPortStream {
-        /// The id of the new stream.
-        stream: StreamId,
-        /// The source to give for the stream's frames.
-        relay: SocketAddr,
+        /// How to reach the relay.
+        transport: StreamTransport,
     },
     /// Close a stream, or stop opening it. No [`Input::Stream`] follows.
     CloseStream {

@@ -72,7 +72,7 @@ pub use agent::{Agent, Serving};
 pub use api::{
     AllocationId, BackoffConfig, Base, CandidatePair, Channel, Config, DataLoss, Ended, Event, Input,
     Interface, LeaseNews, LeaseWish, Output, Path, PathKind, Power, RoomNews, ServerRank, Socket, StreamId,
-    Trial, UNKNOWN_SERVER_IP,
+    StreamTransport, Trial, UNKNOWN_SERVER_IP,
 };
 pub use counters::Counters;
 pub use netcheck::{NatCheck, NatCheckStep};

@@ -82,6 +82,9 @@ pub const SENDS_PINGS: u16 = 5;
 pub const CONTROL_PATH: &str = "/v1/control";
 /// The subprotocol of a WebSocket at [`CONTROL_PATH`] that carries TURN instead of the control channel.
 pub const RELAY_SUBPROTOCOL: &str = "turn";
+/// The header that asks a server to forward a TURN stream to a seed's relay. Its value is the
+/// seed's name and the node's username and password for that seed, separated by spaces.
+pub const SEED_RELAY_HEADER: &str = "meetpoint-seed-relay";
 /// The header with which a server opens control channels while it serves alone, because none leads.
 pub const LEADERLESS_HEADER: &str = "meetpoint-leaderless";
 /// Largest frame either side sends or takes. An introduction is about 2 KiB.
@@ -531,6 +534,10 @@ pub struct StunAccess {
     /// The relay's port for TLS, under the identity of the control channel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<u16>,
+    /// `HOST:PORT` of the relay's HTTP port, if the relay is on a seed or on another server. A
+    /// server that lists it for a seed also accepts [`SEED_RELAY_HEADER`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<String>,
     /// The nonce for the first allocation over TCP or TLS, valid for a few minutes. A request with it, in the realm
     /// [`crate::stun::REALM`] and under [`crate::stun::PASSWORD_ALGORITHMS`], is not challenged first.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -5,17 +5,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamId};
+use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamId, StreamTransport};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 
 use super::probe::{Probe, ProbeDatagram};
-use super::relay_stream::{self, Transport};
+use super::relay_stream;
 use super::{Driver, Stage};
 use crate::api::event::{Classification, Event, Peer};
 use crate::api::path_info::PathInfo;
 use crate::api::shared::{Identity, NoUdp};
 use crate::server::control::{self, Channel};
+use crate::server::relay_route::RelayRoute;
 use crate::socket::paths::{Departure, SyntheticAddr};
 use crate::sources::pool::ConnectFailure;
 
@@ -64,12 +65,7 @@ impl Driver {
                 Output::CloseProbe => self.probe = None,
                 Output::OpenSurvey { ipv6 } => self.survey = self.open_probe(ipv6),
                 Output::CloseSurvey => self.survey = None,
-                Output::OpenStream { stream, to, tls } => {
-                    self.open_stream(stream, to, Transport::TurnPort { tls });
-                }
-                Output::OpenControlPortStream { stream, relay } => {
-                    self.open_control_port_stream(stream, relay);
-                }
+                Output::OpenStream { stream, to, transport } => self.open_stream(stream, to, transport),
                 Output::CloseStream { stream } => self.parts.mux.streams().close(stream),
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
                 Output::Path { peer, path } => self.path(peer, path),
@@ -140,29 +136,21 @@ impl Driver {
         }
     }
 
-    fn open_control_port_stream(&mut self, stream: StreamId, relay: SocketAddr) {
-        let transport = match self.parts.agent.relay_fingerprint(stream) {
-            Some(_seed) => Transport::Alpn,
-            None if self.parts.shared.polls() => Transport::Polling(Arc::clone(&self.closes_connections)),
-            None => Transport::WebSocket,
-        };
-        self.open_stream(stream, relay, transport);
-    }
-
-    /// Opens a stream to a relay, with the options of the server that the node is connected to.
-    fn open_stream(&mut self, stream: StreamId, to: SocketAddr, transport: Transport) {
-        let Some(mut options) = self.parts.servers.get(self.server).cloned() else {
+    fn open_stream(&mut self, stream: StreamId, to: SocketAddr, transport: StreamTransport) {
+        let polling = self.parts.shared.polls().then(|| Arc::clone(&self.closes_connections));
+        let known = self.parts.servers.get(self.server).zip(self.parts.agent.relay_access(stream));
+        let route =
+            known.and_then(|(control, relay)| RelayRoute::new(control, relay, to, transport, polling));
+        let Some(route) = route else {
             return self.feed(Input::Stream { stream, open: false });
         };
-        if let Some(fingerprint) = self.parts.agent.relay_fingerprint(stream) {
-            options.pins = [fingerprint].into_iter().collect();
-        }
+
         let frames = self.parts.mux.streams().open(stream);
         let task = relay_stream::StreamTask {
             stream,
             to,
             transport,
-            options,
+            route,
             mux: Arc::clone(&self.parts.mux),
             events: self.stream_events.clone(),
         };

@@ -1,25 +1,19 @@
 //! A byte stream to a relay, for nodes whose UDP does not reach the server. Each frame on it (RFC 8489, section
 //! 6.2.2) is treated like a datagram.
 
-use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
-use meetpoint_agent::StreamId;
+use meetpoint_agent::{StreamId, StreamTransport};
 use meetpoint_stun::frame::frame_len;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::server::polling_session::{ClosesConnections, SessionError};
-use crate::server::stream::{ByteStream, OpenOptions, connect_beside};
-use crate::server::tls::TURN_ALPN;
-use crate::server::url::ServerUrl;
-use crate::server::{relay_polling, relay_socket};
+use crate::server::relay_route::RelayRoute;
 use crate::socket::mux::Mux;
 
 /// The longest frame that a relay has a reason to send: a packet in an indication.
@@ -41,26 +35,12 @@ pub(crate) enum StreamEvent {
     Frame { stream: StreamId, server: SocketAddr, bytes: Box<[u8]>, received: Instant },
 }
 
-/// The way to the relay.
-#[derive(Debug)]
-pub(crate) enum Transport {
-    TurnPort {
-        tls: bool,
-    },
-    /// A WebSocket at the control port.
-    WebSocket,
-    /// Long polling at the control port.
-    Polling(ClosesConnections),
-    /// TLS with TURN's protocol name at the control port of a seed, which passes all HTTP on to its home server.
-    Alpn,
-}
-
 /// Everything a stream's task is made of.
 pub(crate) struct StreamTask {
     pub(crate) stream: StreamId,
     pub(crate) to: SocketAddr,
-    pub(crate) transport: Transport,
-    pub(crate) options: OpenOptions,
+    pub(crate) transport: StreamTransport,
+    pub(crate) route: RelayRoute,
     pub(crate) mux: Arc<Mux>,
     pub(crate) events: mpsc::Sender<StreamEvent>,
 }
@@ -81,7 +61,7 @@ pub(crate) async fn run(task: StreamTask, frames: mpsc::Receiver<Box<[u8]>>) {
 
 async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>) -> io::Result<()> {
     let (socket, pump) = tokio::select! {
-        opened = open(task).boxed() => opened.map_err(io::Error::other)?,
+        opened = task.route.open().boxed() => opened.map_err(io::Error::other)?,
         // The agent has given the stream up.
         None = frames.recv() => return Ok(()),
     };
@@ -93,28 +73,6 @@ async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>
         ended = write(frames, writer) => ended,
         _ = pump => Ok(()),
     }
-}
-
-/// Returns the stream, and a future that has to run beside it.
-async fn open(
-    task: &StreamTask,
-) -> Result<(Box<dyn ByteStream>, BoxFuture<'static, Option<()>>), SessionError> {
-    let options = &task.options;
-    let (to, protocols) = match task.transport {
-        Transport::TurnPort { tls } => {
-            (ServerUrl::of_host(tls, task.to.ip().to_string(), task.to.port()), &[][..])
-        }
-        Transport::Alpn => (ServerUrl { tls: true, ..options.server.clone() }, &[TURN_ALPN][..]),
-        Transport::Polling(ref closes_connections) => {
-            let (stream, pump) = relay_polling::open(options, closes_connections).await?;
-            return Ok((Box::new(stream), Box::pin(pump)));
-        }
-        Transport::WebSocket => {
-            let (stream, pump) = relay_socket::open(options).await?;
-            return Ok((Box::new(stream), Box::pin(pump)));
-        }
-    };
-    Ok((connect_beside(options, &to, protocols).await?, Box::pin(pending())))
 }
 
 async fn write(mut frames: mpsc::Receiver<Box<[u8]>>, mut writer: impl AsyncWrite + Unpin) -> io::Result<()> {

@@ -86,6 +86,7 @@ impl Opener {
             let (sending, receiving) = polling_session::open(
                 home,
                 Some(sign(format!("POST {path}{OPEN}")).await?),
+                None,
                 path,
                 &self.closes_connections,
             )

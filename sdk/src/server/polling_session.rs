@@ -44,6 +44,7 @@ pub(crate) enum SessionError {
 pub(crate) async fn open(
     server: &OpenOptions,
     signed: Option<SignedRequest>,
+    header: Option<(&'static str, &str)>,
     path: &str,
     closes_connections: &ClosesConnections,
 ) -> Result<(Requester, Requester), SessionError> {
@@ -52,6 +53,9 @@ pub(crate) async fn open(
     let mut opening = request(OPEN);
     if let Some(signed) = &signed {
         opening = opening.header("Authorization", &signed.authorization);
+    }
+    if let Some((name, value)) = header {
+        opening = opening.header(name, value);
     }
     let (send, receive) = (request(SEND), request(RECEIVE));
     let requester = |request, stream| Requester {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use meetpoint_proto::wire::SEED_RELAY_HEADER;
 use meetpoint_proto::wire::polling::RELAY_PATH;
 use meetpoint_proto::wire::polling::session::FULL_BODY_LEN;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
@@ -16,9 +17,12 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(4);
 /// Opens a session. Returns its bytes as a stream, and the future that moves them.
 pub(crate) async fn open(
     options: &OpenOptions,
+    seed_login: Option<&str>,
     closes_connections: &ClosesConnections,
 ) -> Result<(DuplexStream, impl Future<Output = Option<()>> + use<>), SessionError> {
-    let (sending, receiving) = polling_session::open(options, None, RELAY_PATH, closes_connections).await?;
+    let header = seed_login.map(|login| (SEED_RELAY_HEADER, login));
+    let (sending, receiving) =
+        polling_session::open(options, None, header, RELAY_PATH, closes_connections).await?;
     let (near, far) = tokio::io::duplex(FULL_BODY_LEN);
     Ok((near, copy(sending, receiving, far)))
 }

@@ -1,14 +1,14 @@
-//! TURN inside a WebSocket at the control port, which passes wherever the control channel's does.
+//! TURN inside a WebSocket at an HTTP port, which works wherever the control channel's WebSocket does.
 
 use std::time::Duration;
 
 use futures_util::{SinkExt as _, StreamExt as _};
-use meetpoint_proto::wire::RELAY_SUBPROTOCOL;
+use meetpoint_proto::wire::{CONTROL_PATH, RELAY_SUBPROTOCOL, SEED_RELAY_HEADER};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::{interval, timeout};
 use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::http::HeaderValue;
 use tokio_tungstenite::tungstenite::http::header::SEC_WEBSOCKET_PROTOCOL;
+use tokio_tungstenite::tungstenite::http::{HeaderValue, Uri};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::stream::{self, ByteStream, OpenError, OpenOptions};
@@ -24,11 +24,20 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Opens the WebSocket. Returns its bytes as a stream, and the future that moves them.
 pub(crate) async fn open(
     options: &OpenOptions,
+    seed_login: Option<&str>,
 ) -> Result<(DuplexStream, impl Future<Output = Option<()>> + use<>), OpenError> {
     let failed = |source| OpenError::Upgrade { server: options.server.clone(), source: Box::new(source) };
     let stream: Box<dyn ByteStream> = Box::new(stream::stream(options).await?.0);
     let mut request = websocket::request(&options.server).map_err(failed)?;
     request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(RELAY_SUBPROTOCOL));
+    if let Some(login) = seed_login {
+        // Only the leader has links to seeds, and other servers forward requests that have a query.
+        let uri = format!("ws://{}{CONTROL_PATH}?seed", options.server.authority());
+        *request.uri_mut() = uri.parse::<Uri>().map_err(|error| failed(error.into()))?;
+        let login = HeaderValue::from_str(login).map_err(|error| failed(error.into()))?;
+        request.headers_mut().insert(SEED_RELAY_HEADER, login);
+    }
+
     let (socket, _) =
         client_async_with_config(request, stream, Some(websocket::config())).await.map_err(failed)?;
     let (near, far) = tokio::io::duplex(BUFFER_LEN);

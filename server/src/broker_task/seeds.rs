@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use meetpoint_broker::{ConnId, Input};
 use meetpoint_proto::ClusterName;
-use meetpoint_proto::wire::{ServerMessage, Welcome};
+use meetpoint_proto::wire::{ServerMessage, StunAccess, Welcome};
 use meetpoint_relay::StunRequest;
 
 use super::BrokerTask;
@@ -40,18 +40,37 @@ impl BrokerTask {
         self.sites.links.request(cluster, None, request);
     }
 
-    /// Adds the passwords for seeds to a message that names STUN servers.
+    /// Adds the passwords for seeds, and the HTTP addresses of relays, to a message that lists them.
     pub(super) fn authorize(&self, conn: ConnId, message: &mut ServerMessage) {
         let access = match message {
             ServerMessage::Welcome(welcome) => &mut welcome.stun,
             ServerMessage::Resumed(resumption) => &mut resumption.stun,
             ServerMessage::Certificate(renewal) => &mut renewal.stun,
             ServerMessage::Cluster { stun, .. } => stun,
+            ServerMessage::Relays { servers, .. } => return self.add_http_addrs(conn, servers),
             _ => return,
         };
         if let (Some(access), Some((cluster, _))) = (access, self.broker.origin(conn)) {
             self.sites.links.authorize(UnixMs::now(), cluster, access);
+            self.add_seed_addrs(cluster, access);
         }
+    }
+
+    fn add_http_addrs(&self, conn: ConnId, servers: &mut [StunAccess]) {
+        let Some((cluster, _)) = self.broker.origin(conn) else { return };
+        let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
+        for server in servers {
+            server.http = self.sites.http_addr_of_server(&cluster, server);
+        }
+    }
+
+    fn add_seed_addrs(&self, cluster: &ClusterName, access: &mut StunAccess) {
+        for other in &mut access.others {
+            self.add_seed_addrs(cluster, other);
+        }
+
+        let seed = access.seed.as_ref().and_then(|name| self.service.seed(cluster.as_str(), name).ok());
+        access.http = seed.map(|seed| format!("{}:{}", seed.addr.host, seed.addr.port));
     }
 
     /// Adds the cluster's seeds to a welcome. A single seed is left out: it is this server, perhaps at an address that the node can't reach.

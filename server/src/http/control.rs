@@ -67,7 +67,8 @@ pub(super) async fn upgrade(
     upgrade: Upgrade,
 ) -> Result<Response, Response> {
     if turn_socket::is_requested(&headers) {
-        return Ok(turn_socket::open(upgrade.buffered, app.stun.machines.clone(), source));
+        let relay = turn_socket::Destination::of(&app, &headers).await.map_err(Problem::into_response)?;
+        return Ok(turn_socket::open(upgrade.buffered, relay, source));
     }
     let opening = opening_headers(&app, source, binding, &headers).await?;
     let (response, pending) = upgrade.accept(opening);

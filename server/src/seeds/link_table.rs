@@ -8,6 +8,7 @@ use meetpoint_proto::{ClusterName, SeedName};
 use meetpoint_relay::StunRequest;
 use meetpoint_turn::{Secrets, node_presence};
 use parking_lot::Mutex;
+use subtle::ConstantTimeEq as _;
 use tokio::sync::mpsc;
 
 use crate::clock::UnixMs;
@@ -49,6 +50,15 @@ impl LinkTable {
 
     pub(super) fn has(&self, cluster: &ClusterName, seed: &SeedName) -> bool {
         self.with(cluster, seed.as_str(), |_| ()).is_some()
+    }
+
+    /// The cluster whose seed of this name accepts a node's credential.
+    pub(super) fn cluster_of_login(&self, seed: &str, username: &str, password: &str) -> Option<ClusterName> {
+        let accepts = |link: &Link| {
+            link.seed.name.as_str() == seed
+                && link.secrets.password(username).as_bytes().ct_eq(password.as_bytes()).into()
+        };
+        self.0.lock().iter().find(|(_, links)| links.iter().any(accepts)).map(|(cluster, _)| cluster.clone())
     }
 
     /// Forgets the links that have ended.

@@ -12,13 +12,15 @@ use futures_util::future::join_all;
 use if_addrs::{IfAddr, Interface};
 use meetpoint_broker::Seeds;
 use meetpoint_proto::seed::Host;
+use meetpoint_proto::wire::{StunAccess, relay_key};
 use meetpoint_proto::{EffectiveNetwork, SeedAddr, SeedStatus, addr};
 use meetpoint_relay::machine_ips;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::sleep;
 
 use super::link_table::LinkTable;
+use super::relay_tunnel::MAX_TUNNELS;
 use super::relays::Relays;
 use super::seed_identity::SeedIdentity;
 use crate::listen::listening_ips;
@@ -40,6 +42,8 @@ pub(crate) struct Sites {
     machine: Mutex<Machine>,
     pub(crate) links: LinkTable,
     pub(crate) relays: Relays,
+    /// Limits the TURN streams that this server forwards to seeds.
+    pub(super) tunnels: Arc<Semaphore>,
     /// Notified when [`Self::of`] or [`Relays::server_states`] may have another result.
     pub(crate) changed: Notify,
 }
@@ -72,6 +76,7 @@ impl Sites {
             machine: Mutex::new(Machine::read()),
             links: LinkTable::default(),
             relays: Relays::default(),
+            tunnels: Arc::new(Semaphore::new(MAX_TUNNELS)),
             changed: Notify::new(),
         }
     }
@@ -159,6 +164,24 @@ impl Sites {
         let listed =
             cluster.seeds.iter().filter(|seed| seed.approved).map(|seed| seed.addr.clone()).collect();
         Seeds { listed, own, linked, unverified, lans }
+    }
+
+    /// `HOST:PORT` of another server's HTTP port. This is the seed address that leads to that server
+    /// alone. Without one, the server is assumed to listen on the same port as this one.
+    pub(crate) fn http_addr_of_server(&self, cluster: &Cluster, server: &StunAccess) -> Option<String> {
+        let key = relay_key(&server.relay)?;
+        let is_its = |ip: IpAddr| {
+            server.relay.contains(&ip) || server.servers.iter().any(|stun| stun.primary.ip() == ip)
+        };
+        let leads_there = |seed: &&SeedRow| {
+            let mut ips = self.public_ips(seed).filter(|ip| ip.is_ipv4() == key.is_ipv4()).peekable();
+            ips.peek().is_some() && ips.all(is_its)
+        };
+
+        Some(match public_seeds(cluster).find(leads_there) {
+            Some(seed) => format!("{}:{}", seed.addr.host, seed.addr.port),
+            None => SocketAddr::new(key, self.identity.http.port()).to_string(),
+        })
     }
 
     /// Whether a seed has proven this server's own key.

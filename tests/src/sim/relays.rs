@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use meetpoint_agent::{Base, CandidatePair, Channel, Input, Output, Socket, StreamId};
+use meetpoint_agent::{Base, CandidatePair, Channel, Input, Output, Socket, StreamId, StreamTransport};
 use meetpoint_broker::RelayAccess;
 use meetpoint_proto::stun::is_stun;
 use meetpoint_proto::wire::StunServer;
@@ -30,6 +30,8 @@ pub(super) struct Stream {
     node: usize,
     stream: StreamId,
     tls: bool,
+    /// The relay's address, as the node knows it.
+    to: SocketAddr,
     /// The seed at the other end, if it is not the server.
     seed: Option<usize>,
     to_server: Duration,
@@ -106,13 +108,14 @@ impl World {
     }
 
     /// A node wants a stream to the server: TCP passes everywhere here. TLS 1.3 takes a round trip more.
-    pub(super) fn open_stream(&mut self, node: usize, stream: StreamId, tls: bool, seed: Option<usize>) {
+    pub(super) fn open_stream(&mut self, node: usize, stream: StreamId, tls: bool, to: SocketAddr) {
+        let seed = self.seed_at(to);
         let port = FIRST_STREAM_PORT + self.relaying.next_port;
         self.relaying.next_port += 1;
         let source = SocketAddr::new(self.control_source(node), port);
         self.relaying.opened += 1;
         let opened = self.now + self.stream_one_way(node, seed) * if tls { 4 } else { 2 };
-        let entry = Stream { node, stream, tls, seed, to_server: opened, to_node: opened };
+        let entry = Stream { node, stream, tls, to, seed, to_server: opened, to_node: opened };
         self.relaying.streams.insert(source, entry);
         self.push_at(opened, Arrival::StreamOpened { node, stream });
     }
@@ -172,11 +175,8 @@ impl World {
 
     pub(super) fn frame(&mut self, node: usize, stream: StreamId, payload: &[u8]) {
         let Some(source) = self.stream_of(node, stream) else { return };
-        let tls = self.relaying.streams.get(&source).is_some_and(|entry| entry.tls);
         self.nodes[node].traffic.note_tcp(1, payload.len());
-        let seed = self.relaying.streams[&source].seed;
-        let ip = seed.map_or_else(|| self.control_ip(node), |seed| self.seeds[seed].ip);
-        let source = SocketAddr::new(ip, STREAM_PORTS[usize::from(tls)]);
+        let source = self.relaying.streams[&source].to;
         let socket = Socket::Stream(stream);
         if !self.channel_data(node, socket, source, payload) {
             self.input(node, Input::Datagram { socket, source, payload });
@@ -238,8 +238,9 @@ impl World {
     /// Carries out a node's output that concerns relaying.
     pub(super) fn relay_command(&mut self, node: usize, output: Output) {
         match output {
-            Output::OpenControlPortStream { stream, .. } => self.open_stream(node, stream, true, None),
-            Output::OpenStream { stream, tls, to } => self.open_stream(node, stream, tls, self.seed_at(to)),
+            Output::OpenStream { stream, to, transport } => {
+                self.open_stream(node, stream, transport != StreamTransport::Tcp, to);
+            }
             Output::CloseStream { stream } => self.close_stream(node, stream),
             Output::Channel { pair, channel } => self.set_channel(node, pair, channel),
             other => self.violations.push(format!("no relaying: {other:?}")),

@@ -46,10 +46,8 @@ impl World {
                 Output::TryServer { .. } => self.violations.push("a trial of no other server".to_owned()),
                 Output::CloseControl => self.close_control(index),
                 Output::SendControl(message) => self.send_to_server(index, message),
-                output @ (Output::OpenStream { .. }
-                | Output::OpenControlPortStream { .. }
-                | Output::CloseStream { .. }
-                | Output::Channel { .. }) => {
+                output
+                @ (Output::OpenStream { .. } | Output::CloseStream { .. } | Output::Channel { .. }) => {
                     self.relay_command(index, output);
                 }
                 output @ (Output::OpenIntroducer { .. }

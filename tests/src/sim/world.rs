@@ -452,7 +452,6 @@ impl World {
             may_send: BTreeSet::new(),
             windows: Vec::new(),
         });
-        self.input(node, Input::ControlPortRelay);
         self.tell_addresses(node, &[(ip, prefix_len)]);
         node
     }

@@ -53,8 +53,8 @@ impl Agent {
             return;
         }
         let has_socket = self.network.has_uplink(false) || self.network.has_uplink(true);
-        let by_tcp = !has_socket || self.relays.is_udp_blocked();
-        self.survey.start(now, &mut self.env, &self.network, &self.sites.relays, by_tcp);
+        let over_streams = !has_socket || self.relays.is_udp_blocked();
+        self.survey.start(now, &mut self.env, &self.network, &self.sites.relays, over_streams);
         if is_sequential {
             self.nat.start(&mut self.env, &self.network, now);
         }

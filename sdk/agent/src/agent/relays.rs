@@ -182,9 +182,7 @@ impl Agent {
 
     /// A stream to the relay is open, or could not be opened, or has ended.
     pub(super) fn stream_changed(&mut self, now: Instant, stream: StreamId, is_open: bool) {
-        if is_open {
-            self.survey.stream_opened(now, &mut self.env, stream);
-        }
+        self.survey.stream_changed(now, &mut self.env, stream, is_open);
         self.each_relay(now, &|relays, cx, _| match is_open {
             true => relays.stream_opened(now, cx.env, stream),
             false => relays.stream_closed(now, cx.env, stream),

@@ -60,7 +60,8 @@ impl Sites {
                 .map(|server| server.primary.ip())
                 .find(|ip| network.has_outbound_ip(ip.is_ipv6()));
             let ip = elsewhere.filter(|_| access.seed != reached_seed).unwrap_or(control);
-            sites.add(relay::Server { ip, stun, access, round_trip: membership.round_trip });
+            let round_trip = membership.round_trip;
+            sites.add(relay::Server { ip, stun, access, has_http_port: true, round_trip });
         }
         let rank =
             |server: &StunServer| (!addr::is_public(server.primary.ip()), server.primary.ip() != control);
@@ -177,7 +178,9 @@ fn other_server(
         password: credential.password.clone(),
         ..server.clone()
     };
-    Some(relay::Server { ip, stun, access, round_trip: membership.round_trip })
+    // The control channel's port leads to a different server.
+    let has_http_port = access.http.is_some();
+    Some(relay::Server { ip, stun, access, has_http_port, round_trip: membership.round_trip })
 }
 
 /// A server that names its public address, at the private one by which the node has reached it.

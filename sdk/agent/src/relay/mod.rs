@@ -19,6 +19,7 @@
 //! by itself.
 
 mod client;
+mod dial;
 mod replace;
 mod set;
 mod streams;
@@ -38,9 +39,9 @@ use crate::path::{Allocation, Allocations};
 use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram, Method};
 use client::{Access, Client};
+use dial::Dial;
 pub(crate) use replace::{Demand, Use};
 pub(crate) use set::RelaySet;
-use streams::{Fallbacks, Opening};
 pub(crate) use survey::Survey;
 
 /// Allocations at once: one in use, and those that are ending.
@@ -63,6 +64,8 @@ pub(crate) struct Server {
     /// The server's STUN servers, with their addresses resolved.
     pub(crate) stun: Vec<StunServer>,
     pub(crate) access: StunAccess,
+    /// Whether an HTTP port is known at which the relay may be reached.
+    pub(crate) has_http_port: bool,
     /// The control connection's round trip.
     pub(crate) round_trip: Option<Duration>,
 }
@@ -134,8 +137,12 @@ pub(crate) struct Relays {
     /// An allocation is wanted, and is requested again at this time.
     retry: Option<Instant>,
     udp: Udp,
-    opening: Vec<Opening>,
-    fallbacks: Fallbacks,
+    dial: Dial,
+    /// The last stream to a TURN port opened but produced no allocation. Some firewalls accept
+    /// every connection and forward only HTTPS.
+    is_port_suspect: bool,
+    /// When a suspect port is abandoned for the HTTP port.
+    suspect_until: Option<Instant>,
     /// As [`Demand::needs_stream`].
     keeps_stream: bool,
     /// Allocations that were given up, and until when they still take packets.
@@ -173,9 +180,9 @@ impl Relays {
             Udp::Waiting { until } => Some(until),
             Udp::Unknown | Udp::Works | Udp::Blocked => None,
         };
-        let opening = self.opening.iter().map(|opening| Some(opening.until));
-        let own = [self.review, self.retry, udp, self.fallbacks.deadline(), self.replace_at];
-        clients.chain(own).chain(opening).flatten().min()
+        let own =
+            [self.review, self.retry, udp, self.dial.poll_timeout(), self.suspect_until, self.replace_at];
+        clients.chain(own).flatten().min()
     }
 
     /// The next change, oldest first.
@@ -255,7 +262,7 @@ impl Relays {
             return;
         }
         if !self.is_socket_replaced() && !self.keeps_stream {
-            self.close_opening(cx.env);
+            self.dial.cancel(cx.env);
             self.end_ungranted_streams(now, cx.env);
         }
         if is_needed || self.is_likely(cx.network) {
@@ -332,7 +339,7 @@ impl Relays {
         for client in self.clients.values_mut() {
             client.end(env, now);
         }
-        self.close_opening(env);
+        self.dial.cancel(env);
         (self.retry, self.review, self.replace_at, self.asked_at) = (None, None, None, None);
         self.retiring.clear();
         self.take_news(now, env);
@@ -465,7 +472,7 @@ impl Relays {
                     client::News::Granted => {
                         env.counters.allocations += 1;
                         self.asked_at = None;
-                        self.fallbacks.is_port_suspect = false;
+                        self.is_port_suspect = false;
                         self.news.push_back(News::Granted(id));
                     }
                     client::News::Followed => {
@@ -502,7 +509,7 @@ impl Relays {
         self.news.push_back(News::Candidates);
         let is_refused = self.clients.get(&id).is_some_and(Client::is_refused);
         // A refusal shows that the stream carries TURN.
-        self.fallbacks.is_port_suspect &= !is_refused;
+        self.is_port_suspect &= !is_refused;
         if is_refused && self.is_home() && !self.has_allocation() {
             self.news.push_back(News::Refused);
         }

@@ -57,7 +57,7 @@ impl Relays {
     /// Whether the current presence has an allocation, or is requesting one.
     pub(super) fn has_allocation(&self) -> bool {
         let is_its = |client: &Client| !client.is_ending() && !self.is_outdated(client);
-        !self.opening.is_empty() || self.clients.values().any(is_its)
+        self.dial.is_running() || self.clients.values().any(is_its)
     }
 
     /// The main socket has an allocation, so it can't have a second one.

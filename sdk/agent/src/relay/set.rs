@@ -69,13 +69,12 @@ impl RelaySet {
         let key = home.as_ref().and_then(Server::key);
         let known = self.others.iter().position(|other| key.is_some() && other.relays.key() == key);
         let stays = listed(self.home.key()).is_some()
-            && !(self.home.clients.is_empty() && self.home.opening.is_empty());
+            && (!self.home.clients.is_empty() || self.home.dial.is_running());
         if key != self.home.key() && (stays || known.is_some()) {
             let mut relays = known.map(|at| self.others.remove(at).relays).unwrap_or_default();
             relays.udp = self.home.udp;
             relays.is_symmetric = self.home.is_symmetric;
             relays.is_reserved = false;
-            relays.fallbacks.has_control_port = std::mem::take(&mut self.home.fallbacks.has_control_port);
             self.home.is_reserved = true;
             self.home.udp = self.udp_for_others();
             self.others.push(Other { relays: std::mem::replace(&mut self.home, relays), was_unused: false });

@@ -1,4 +1,7 @@
-//! Measures the round trips to all relays: by Bindings from a socket of its own, or without UDP by the time that TCP takes to connect.
+//! Measures the round trips to all relays using STUN Bindings.
+//!
+//! The Bindings are sent from a separate socket. A node without UDP sends them over streams, which
+//! it [dials](super::dial) in the same way as for an allocation.
 //!
 //! A round has no timer to start it. It begins with the first event after it is due, which for an idle node is a keepalive.
 
@@ -8,6 +11,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::wire::RelayRtt;
 
 use super::Server;
+use super::dial::Dial;
 use crate::api::{Output, Socket, StreamId};
 use crate::env::Env;
 use crate::network::Network;
@@ -15,26 +19,57 @@ use crate::small::SmallMap;
 use crate::stun::{self, TransactionId};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(300);
+/// Rounds over streams are less frequent, because each stream costs a handshake.
+const STREAM_ROUND_INTERVAL: Duration = Duration::from_secs(30 * 60);
 /// The samples of each relay in a round. The least one counts, since queues only add to it.
 const SAMPLES: u32 = 3;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// The duration of a round over streams, which is enough to try every transport.
+const STREAM_ROUND_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// What a sample waits for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Awaited {
-    Answer(TransactionId, SocketAddr),
-    Stream(StreamId),
+/// A Binding that has not been answered yet.
+#[derive(Debug)]
+struct Sample {
+    id: TransactionId,
+    socket: Socket,
+    to: SocketAddr,
+    relay: IpAddr,
+    sent: Instant,
 }
 
 #[derive(Debug)]
 struct Round {
-    by_tcp: bool,
+    over_streams: bool,
+    /// The relays that are measured over UDP.
     targets: SmallMap<IpAddr, SocketAddr>,
-    pending: Vec<(Awaited, IpAddr, Instant)>,
+    /// The relays that are measured over streams and have not responded yet.
+    dials: SmallMap<IpAddr, (Server, Dial)>,
+    pending: Vec<Sample>,
     rtts: SmallMap<IpAddr, Duration>,
     samples_left: u32,
     next_at: Instant,
+}
+
+impl Sample {
+    fn send(now: Instant, env: &mut Env, relay: IpAddr, socket: Socket, to: SocketAddr) -> Self {
+        let id = env.transaction_id();
+        env.transmit(now, socket, to, stun::binding(id), None);
+        Self { id, socket, to, relay, sent: now }
+    }
+}
+
+impl Round {
+    /// Closes all streams to a relay.
+    fn hang_up(&mut self, env: &mut Env, relay: IpAddr) {
+        let Some((_, mut dial)) = self.dials.remove(&relay) else { return };
+        dial.cancel(env);
+        for sample in self.pending.extract_if(.., |sample| sample.relay == relay) {
+            if let Socket::Stream(stream) = sample.socket {
+                env.push(Output::CloseStream { stream });
+            }
+        }
+    }
 }
 
 /// The round trips to the relays, by their keys.
@@ -58,40 +93,59 @@ impl Survey {
         env: &mut Env,
         network: &Network,
         relays: &[Server],
-        by_tcp: bool,
+        over_streams: bool,
     ) {
-        let ipv6 = if by_tcp { !network.has_outbound_ip(false) } else { !network.has_uplink(false) };
-        let target = |relay: &Server| {
-            let mut stun = relay.stun.iter().map(|server| server.primary);
-            let to = stun.find(|to| to.is_ipv6() == ipv6)?;
-            let port = if by_tcp { relay.access.tcp.or(relay.access.tls)? } else { to.port() };
-            Some((relay.key()?, SocketAddr::new(to.ip(), port)))
-        };
         let keys = relays.iter().filter_map(Server::key);
         self.rtts = keys.map(|key| (key, self.rtts.get(&key).copied().flatten())).collect();
-        self.due_at = Some(now + ROUND_INTERVAL);
-        self.round = Some(Round {
-            by_tcp,
-            // A relay may be listed at several addresses, the best one first.
-            targets: relays.iter().rev().filter_map(target).collect(),
+        self.due_at = Some(now + if over_streams { STREAM_ROUND_INTERVAL } else { ROUND_INTERVAL });
+
+        let mut round = Round {
+            over_streams,
+            targets: SmallMap::default(),
+            dials: SmallMap::default(),
             pending: Vec::new(),
             rtts: SmallMap::default(),
-            samples_left: if by_tcp { 1 } else { SAMPLES },
-            next_at: now,
-        });
-        if !by_tcp {
+            samples_left: if over_streams { 0 } else { SAMPLES },
+            next_at: if over_streams { now + STREAM_ROUND_TIMEOUT } else { now },
+        };
+        let ipv6 = !network.has_uplink(false);
+        // A relay may be listed at several addresses, the best one first.
+        for relay in relays {
+            let Some(key) = relay.key() else { continue };
+            let mut stun = relay.stun.iter().map(|server| server.primary);
+            if over_streams {
+                if !round.dials.contains_key(&key) {
+                    let mut dial = Dial::default();
+                    dial.start(now, env, relay, false);
+                    round.dials.insert(key, (relay.clone(), dial));
+                }
+            } else if let Some(to) = stun.find(|to| to.is_ipv6() == ipv6) {
+                round.targets.get_or_insert(key, to);
+            }
+        }
+
+        self.round = Some(round);
+        if !over_streams {
             env.push(Output::OpenSurvey { ipv6 });
         }
         self.advance(now, env);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.round.as_ref().map(|round| round.next_at)
+        let round = self.round.as_ref()?;
+        round.dials.values().filter_map(|(_, dial)| dial.poll_timeout()).chain([round.next_at]).min()
     }
 
     /// Takes the next samples. Returns true if the round is over instead.
     pub(crate) fn advance(&mut self, now: Instant, env: &mut Env) -> bool {
         let Some(round) = &mut self.round else { return false };
+        for (_, dial) in round.dials.values_mut() {
+            dial.handle_timeout(now, env);
+        }
+        if now < round.next_at {
+            return false;
+        }
+
         if round.samples_left == 0 {
             for (relay, rtt) in round.rtts.iter() {
                 self.rtts.insert(*relay, Some(*rtt));
@@ -99,55 +153,59 @@ impl Survey {
             self.stop(env);
             return true;
         }
+
         round.samples_left -= 1;
         round.next_at = now + if round.samples_left == 0 { ANSWER_TIMEOUT } else { SAMPLE_INTERVAL };
         for (&relay, &to) in round.targets.iter() {
-            let awaited = if round.by_tcp {
-                let stream = env.stream_id();
-                env.push(Output::OpenStream { stream, to, tls: false });
-                Awaited::Stream(stream)
-            } else {
-                let id = env.transaction_id();
-                env.transmit(now, Socket::Survey, to, stun::binding(id), None);
-                Awaited::Answer(id, to)
-            };
-            round.pending.push((awaited, relay, now));
+            round.pending.push(Sample::send(now, env, relay, Socket::Survey, to));
         }
         false
     }
 
-    pub(crate) fn answered(&mut self, now: Instant, id: TransactionId, source: SocketAddr) {
-        self.sampled(now, Awaited::Answer(id, source));
+    /// The relay to which this stream is being opened.
+    pub(crate) fn relay_of(&self, stream: StreamId) -> Option<&Server> {
+        let mut dials = self.round.as_ref()?.dials.values();
+        dials.find(|(_, dial)| dial.is_opening(stream)).map(|(server, _)| server)
     }
 
-    pub(crate) fn stream_opened(&mut self, now: Instant, env: &mut Env, stream: StreamId) {
-        if self.sampled(now, Awaited::Stream(stream)) {
-            env.push(Output::CloseStream { stream });
+    /// Sends a Binding on a stream that has opened. The other transports are still tried, because
+    /// some firewalls accept connections and then discard the data.
+    pub(crate) fn stream_changed(&mut self, now: Instant, env: &mut Env, stream: StreamId, is_open: bool) {
+        let Some(relay) = self.relay_of(stream).and_then(Server::key) else { return };
+        let Some(round) = &mut self.round else { return };
+        let Some((_, dial)) = round.dials.get_mut(&relay) else { return };
+
+        if !is_open {
+            dial.failed(now, env, stream);
+        } else if let Some(route) = dial.opened(stream) {
+            round.pending.push(Sample::send(now, env, relay, Socket::Stream(stream), route.to));
         }
     }
 
-    fn sampled(&mut self, now: Instant, awaited: Awaited) -> bool {
-        let Some(round) = &mut self.round else { return false };
-        let Some(at) = round.pending.iter().position(|(pending, ..)| *pending == awaited) else {
-            return false;
+    pub(crate) fn answered(&mut self, now: Instant, env: &mut Env, id: TransactionId, source: SocketAddr) {
+        let Some(round) = &mut self.round else { return };
+        let is_answered = |sample: &Sample| sample.id == id && sample.to == source;
+        let Some(&Sample { relay, sent, .. }) = round.pending.iter().find(|sample| is_answered(sample))
+        else {
+            return;
         };
-        let (_, relay, sent) = round.pending.swap_remove(at);
+
         let least = round.rtts.get_or_insert(relay, Duration::MAX);
         *least = now.saturating_duration_since(sent).min(*least);
-        if round.samples_left == 0 && round.pending.is_empty() {
+
+        round.hang_up(env, relay);
+        round.pending.retain(|sample| !is_answered(sample));
+        if round.samples_left == 0 && round.pending.is_empty() && round.dials.is_empty() {
             round.next_at = now;
         }
-        true
     }
 
     fn stop(&mut self, env: &mut Env) {
-        let Some(round) = self.round.take() else { return };
-        for (awaited, ..) in round.pending {
-            if let Awaited::Stream(stream) = awaited {
-                env.push(Output::CloseStream { stream });
-            }
+        let Some(mut round) = self.round.take() else { return };
+        for relay in round.dials.keys().copied().collect::<Vec<IpAddr>>() {
+            round.hang_up(env, relay);
         }
-        if !round.by_tcp {
+        if !round.over_streams {
             env.push(Output::CloseSurvey);
         }
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use meetpoint_agent::{Input, Output, Socket, StreamId};
+use meetpoint_agent::{Input, Output, Socket, StreamId, StreamTransport};
 use meetpoint_proto::EffectiveNetwork;
 use meetpoint_proto::wire::{ServerMessage, StunAccess};
 use meetpoint_stun::Writer;
@@ -24,9 +24,9 @@ fn allocates(rig: &Rig) -> Vec<Socket> {
     rig.sent.iter().filter(|(_, _, payload)| is_allocate(payload)).map(|(socket, ..)| *socket).collect()
 }
 
-fn streams(log: &[Output]) -> Vec<(StreamId, bool)> {
+fn streams(log: &[Output]) -> Vec<(StreamId, StreamTransport)> {
     let opened = log.iter().filter_map(|output| match output {
-        Output::OpenStream { stream, tls, .. } => Some((*stream, *tls)),
+        Output::OpenStream { stream, transport, .. } => Some((*stream, *transport)),
         _ => None,
     });
     opened.collect()
@@ -57,10 +57,10 @@ fn without_udp_the_first_stream_carries_the_allocation() {
     assert_eq!(streams(&rig.take()), []);
     rig.advance(MS);
     let opened = streams(&rig.take());
-    let [(tcp, false)] = opened[..] else { panic!("{opened:?}") };
+    let [(tcp, StreamTransport::Tcp)] = opened[..] else { panic!("{opened:?}") };
     rig.advance(250 * MS);
     let opened = streams(&rig.take());
-    let [(tls, true)] = opened[..] else { panic!("{opened:?}") };
+    let [(tls, StreamTransport::Tls)] = opened[..] else { panic!("{opened:?}") };
     rig.input(Input::Stream { stream: tls, open: true });
     let log = rig.take();
     let is_closed = |output: &Output| matches!(output, Output::CloseStream { stream } if *stream == tcp);
@@ -86,7 +86,7 @@ fn wanted_node_opens_a_stream_while_udp_is_unknown() {
     rig.tell(ServerMessage::Wanted);
     rig.tell(ServerMessage::Wanted);
     let opened = streams(&rig.take());
-    let [(tcp, false)] = opened[..] else { panic!("{opened:?}") };
+    let [(tcp, StreamTransport::Tcp)] = opened[..] else { panic!("{opened:?}") };
     // Whatever the server answers, it has been reached.
     let (_, to, binding) = rig.sent.iter().find(|(_, _, payload)| payload[..2] == [0, 1]).unwrap().clone();
     let id = TransactionId(binding[8..20].try_into().unwrap());

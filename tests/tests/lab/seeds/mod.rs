@@ -6,6 +6,7 @@ mod linked;
 mod proxies;
 mod regions;
 mod sessions;
+mod transports;
 mod witnesses;
 
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! Nodes behind an HTTP proxy, which reach only the relay of the machine at which they have joined.
+//! Nodes whose only way out is an HTTP proxy that allows the HTTP port.
 
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, meetpoint};

@@ -122,7 +122,7 @@ async fn upgrade(
     upgrade: Upgrade,
 ) -> Result<Response, Response> {
     if turn_socket::is_requested(&headers) {
-        return Ok(turn_socket::open(upgrade.buffered, relay, source));
+        return Ok(turn_socket::open(upgrade.buffered, turn_socket::Destination::Local(relay), source));
     }
     let source = addr::unmap(source);
     let verdict = async {

@@ -1,0 +1,85 @@
+//! Forwards a node's TURN stream to a seed, for nodes that cannot reach any port of that seed.
+//!
+//! This covers networks that reach only the server, and proxies that inspect TLS. The seed
+//! authenticates the node as usual. The server checks the same credential first, so that only
+//! members can make it open connections.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meetpoint_io::{ByteStream, dial, proxy};
+use meetpoint_proto::{SeedAddr, addr};
+use meetpoint_relay::TURN_ALPN;
+use rustls::pki_types::ServerName;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
+
+use super::linker::Linker;
+use crate::clock::UnixMs;
+use crate::seed_facts::lookup;
+use crate::unverified_tls::unverified_connector;
+
+/// The maximum number of tunnels. A seed limits the connections from one address, and this
+/// server's link to it must still fit.
+pub(super) const MAX_TUNNELS: usize = 512;
+/// Timeout for connecting to the seed, which is shorter than the node's own.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// A connection to a seed's relay.
+pub(crate) struct RelayTunnel {
+    pub(crate) stream: Box<dyn ByteStream>,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Why a tunnel could not be opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TunnelError {
+    #[error("the credential is not valid for any seed that is linked to this server")]
+    Unauthorized,
+    #[error(
+        "this server already forwards {MAX_TUNNELS} streams to seeds; allow the node to reach the seed directly"
+    )]
+    Full,
+    #[error("this server could not connect to the seed {seed}: {source}")]
+    Connect { seed: SeedAddr, source: io::Error },
+}
+
+impl Linker {
+    /// Opens a tunnel for `login`, the value of [`meetpoint_proto::wire::SEED_RELAY_HEADER`].
+    pub(crate) async fn open_tunnel(&self, now: UnixMs, login: &str) -> Result<RelayTunnel, TunnelError> {
+        let seed = self.seed_for_login(now, login).ok_or(TunnelError::Unauthorized)?;
+        let permit = Arc::clone(&self.sites.tunnels).try_acquire_owned().map_err(|_| TunnelError::Full)?;
+
+        match timeout(CONNECT_TIMEOUT, connect(&seed)).await.unwrap_or_else(|late| Err(late.into())) {
+            Ok(stream) => Ok(RelayTunnel { stream, _permit: permit }),
+            Err(source) => Err(TunnelError::Connect { seed, source }),
+        }
+    }
+
+    fn seed_for_login(&self, now: UnixMs, login: &str) -> Option<SeedAddr> {
+        let (seed, credential) = login.split_once(' ')?;
+        let (username, password) = credential.split_once(' ')?;
+        let expires_unix_s: u64 = username.split_once(':')?.0.parse().ok()?;
+        if expires_unix_s < now.unsigned() / 1000 {
+            return None;
+        }
+
+        let cluster = self.sites.links.cluster_of_login(seed, username, password)?;
+        Some(self.service.seed(cluster.as_str(), seed).ok()?.addr)
+    }
+}
+
+/// TURN authenticates both ends and carries encrypted data, so the certificate is not verified.
+async fn connect(seed: &SeedAddr) -> io::Result<Box<dyn ByteStream>> {
+    let ips = lookup(seed).await.into_iter().filter(|ip| addr::is_public(*ip));
+    let ip = ips.min_by_key(std::net::IpAddr::is_ipv6).ok_or(io::ErrorKind::AddrNotAvailable)?;
+    let tcp = proxy::connect(&ip.to_string(), seed.port, true, |host: String, port| async move {
+        let tcp = dial::connect(&host, port).await?;
+        tcp.set_nodelay(true).map(|()| tcp)
+    })
+    .await?;
+
+    let name = ServerName::try_from(seed.host.to_string()).unwrap_or_else(|_| ip.into());
+    Ok(Box::new(unverified_connector()?.with_alpn(vec![TURN_ALPN.into()]).connect(name, tcp).await?))
+}
