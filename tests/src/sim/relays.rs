@@ -11,6 +11,7 @@ use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
 use meetpoint_turn::{ListenerId, RelayConfig, RelayId, RelayIp, StreamListener, Transport};
 
+use super::seeds::Fault;
 use super::shells::stun_machine;
 use super::transport::{SERVER, SERVER_V6, STUN_PORTS};
 use super::world::{Arrival, World};
@@ -114,6 +115,11 @@ impl World {
         self.relaying.next_port += 1;
         let source = SocketAddr::new(self.control_source(node), port);
         self.relaying.opened += 1;
+        if seed.is_some_and(|seed| self.seeds[seed].fault == Some(Fault::Silent)) {
+            // TCP's own retransmissions are left out, which is the worst case.
+            return;
+        }
+
         let opened = self.now + self.stream_one_way(node, seed) * if tls { 4 } else { 2 };
         let entry = Stream { node, stream, tls, to, seed, to_server: opened, to_node: opened };
         self.relaying.streams.insert(source, entry);
@@ -270,6 +276,14 @@ impl World {
         self.stun
             .handle(self.start + self.now, meetpoint_turn::Input::Wall { unix_ms: self.unix_s() * 1000 });
         self.relaying.sockets.clear();
+    }
+
+    /// Ends all streams without notifying the nodes, as when a firewall loses its state.
+    pub fn forget_streams(&mut self) {
+        let streams = self.relaying.streams.values().map(|entry| (entry.node, entry.stream));
+        for (node, stream) in streams.collect::<Vec<(usize, StreamId)>>() {
+            self.close_stream(node, stream);
+        }
     }
 
     /// The number of relayed addresses that are allocated now.

@@ -2,6 +2,7 @@
 
 mod black_holes;
 mod choice;
+mod recovery;
 
 use std::net::IpAddr;
 use std::time::Duration;

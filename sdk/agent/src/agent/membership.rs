@@ -104,6 +104,7 @@ impl Agent {
             alternates: self.sites.alternates(),
         });
         self.choose_relay();
+        self.relays.all_mut().for_each(|relays| relays.retry_if_hurried(now));
         let servers = nat_servers(&membership, &self.sites);
         self.membership = Some(membership);
         self.end_introducers();

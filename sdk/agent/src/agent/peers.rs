@@ -318,8 +318,13 @@ impl Agent {
                 let interval = self.env.keepalive.interval();
                 self.nat.look_before_next_check(now, interval);
             }
-            Said::Observe { since: None } => self.nat.suspect(now),
-            Said::Observe { since: Some(since) } => self.nat.suspect_unseen(now, since),
+            Said::Observe { since } => {
+                match since {
+                    Some(since) => self.nat.suspect_unseen(now, since),
+                    None => self.nat.suspect(now),
+                }
+                self.path_in_doubt(now, peer);
+            }
             Said::Allocate => self.want_relay(now),
             Said::StreamDemand => self.replace_relays(now),
             Said::RelayDemand => self.want_chosen_relays(now, peer),

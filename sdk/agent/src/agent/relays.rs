@@ -42,7 +42,7 @@ impl Agent {
                 News::Unreachable => {
                     if self.relays.home.server().is_some_and(|relay| self.sites.give_up(relay)) {
                         self.choose_relay();
-                        self.want_relay(now);
+                        self.want_home_relay(now);
                     }
                 }
                 News::Refused => self.try_next_relay(now),
@@ -65,8 +65,21 @@ impl Agent {
         let Some(key) = self.relays.home.key() else { return };
         if self.sites.note_refusal(now, key, &self.relay_list.closed) {
             self.choose_relay();
-            self.relays(now, |relays, cx| relays.home.want(now, cx));
+            self.want_home_relay(now);
         }
+    }
+
+    /// Requests an allocation at a relay that has just become the home relay.
+    fn want_home_relay(&mut self, now: Instant) {
+        if self.is_idle() {
+            self.relays(now, |relays, cx| relays.home.want(now, cx));
+        } else {
+            self.want_relay(now);
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.peers.is_empty() && self.requests.is_empty() && self.repairs.is_empty()
     }
 
     fn peers_with(&self, is_so: impl Fn(&PathAgent) -> bool) -> Vec<NodeId> {
@@ -97,7 +110,8 @@ impl Agent {
             (relays.is_home() && path.needs_allocation()) || relays.key().is_some_and(|key| path.seeks(key))
         };
         let is_any = needs_stream || is_asked || paths.any(is_sought);
-        Demand { is_any: is_any || (!relays.is_home() && !uses.is_empty()), needs_stream, uses }
+        let is_idle = self.is_idle();
+        Demand { is_any: is_any || (!relays.is_home() && !uses.is_empty()), is_idle, needs_stream, uses }
     }
 
     /// Runs `act` on each relay, with the demand for it.
@@ -109,10 +123,25 @@ impl Agent {
         });
     }
 
-    /// Asks for an allocation, because a path may have to be relayed.
+    /// Makes sure that there is a working allocation, because a path may have to be relayed.
     pub(super) fn want_relay(&mut self, now: Instant) {
         self.relays.home.need();
-        self.relays(now, |relays, cx| relays.home.want(now, cx));
+        self.relays(now, |relays, cx| {
+            relays.all_mut().for_each(|relays| relays.verify(now, cx.env));
+            relays.home.want(now, cx);
+            // This covers an allocation that was requested just now.
+            relays.home.verify(now, cx.env);
+        });
+    }
+
+    /// Prepares the fallback for a path that may have broken. An idle path only waits for the STUN
+    /// server's response, which the node has requested anyway.
+    pub(super) fn path_in_doubt(&mut self, now: Instant, peer: NodeId) {
+        if self.peers.get(&peer).is_some_and(|peer| peer.path.is_busy(now)) {
+            self.want_relay(now);
+        } else if self.nat.is_asking(now) {
+            self.relays.home.suspect_udp(now);
+        }
     }
 
     /// Asks for allocations at the relays that were chosen for a peer.
@@ -161,7 +190,11 @@ impl Agent {
             return;
         }
         let is_needed = self.needs_relay();
+        let was_blocked = self.relays.is_udp_blocked();
         self.relays(now, |relays, cx| relays.udp_works(now, cx, is_needed));
+        if was_blocked && is_needed {
+            self.replace_relays(now);
+        }
     }
 
     pub(super) fn mapping_found(&mut self, now: Instant, mapping: Mapping) {

@@ -136,6 +136,11 @@ impl Nat {
         self.observer(server).map(Observer::answers)
     }
 
+    /// Whether a request to a STUN server is due or under way.
+    pub(crate) fn is_asking(&self, now: Instant) -> bool {
+        self.all_observers().any(|observer| observer.is_asking(now))
+    }
+
     /// The server that observes the node, or is expected to.
     pub(crate) fn server(&self) -> Option<SocketAddr> {
         self.current

@@ -139,6 +139,11 @@ impl Observer {
         }
     }
 
+    /// Whether a request is due or under way, to a server that responded to the last one.
+    pub(crate) fn is_asking(&self, now: Instant) -> bool {
+        self.answers() && !matches!(self.state, State::Idle { until } if until > now)
+    }
+
     /// Schedules an observation for `at` at the latest.
     pub(crate) fn look_by(&mut self, at: Instant) {
         if let State::Idle { until } = &mut self.state {

@@ -40,6 +40,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long after the verdict a new pair still replaces those that were silent: consent has decided by then.
 const REPLACEMENT_WINDOW: Duration = Duration::from_secs(10);
+/// How long a new ticket for an idle path may go unanswered before the node checks its own mapping.
+const UNREACHED_TIMEOUT: Duration = Duration::from_millis(500);
 /// Least time between two validations for new connections. More would use up the checks that [pacing](super::pace) allows.
 const MIN_REUSE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -113,6 +115,15 @@ impl PathAgent {
         self.start_validation(now, cx, Cause::Introduced);
         if shows_nothing_new {
             self.push(Output::Observe { since: Some(now) });
+        } else {
+            self.timers.set(Timer::Unreached, Some(now + UNREACHED_TIMEOUT));
+        }
+    }
+
+    /// No pair has answered since the peer was introduced anew, so this node's own UDP may be at fault.
+    pub(super) fn still_unreached(&mut self) {
+        if let Some(validation) = &self.validation {
+            self.push(Output::Observe { since: Some(validation.since) });
         }
     }
 

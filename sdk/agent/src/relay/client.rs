@@ -46,6 +46,8 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 /// that is sent there again within that time ignores it (RFC 8489, section 10), so that two servers do not send it to
 /// and fro.
 const REFUSED_RETRY_DELAY: Duration = Duration::from_secs(300);
+/// An allocation that has responded this recently is not verified again.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Changes of the allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +60,10 @@ pub(crate) enum News {
     Bound { remote: SocketAddr },
     /// This peer has been forgotten, and its channel with it.
     Forgotten { remote: SocketAddr },
+    /// The server has not responded to [`Client::verify`] in time. Requests are still repeated.
+    Silent,
+    /// The server has responded again.
+    Recovered,
     /// The allocation is over: it was never granted, or the server no longer has it. Another may be tried after `retry`.
     Over { retry: Duration },
 }
@@ -76,12 +82,14 @@ enum Phase {
 enum Due {
     Transaction(TransactionId),
     Refresh,
+    Silence,
     Peer(SocketAddr),
 }
 
 #[derive(Debug)]
 struct Transaction {
     ask: Ask,
+    started: Instant,
     sent: u32,
     challenges: u32,
 }
@@ -112,6 +120,11 @@ pub(crate) struct Client {
     has_cleared: bool,
     /// The allocation has ended because the server was silent.
     pub(crate) is_unanswered: bool,
+    is_silent: bool,
+    /// When the server last responded.
+    heard_at: Option<Instant>,
+    /// The shortest time that a request has taken.
+    round_trip: Option<Duration>,
     /// The error code with which the relay has refused or ended the allocation.
     last_error: Option<u16>,
     /// The mobility ticket (RFC 8016).
@@ -146,6 +159,9 @@ impl Client {
             relayed: [None; 2],
             has_cleared: false,
             is_unanswered: false,
+            is_silent: false,
+            heard_at: None,
+            round_trip: None,
             last_error: None,
             ticket: None,
             left: Vec::new(),
@@ -187,6 +203,24 @@ impl Client {
     /// Whether this side has given the allocation up.
     pub(crate) fn is_ending(&self) -> bool {
         matches!(self.phase, Phase::Ending | Phase::Over)
+    }
+
+    /// Whether the server has failed the last [verification](Self::verify), and not responded since.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.is_silent
+    }
+
+    /// Whether the allocation works, or may be granted soon.
+    pub(crate) fn is_alive(&self) -> bool {
+        !self.is_ending() && !self.is_silent
+    }
+
+    pub(crate) fn was_granted(&self) -> bool {
+        self.relayed.iter().any(Option::is_some)
+    }
+
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        self.round_trip
     }
 
     /// The relayed addresses.
@@ -231,7 +265,8 @@ impl Client {
         if self.is_ending() {
             return;
         }
-        let was_known = matches!(self.phase, Phase::Granted);
+        // A late retransmission to a silent server could delete the socket's next allocation.
+        let was_known = self.is_granted() && !self.is_silent;
         self.transactions.clear();
         self.due = SmallTimers::default();
         self.phase = if was_known { Phase::Ending } else { Phase::Over };
@@ -253,6 +288,33 @@ impl Client {
         }
         if !self.follow(env, now) {
             self.ask(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
+        }
+    }
+
+    /// Reports [`News::Silent`] unless the server responds within `timeout`.
+    pub(crate) fn verify(&mut self, env: &mut Env, now: Instant, timeout: Duration) {
+        let is_fresh = self.is_granted() && self.heard_at.is_some_and(|at| now < at + VERIFY_INTERVAL);
+        // A stream that has just opened has shown that it reaches the server.
+        let is_new_stream = self.is_stream() && !self.is_granted();
+        if is_fresh || is_new_stream || !self.is_alive() || self.due.get(&Due::Silence).is_some() {
+            return;
+        }
+
+        self.due.set(Due::Silence, Some(now + timeout));
+        if self.is_granted() {
+            self.ask(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
+        }
+    }
+
+    /// Notes a response to a request that was first sent at `started`.
+    fn heard(&mut self, now: Instant, started: Instant) {
+        let elapsed = now.saturating_duration_since(started);
+        self.round_trip = Some(self.round_trip.map_or(elapsed, |known| known.min(elapsed)));
+        self.heard_at = Some(now);
+
+        self.due.set(Due::Silence, None);
+        if std::mem::take(&mut self.is_silent) {
+            self.news.push_back(News::Recovered);
         }
     }
 
@@ -294,6 +356,10 @@ impl Client {
             match due {
                 Due::Transaction(id) => self.repeat(env, now, id),
                 Due::Refresh => self.ask(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0),
+                Due::Silence => {
+                    self.is_silent = true;
+                    self.news.push_back(News::Silent);
+                }
                 Due::Peer(remote) => self.refresh_peer(env, now, remote),
             }
         }
@@ -324,7 +390,7 @@ impl Client {
 
     fn ask(&mut self, env: &mut Env, now: Instant, ask: Ask, challenges: u32) {
         let id = env.transaction_id();
-        self.transactions.insert(id, Transaction { ask, sent: 0, challenges });
+        self.transactions.insert(id, Transaction { ask, started: now, sent: 0, challenges });
         self.repeat(env, now, id);
     }
 

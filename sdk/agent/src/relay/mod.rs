@@ -20,6 +20,7 @@
 
 mod client;
 mod dial;
+mod recovery;
 mod replace;
 mod set;
 mod streams;
@@ -40,6 +41,7 @@ use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram, Method};
 use client::{Access, Client};
 use dial::Dial;
+use recovery::Recovery;
 pub(crate) use replace::{Demand, Use};
 pub(crate) use set::RelaySet;
 pub(crate) use survey::Survey;
@@ -138,6 +140,7 @@ pub(crate) struct Relays {
     retry: Option<Instant>,
     udp: Udp,
     dial: Dial,
+    recovery: Recovery,
     /// The last stream to a TURN port opened but produced no allocation. Some firewalls accept
     /// every connection and forward only HTTPS.
     is_port_suspect: bool,
@@ -182,7 +185,7 @@ impl Relays {
         };
         let own =
             [self.review, self.retry, udp, self.dial.poll_timeout(), self.suspect_until, self.replace_at];
-        clients.chain(own).flatten().min()
+        clients.chain(own).chain([self.recovery_timeout()]).flatten().min()
     }
 
     /// The next change, oldest first.
@@ -257,6 +260,7 @@ impl Relays {
 
     /// The server has answered over UDP. A stream that carries no allocation yet is not needed then.
     pub(crate) fn udp_works(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
+        self.recovery.udp_until = None;
         let before = std::mem::replace(&mut self.udp, Udp::Works);
         if before == Udp::Works {
             return;
@@ -289,6 +293,7 @@ impl Relays {
         if matches!(self.udp, Udp::Waiting { until } if until <= now) {
             self.give_up_udp(now, cx);
         }
+        self.run_recovery(now, cx, demand.is_idle);
         self.run_streams(now, cx.env);
         self.is_needed = demand.is_any;
         let is_needed = demand.is_any || self.is_likely(cx.network);
@@ -342,6 +347,7 @@ impl Relays {
         self.dial.cancel(env);
         (self.retry, self.review, self.replace_at, self.asked_at) = (None, None, None, None);
         self.retiring.clear();
+        self.recovery = Recovery::default();
         self.take_news(now, env);
         for id in self.ids().collect::<Vec<AllocationId>>() {
             self.lost(id);
@@ -488,6 +494,8 @@ impl Relays {
                         self.allocations.channels.remove(&pair(remote));
                         self.news.push_back(News::Channel { pair: pair(remote), channel: None });
                     }
+                    client::News::Silent => self.fell_silent(now, id),
+                    client::News::Recovered => self.recovered(env, id),
                     client::News::Over { retry } => self.ended(now, id, retry),
                 }
             }
@@ -505,7 +513,12 @@ impl Relays {
     fn ended(&mut self, now: Instant, id: AllocationId, retry: Duration) {
         self.lost(id);
         self.is_displaced = !self.is_needed && self.clients.get(&id).is_some_and(Client::is_displaced);
-        self.retry = Some(if self.fall_back_from_udp(id) { now } else { now + retry });
+        let is_rejected = self.clients.get(&id).is_some_and(Client::is_rejected);
+        if self.is_needed && self.clients.get(&id).is_some_and(Client::was_granted) {
+            self.recovery.hurry(now);
+        }
+        let delay = if self.fall_back_from_udp(id) { Duration::ZERO } else { retry };
+        self.retry = Some(self.recovery.retry_at(now, delay, is_rejected));
         self.news.push_back(News::Candidates);
         let is_refused = self.clients.get(&id).is_some_and(Client::is_refused);
         // A refusal shows that the stream carries TURN.

@@ -38,6 +38,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Demand {
     /// A path or a request needs one, or may soon.
     pub(crate) is_any: bool,
+    /// The node has no connection, and is not making one.
+    pub(crate) is_idle: bool,
     /// A path needs an allocation over a stream, because UDP drops its data.
     pub(crate) needs_stream: bool,
     /// The allocations that paths use.
@@ -56,7 +58,7 @@ pub(crate) enum Use {
 impl Relays {
     /// Whether the current presence has an allocation, or is requesting one.
     pub(super) fn has_allocation(&self) -> bool {
-        let is_its = |client: &Client| !client.is_ending() && !self.is_outdated(client);
+        let is_its = |client: &Client| client.is_alive() && !self.is_outdated(client);
         self.dial.is_running() || self.clients.values().any(is_its)
     }
 
@@ -73,7 +75,7 @@ impl Relays {
     }
 
     /// Whether the allocation was made in a presence that is over, or at another relay.
-    fn is_outdated(&self, client: &Client) -> bool {
+    pub(super) fn is_outdated(&self, client: &Client) -> bool {
         self.server.as_ref().is_some_and(|server| !client.is_of(&server.access))
     }
 
@@ -84,14 +86,18 @@ impl Relays {
 
     /// The allocations that are to be replaced.
     pub(super) fn outgoing(&self) -> Vec<AllocationId> {
-        let is_good = |client: &Client| {
-            client.access().socket == Socket::Main && client.is_granted() && !self.is_outdated(client)
-        };
-        let has_better = self.clients.values().any(is_good);
+        let is_good =
+            |client: &&Client| client.is_granted() && client.is_alive() && !self.is_outdated(client);
+        let good = self.clients.values().filter(is_good);
+        let has_better = good.clone().any(|client| !client.is_stream());
+        let newest_stream = good.filter(|client| client.is_stream()).map(|client| client.id).max();
+
         let alive = self.clients.values().filter(|client| !client.is_ending());
         let outgoing = alive.filter(|client| {
             self.retiring.contains_key(&client.id)
                 || self.is_outdated(client)
+                || (client.is_granted() && client.is_silent())
+                || (client.is_stream() && Some(client.id) < newest_stream)
                 || (has_better && self.is_substitute(client))
         });
         outgoing.map(|client| client.id).collect()

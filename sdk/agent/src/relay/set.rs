@@ -116,7 +116,7 @@ impl RelaySet {
             relays.need();
             relays.want(now, cx);
             // The relay may have been restarted.
-            relays.probe_allocations(now, cx.env);
+            relays.verify(now, cx.env);
         }
     }
 
@@ -194,11 +194,9 @@ impl RelaySet {
         self.all_mut().for_each(|relays| relays.probe_allocations(now, env));
     }
 
-    /// Notes an answer over UDP. If that is news, the other relays try UDP again too.
+    /// Notes a response over UDP, after which the other relays try UDP again too.
     pub(crate) fn udp_works(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
-        if self.home.udp != Udp::Works {
-            self.all_mut().skip(1).for_each(|relays| relays.udp = Udp::Works);
-        }
+        self.all_mut().skip(1).for_each(|relays| relays.udp = Udp::Works);
         self.home.udp_works(now, cx, is_needed);
     }
 }

@@ -19,6 +19,7 @@ const STREAM_RETRY_DELAY: Duration = Duration::from_secs(15);
 
 impl Relays {
     pub(super) fn open_streams(&mut self, now: Instant, env: &mut Env) {
+        self.recovery.dialled(now);
         if let Some(server) = &self.server {
             self.dial.start(now, env, server, self.is_port_suspect);
         }
@@ -28,7 +29,7 @@ impl Relays {
     pub(super) fn keep_stream(&mut self, now: Instant, env: &mut Env, is_needed: bool) {
         self.keeps_stream = is_needed;
         let lasts = |client: &Client| {
-            client.is_stream() && !client.is_ending() && !self.retiring.contains_key(&client.id)
+            client.is_stream() && client.is_alive() && !self.retiring.contains_key(&client.id)
         };
         let has_one = self.dial.is_running() || self.clients.values().any(lasts);
         if is_needed && !has_one && self.may_try(now) && self.clients.len() < MAX_ALLOCATIONS {
@@ -58,7 +59,7 @@ impl Relays {
     /// Schedules a retry if all transports have failed.
     fn note_dial_failure(&mut self, now: Instant) {
         if !self.has_allocation() {
-            self.retry = Some(now + STREAM_RETRY_DELAY);
+            self.retry = Some(self.recovery.retry_at(now, STREAM_RETRY_DELAY, false));
             self.news.extend((self.udp == Udp::Blocked).then_some(News::Unreachable));
         }
     }
@@ -95,6 +96,7 @@ impl Relays {
     /// a stream is opened as well, as on the side that asks.
     pub(crate) fn wanted(&mut self, now: Instant, env: &mut Env) {
         self.need();
+        self.verify(now, env);
         if matches!(self.udp, Udp::Waiting { .. } | Udp::Blocked) && self.may_try(now) && !self.has_stream() {
             self.open_streams(now, env);
             self.review = Some(now + UNUSED_LIFETIME);

@@ -28,6 +28,8 @@ impl Client {
     pub(crate) fn handle(&mut self, env: &mut Env, now: Instant, answer: &Datagram<'_>) -> bool {
         let Some(transaction) = self.transactions.get(&answer.id()) else { return false };
         let challenges = transaction.challenges;
+        self.heard(now, transaction.started);
+
         let is_ours = self.credential.as_ref().is_some_and(|credential| answer.verify(credential.key()));
         match (answer.class(), answer.error_code()) {
             (Class::Success, _) if is_ours => {
@@ -166,6 +168,11 @@ impl Client {
             (Ask::Bind { peer, .. }, _) => self.peer_asked(peer, now + PEER_RETRY_DELAY),
         }
         self.last_error = self.is_over().then_some(code);
+    }
+
+    /// The relay has responded with an error, as opposed to being unreachable.
+    pub(crate) fn is_rejected(&self) -> bool {
+        self.last_error.is_some_and(|code| code != 0)
     }
 
     /// The relay has no room for the allocation.

@@ -1,0 +1,147 @@
+//! Restores an allocation quickly while an application is waiting for it.
+//!
+//! The regular timeouts are long, so that a node without connections sends little. When a path or
+//! a connect request needs the relay, the node *hurries* instead:
+//!
+//! * Each allocation must respond within about a second. Otherwise it counts as silent, and another
+//!   one is requested over a new stream. The silent one stays in use until it has been
+//!   [replaced](super::replace), because it may recover first.
+//! * Streams that do not open are dialled again every few seconds, so that the node does not wait
+//!   for TCP's retransmission timers. The agent also tries the next relay, if there is one.
+//! * A failure to reach the relay is retried after a second. The delay after a rejection is
+//!   unchanged.
+
+use std::time::{Duration, Instant};
+
+use super::client::Client;
+use super::{Context, News, Relays, Udp};
+use crate::api::AllocationId;
+use crate::env::Env;
+
+/// How long the node hurries after it last needed the relay. This covers a reboot.
+const HURRY_TIME: Duration = Duration::from_secs(120);
+/// How long a relay may take to respond, in addition to two round trips. A request over UDP is
+/// sent three times within it.
+const RESPONSE_MARGIN: Duration = Duration::from_millis(750);
+/// The time between two races of streams, in addition to four round trips. Every transport has
+/// started by then.
+const REDIAL_MARGIN: Duration = Duration::from_secs(2);
+/// Retry delay after the relay could not be reached.
+const HURRIED_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The state of the recovery at one relay.
+#[derive(Debug, Default)]
+pub(super) struct Recovery {
+    hurry_until: Option<Instant>,
+    /// When the last attempt failed, unless the relay rejected it.
+    failed_at: Option<Instant>,
+    dialled_at: Option<Instant>,
+    /// UDP counts as blocked unless the STUN server responds by then.
+    pub(super) udp_until: Option<Instant>,
+}
+
+impl Recovery {
+    pub(super) fn hurry(&mut self, now: Instant) {
+        self.hurry_until = Some(now + HURRY_TIME);
+    }
+
+    pub(super) fn dialled(&mut self, now: Instant) {
+        self.dialled_at = Some(now);
+    }
+
+    /// The time of the next attempt. `delay` applies if the relay has rejected the last one, or if
+    /// the node is not in a hurry.
+    pub(super) fn retry_at(&mut self, now: Instant, delay: Duration, is_rejected: bool) -> Instant {
+        self.failed_at = (!is_rejected).then_some(now);
+        let is_shortened = !is_rejected && self.hurry_until.is_some();
+        now + if is_shortened { delay.min(HURRIED_RETRY_DELAY) } else { delay }
+    }
+}
+
+impl Relays {
+    /// Checks that the allocations work, because an application needs one now.
+    pub(crate) fn verify(&mut self, now: Instant, env: &mut Env) {
+        self.recovery.hurry(now);
+        if let Some(failed_at) = self.recovery.failed_at {
+            self.retry = self.retry.map(|at| at.min(failed_at + HURRIED_RETRY_DELAY));
+        }
+
+        let control_trip = self.control_trip();
+        for client in self.clients.values_mut() {
+            let trip = client.round_trip().unwrap_or(control_trip);
+            client.verify(env, now, RESPONSE_MARGIN + 2 * trip);
+        }
+    }
+
+    /// A path has gone silent, and the STUN server is being asked. Streams are opened if it does
+    /// not respond.
+    pub(crate) fn suspect_udp(&mut self, now: Instant) {
+        if self.server.is_some() && self.udp == Udp::Works {
+            self.recovery.hurry(now);
+            let until = now + RESPONSE_MARGIN + 2 * self.control_trip();
+            self.recovery.udp_until.get_or_insert(until);
+        }
+    }
+
+    /// The server has listed its relays again, so a relay that rejected this node while it was
+    /// shutting down may be back.
+    pub(crate) fn retry_if_hurried(&mut self, now: Instant) {
+        if self.recovery.hurry_until.is_some() {
+            self.retry = self.retry.map(|at| at.min(now));
+        }
+    }
+
+    fn control_trip(&self) -> Duration {
+        self.server.as_ref().and_then(|server| server.round_trip).unwrap_or_default()
+    }
+
+    pub(super) fn recovery_timeout(&self) -> Option<Instant> {
+        self.redial_at().into_iter().chain(self.recovery.udp_until).min()
+    }
+
+    fn redial_at(&self) -> Option<Instant> {
+        let is_due = self.recovery.hurry_until.is_some() && self.dial.is_running();
+        let dialled_at = self.recovery.dialled_at.filter(|_| is_due)?;
+        Some(dialled_at + REDIAL_MARGIN + 4 * self.control_trip())
+    }
+
+    /// Handles expired timers. The hurry ends as soon as the node is idle.
+    pub(super) fn run_recovery(&mut self, now: Instant, cx: &mut Context<'_>, is_idle: bool) {
+        self.recovery.hurry_until.take_if(|until| is_idle || *until <= now);
+
+        if self.recovery.udp_until.take_if(|until| *until <= now).is_some() && !is_idle {
+            self.give_up_udp(now, cx);
+            self.verify(now, cx.env);
+        }
+
+        if self.redial_at().is_some_and(|at| at <= now) {
+            self.is_port_suspect = false;
+            self.open_streams(now, cx.env);
+            if self.udp == Udp::Blocked || self.clients.values().any(Client::is_silent) {
+                self.news.push_back(News::Unreachable);
+            }
+        }
+    }
+
+    /// Requests another allocation in place of one that does not respond.
+    pub(super) fn fell_silent(&mut self, now: Instant, id: AllocationId) {
+        if self.clients.get(&id).is_some_and(|client| !client.is_stream()) {
+            self.udp = Udp::Blocked;
+        }
+        self.retry = Some(now);
+    }
+
+    /// Stops looking for a replacement, because a silent allocation has responded.
+    pub(super) fn recovered(&mut self, env: &mut Env, id: AllocationId) {
+        let Some(client) = self.clients.get(&id) else { return };
+        let is_enough = !self.is_outdated(client) && (client.is_stream() || !self.keeps_stream);
+
+        if !client.is_stream() {
+            self.udp = Udp::Works;
+        }
+        if is_enough {
+            self.dial.cancel(env);
+        }
+        self.news.push_back(News::Candidates);
+    }
+}
