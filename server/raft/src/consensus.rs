@@ -8,7 +8,6 @@ use meetpoint_io::file::sync_folder;
 use meetpoint_proto::ClusterSecret;
 use thiserror::Error;
 use tokio_rustls::TlsConnector;
-use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use crate::channel::{Channel, Credentials};
@@ -23,6 +22,7 @@ use crate::proposer::Proposer;
 use crate::registry::{Registry, RegistryLock};
 use crate::restart::Restart;
 use crate::rpc::{Request, SiteAddresses};
+use crate::stale::SecondService;
 use crate::state_machine::{Draft, StateMachine};
 use crate::tasks::Tasks;
 use crate::types::Address;
@@ -100,8 +100,7 @@ pub struct Consensus {
     pub(crate) groups: Vec<Arc<Group>>,
     diverged: PathBuf,
     pub(crate) restart: Restart,
-    /// Cancelled if this server has founded a second service.
-    pub(crate) second_service: CancellationToken,
+    pub(crate) second_service: Arc<SecondService>,
     pub(crate) tasks: Tasks,
 }
 
@@ -136,7 +135,7 @@ impl Consensus {
             registry,
             diverged,
             restart: Restart::new(started_ms, tasks.clone()),
-            second_service: CancellationToken::new(),
+            second_service: Arc::default(),
             tasks,
         })
     }
@@ -172,12 +171,13 @@ impl Consensus {
         let reason = tokio::select! {
             error = self.registry.failure() => error,
             Err(error) = confirm => error,
+            Err(error) = self.registry.establish() => error,
             Some(Err(panic)) = groups.join_next() => failed(panic),
             never = self.correct_entry() => match never {},
             never = self.lead_groups() => match never {},
             () = self.registry.removed() => return Ended::Removed,
             _ = self.registry.loss.wait() => return Ended::Diverged,
-            () = self.second_service.cancelled() => return Ended::SecondService,
+            () = self.second_service.detected.cancelled() => return Ended::SecondService,
         };
         error!(%reason, "the consensus has ended");
         Ended::Failed

@@ -18,11 +18,13 @@
 //! * `takeover`: the early election after the leader's process has exited.
 //! * `confirmations`, `rollback`, `history`: protection against a server whose disk was rolled back.
 //! * `membership`, `restart`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
+//! * `stale`, `abandoned`: removed servers that start again, and services that were founded by mistake.
 //! * `channel`, `release`, `rpc`: connections and messages between servers. `network`, `peer`, `rpc_server`: their client and server side.
 //! * `tasks`, `accept`: the owner of listeners' and connections' tasks, and the accept loop.
 //!
 //! Deliberately absent: the registry's schema, HTTP, and the content of the connections that a [`Handler`] serves.
 
+mod abandoned;
 mod accept;
 mod channel;
 mod coalesce;
@@ -54,6 +56,7 @@ mod restart;
 mod rollback;
 mod rpc;
 mod rpc_server;
+mod stale;
 mod state_machine;
 mod store_machine;
 mod survey;
@@ -73,8 +76,8 @@ pub use consensus::{Consensus, Ended, Settings, StartError};
 pub use group::StoreSettings;
 pub use leadership::LEADER_LOST_TIMEOUT;
 pub use meetpoint_raft_types::{
-    Agreed, Changeset, FIRST_SCHEMA, LOG_FILE, LOSS_NOTE, ProcessResponse, RemoveError, Replication,
-    ServerState, Store, StoreState, TableChanges, Value,
+    Agreed, Changeset, FIRST_SCHEMA, LOG_FILE, LOSS_NOTE, MoveAside, ProcessResponse, RemoveError,
+    Replication, ServerState, Store, StoreState, TableChanges, Value,
 };
 pub use proposer::{NotLeading, Proposer};
 pub use recover::Recovery;
@@ -93,3 +96,7 @@ pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const ID: &str = "id";
 /// The key in the log's file for the newest confirmation of this server, stored while it lacks entries that it had confirmed.
 const HAD: &str = "had";
+/// The key in the log's file for the ids of the servers that a recovery has left behind.
+const ABANDONED: &str = "abandoned";
+/// The key in the log's file that is set once the service is no longer new.
+const ESTABLISHED: &str = "established";

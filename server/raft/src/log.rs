@@ -26,7 +26,7 @@ use crate::codec::{failed, from_bytes, to_bytes};
 use crate::confirmations::Confirmations;
 use crate::history::History;
 use crate::types::{Confirmed, LogId, Types, size};
-use crate::{HAD, ID};
+use crate::{ABANDONED, HAD, ID};
 
 /// The size of the pool: the replication to each other server reads, and the consensus writes.
 const MAX_SQLITE_CONNECTIONS: u32 = 8;
@@ -148,13 +148,15 @@ impl Log {
         self.clear((HAD, to_bytes(&Confirmed { leader: None, last: had })?), notes).await
     }
 
-    /// As [`begin_anew`](Self::begin_anew), but the server's id and vote stay.
-    async fn clear(&self, first: Note, mut notes: Vec<Note>) -> io::Result<()> {
-        notes.push(first);
-        for name in [ID, VOTE] {
-            notes.extend(self.raw_note(name).await?.map(|value| (name, value)));
+    /// As [`begin_anew`](Self::begin_anew), but keeps the server's id, its vote and the abandoned
+    /// servers, unless `notes` replaces them.
+    async fn clear(&self, first: Note, notes: Vec<Note>) -> io::Result<()> {
+        let mut all = vec![first];
+        for name in [ID, VOTE, ABANDONED] {
+            all.extend(self.raw_note(name).await?.map(|value| (name, value)));
         }
-        self.begin_anew(&notes).await
+        all.extend(notes);
+        self.begin_anew(&all).await
     }
 
     /// What this server had confirmed, if it has ever lacked that.

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 use tracing::warn;
 
+use crate::abandoned::{Abandoned, is_stranger};
 use crate::codec::failed;
 use crate::handle::{Raft, state, until_leader};
 use crate::history::History;
@@ -26,6 +27,8 @@ pub(crate) struct Participant {
     pub(crate) raft: Raft,
     pub(crate) network: Network,
     machine: Machine,
+    /// Only the registry's group has any.
+    abandoned: Abandoned,
     /// Counts the append requests, heartbeats included, of all leaders.
     pub(crate) appends_received: AtomicU64,
     /// This server has applied all entries that were committed at this time.
@@ -62,6 +65,7 @@ impl Participant {
         Ok(Self {
             raft,
             network,
+            abandoned: Abandoned::load(machine.log()).await?,
             machine,
             appends_received: AtomicU64::default(),
             current_at: Mutex::default(),
@@ -93,6 +97,12 @@ impl Participant {
         }
     }
 
+    /// The final response on a connection, if the request is from a server that a recovery has left
+    /// behind.
+    pub(crate) fn reject_abandoned(&self, request: &Request) -> Option<Response> {
+        self.abandoned.reject(request, &self.raft.metrics().borrow_watched())
+    }
+
     /// The request for a new leader's history, if that has to precede the answer to this request.
     pub(crate) fn ask_history(&self, request: &Request) -> Option<Response> {
         request.leader().filter(|vote| Some(*vote) != *self.compared.lock())?;
@@ -122,7 +132,10 @@ impl Participant {
         let confirmations = &self.log().confirmations;
         match request {
             Request::Append(rpc) => self.append(*rpc).await,
-            Request::Vote(ballot) | Request::PreVote(ballot) if !confirmations.is_met_by(ballot.last) => {
+            Request::Vote(ballot) | Request::PreVote(ballot)
+                if !confirmations.is_met_by(ballot.last)
+                    || is_stranger(ballot.vote.leader_id.node_id, &state(raft)) =>
+            {
                 let newest = self.log().newest().await?;
                 Ok(Response::Voted(confirmations.refuse(state(raft).vote, newest)))
             }

@@ -12,6 +12,7 @@ use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use openraft::type_config::alias::{EntryOf, VoteOf};
 
+use crate::abandoned::Abandoned;
 use crate::codec::failed;
 use crate::log::Log;
 use crate::registry::Registry;
@@ -28,6 +29,7 @@ pub struct Recovery {
     /// Changes that may not be in the registry yet.
     entries: Vec<EntryOf<Types>>,
     others: Vec<String>,
+    abandoned: Abandoned,
 }
 
 impl Recovery {
@@ -50,7 +52,12 @@ impl Recovery {
         let Some((id, address)) = known else { return Ok(None) };
         let others = members.nodes().filter(|(other, _)| **other != id);
         let others = others.map(|(_, address)| address.name.clone()).collect();
-        Ok(Some(Self { log, machine, id, address, entries, others }))
+
+        // A server whose removal is in the log but not applied may not know of it either.
+        let mut abandoned = Abandoned::load(&log).await?;
+        let known = members.nodes().chain(membership.nodes()).map(|(other, _)| *other);
+        abandoned.0.extend(known.filter(|other| *other != id));
+        Ok(Some(Self { log, machine, id, address, entries, others, abandoned }))
     }
 
     /// The names of the other servers, which do not belong to the service afterwards.
@@ -121,7 +128,7 @@ impl Recovery {
         let leader = leader.ok_or_else(|| failed("the log is empty"))?;
         let log_id = LogId::new(leader, last.map_or(0, |last| last.index + 1));
         let alone = Members::from(BTreeMap::from([(self.id, self.address.clone())]));
-        self.machine.begin_alone(log_id, alone).await?;
+        self.machine.begin_alone(log_id, alone, &self.abandoned).await?;
         self.machine.writer.lock().await.close().await
     }
 }

@@ -1,11 +1,10 @@
-//! The background task that detects a rollback of this server's disk, or its removal, by asking the others for its confirmations.
+//! The background task that detects a rollback of this server's disk, by asking the others for its confirmations.
 //!
 //! The task also stores the [`Confirmations`](crate::confirmations::Confirmations) of the other servers at intervals.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -22,7 +21,7 @@ use crate::{HAD, RETRY_INTERVAL};
 
 /// How long to wait for each other server, even one that is not needed for a majority: it may know of more than the others.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The interval for storing new confirmations and for checking whether any server leads.
+/// The interval for storing new confirmations.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The answers of other servers to the question for this server's confirmation.
@@ -98,22 +97,11 @@ impl Participant {
         }
     }
 
-    /// Waits until the others have removed this server. They are asked whenever no leader is heard.
-    pub(crate) async fn removed(&self) {
-        let mut appends = 0;
-        loop {
-            let before = std::mem::replace(&mut appends, self.appends_received.load(Ordering::Relaxed));
-            if appends == before && !self.has_lease() {
-                let mut heard = Answers::default();
-                self.ask_all(state(&self.raft).membership_config.membership(), &mut heard, ANSWER_TIMEOUT)
-                    .await;
-                let now = state(&self.raft);
-                if was_removed(now.id, &now.membership_config, &heard.members) {
-                    return;
-                }
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+    /// The newest committed membership that any other server reports.
+    pub(crate) async fn newest_membership_of_others(&self) -> Membership {
+        let mut heard = Answers::default();
+        self.ask_all(state(&self.raft).membership_config.membership(), &mut heard, ANSWER_TIMEOUT).await;
+        heard.members
     }
 
     /// Asks the servers that have not answered yet.
@@ -135,43 +123,9 @@ impl Participant {
     }
 }
 
-/// Whether the others have removed a server that still counts itself among them. A server that is just being added may know of that before
-/// the servers that it has asked.
-fn was_removed(server: u64, own: &Membership, heard: &Membership) -> bool {
-    let is_newer = heard.log_id() > own.log_id();
-    is_newer && own.get_node(&server).is_some() && heard.get_node(&server).is_none()
-}
-
 /// Whether a majority of the voters has answered. A server counts itself, unless it knows that it has forgotten something.
 fn is_enough(own: u64, servers: &Members, heard: &BTreeSet<u64>, has_forgotten: bool) -> bool {
     let voters: Vec<u64> = servers.voter_ids().filter(|id| *id != own || !has_forgotten).collect();
     let answers = voters.iter().filter(|id| **id == own || heard.contains(id)).count();
     voters.is_empty() || 2 * answers > voters.len() || servers.get_node(&own).is_some_and(|own| own.is_edge)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use openraft::type_config::alias::LeaderIdOf;
-
-    use super::*;
-    use crate::types::{Address, LogId, Types};
-
-    #[test]
-    fn joining_server_is_not_mistaken_for_a_removed_one() {
-        let members = |servers: &[u64], index| {
-            let address = |id: &u64| {
-                (*id, Address { name: id.to_string(), raft: format!("10.0.0.{id}:8081"), is_edge: false })
-            };
-            let nodes: BTreeMap<u64, Address> = servers.iter().map(address).collect();
-            let voters = nodes.keys().copied().collect();
-            let members = openraft::Membership::new(vec![voters], nodes).expect("members");
-            Membership::new(Some(LogId::new(LeaderIdOf::<Types> { term: 1, node_id: 1 }, index)), members)
-        };
-        let (two, three) = (&[1, 2][..], &[1, 2, 3][..]);
-        assert!(!was_removed(3, &members(three, 8), &members(two, 7)), "the others' answer is older");
-        assert!(was_removed(3, &members(three, 8), &members(two, 9)));
-        assert!(!was_removed(3, &members(two, 7), &members(three, 8)));
-    }
 }

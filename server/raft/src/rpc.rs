@@ -158,6 +158,26 @@ impl Request {
         }
     }
 
+    /// The id of the server that sent the request, if the request contains it.
+    pub(crate) fn sender(&self) -> Option<u64> {
+        let vote = match self {
+            Self::Append(rpc) => &rpc.vote,
+            Self::Vote(ballot) | Self::PreVote(ballot) => &ballot.vote,
+            Self::Lead(rpc) => rpc.from_leader(),
+            Self::Snapshot { vote, .. }
+            | Self::Checkpoint { vote, .. }
+            | Self::History { vote, .. }
+            | Self::Order { order: Order::Found { leader: vote, .. }, .. } => vote,
+            Self::Join { id, .. }
+            | Self::Clients { via: id, .. }
+            | Self::Control { via: id, .. }
+            | Self::Stun(id)
+            | Self::Confirmed(id) => return Some(*id),
+            _ => return None,
+        };
+        Some(vote.leader_id.node_id)
+    }
+
     /// The version of the messages that introduced this request. Servers of older releases do not know it.
     pub(crate) fn since(&self) -> u32 {
         match self {

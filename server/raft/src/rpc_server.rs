@@ -98,6 +98,10 @@ impl RpcServer {
         let Consensus { raft, registry, restart, .. } = &self.consensus;
         loop {
             let request: Request = channel.receive_request().await?;
+            if let Some(rejection) = registry.reject_abandoned(&request) {
+                return channel.send(&rejection).await;
+            }
+
             *led_by = request.leader().or(*led_by);
             if let Some(question) = registry.ask_history(&request).filter(|_| channel.speaks(STORE_GROUPS)) {
                 channel.send(&question).await?;
@@ -109,7 +113,7 @@ impl RpcServer {
                 }
                 Request::For(id) if id == state(raft).id => Ok(Response::Here(restart.started_ms)),
                 Request::For(_) => {
-                    self.suspect_second_service();
+                    self.consensus.second_service.suspect(registry).await?;
                     Err(failed("another server has this address now"))
                 }
                 Request::Join { id, address } => {
@@ -150,15 +154,6 @@ impl RpcServer {
             };
             let response = response.unwrap_or_else(|error| Response::Failed(error.to_string()));
             channel.send(&response).await?;
-        }
-    }
-
-    /// Called when others ask for a server with another id at this address. If this server is one of them, it has merely joined anew. If it
-    /// is alone, it has founded a second service.
-    fn suspect_second_service(&self) {
-        let now = state(&self.consensus.raft);
-        if now.membership_config.nodes().map(|(id, _)| *id).eq([now.id]) {
-            self.consensus.second_service.cancel();
         }
     }
 

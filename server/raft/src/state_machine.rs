@@ -19,12 +19,13 @@ use tokio::fs::File;
 use tokio::sync::{Mutex, oneshot};
 use tracing::warn;
 
+use crate::abandoned::Abandoned;
 use crate::codec::{failed, from_bytes, to_bytes};
 use crate::handover::Handover;
 use crate::log::{Log, Note};
 use crate::registry::{Registry, Writer};
 use crate::types::{Change, Confirmed, Entry, LogId, Members, Membership, Types};
-use crate::{Agreed, HAD};
+use crate::{ABANDONED, Agreed, HAD, MoveAside};
 
 const SNAPSHOT: &str = "snapshot";
 const UNRECORDED: &str = "outside";
@@ -193,20 +194,32 @@ impl StateMachine {
             }
             None if applied < last_purged_log_id => Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "the registry lacks changes that the log of changes has no more: use an empty one, and this server gets all from the \
-                 others; if there are none, run `meetpoint servers recover`",
+                format!(
+                    "the registry lacks changes that are no longer in the Raft log. If this is the last server, run \
+                     `meetpoint servers recover`. To rejoin the others with an empty data directory, {}",
+                    MoveAside("the current one")
+                ),
             )),
             _ => Ok(()),
         }
     }
 
     /// Makes this server the only member, with the registry as it is. A new log begins after `log_id`.
-    pub(crate) async fn begin_alone(&mut self, log_id: LogId, alone: Members) -> io::Result<()> {
+    pub(crate) async fn begin_alone(
+        &mut self,
+        log_id: LogId,
+        alone: Members,
+        abandoned: &Abandoned,
+    ) -> io::Result<()> {
         let snapshot = self.build_snapshot().await?.snapshot;
         let membership = Membership::new(Some(log_id), alone);
         let taken = self.take(Some(log_id), membership.clone(), &snapshot)?;
         let unrecorded = UnrecordedState { last: Some(log_id), membership };
-        let notes = vec![(UNRECORDED, to_bytes(&unrecorded)?), (SNAPSHOT, to_bytes(&taken)?)];
+        let notes = vec![
+            (UNRECORDED, to_bytes(&unrecorded)?),
+            (SNAPSHOT, to_bytes(&taken)?),
+            (ABANDONED, to_bytes(&abandoned.0)?),
+        ];
         self.log.begin_at(log_id, notes).await
     }
 }
@@ -217,8 +230,9 @@ fn advise(error: io::Error) -> io::Error {
         return error;
     }
     failed(format!(
-        "{error}. No server can go on with it: stop all, run `meetpoint servers recover` on the one with the newest changes, and start the \
-         others with an empty --data"
+        "{error}. No server can apply this change. Stop all servers, run `meetpoint servers recover` on the one with the \
+         newest changes, and start it. The others must rejoin with empty data directories: on each, {}",
+        MoveAside("the data directory")
     ))
 }
 

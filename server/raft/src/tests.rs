@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -18,8 +19,11 @@ use tokio_util::sync::DropGuard;
 
 use crate::log::Log;
 use crate::rpc::{Appended, Request, Response};
+use crate::stale::SecondService;
 use crate::types::{Confirmed, LogId, Members, Membership, Types};
-use crate::{ALPN, Address, Channel, Consensus, ID, LOG_FILE, Settings, Tasks, accept_each, testing};
+use crate::{
+    ALPN, Address, Channel, Consensus, ESTABLISHED, ID, LOG_FILE, Settings, Tasks, accept_each, testing,
+};
 
 /// Longer than anything may take here.
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -60,6 +64,20 @@ impl Other {
     }
 }
 
+fn settings(dir: &Path) -> Settings {
+    Settings {
+        folder: dir.to_path_buf(),
+        diverged: dir.join("diverged"),
+        stores: Vec::new(),
+        address: Address::default(),
+        advertise: None,
+        join: Vec::new(),
+        secret: testing::secret(),
+        tls: testing::connector(),
+        started_ms: 0,
+    }
+}
+
 /// Starts a server whose log has one entry: the membership of both.
 pub(crate) async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir)) {
     let dir = tempfile::tempdir().unwrap();
@@ -86,18 +104,10 @@ pub(crate) async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir
     log.store(vec![EntryOf::<Types>::new_membership(log_id, Members::from(members))]).await.unwrap();
     drop(log);
 
-    let settings = Settings {
-        folder: dir.path().to_path_buf(),
-        diverged: dir.path().join("diverged"),
-        stores: Vec::new(),
-        address: Address::default(),
-        advertise: None,
-        join: Vec::new(),
-        secret: testing::secret(),
-        tls: testing::connector(),
-        started_ms: 0,
-    };
-    (Consensus::start(settings, testing::registry(dir.path()), tasks).await.unwrap(), (guard, dir))
+    (
+        Consensus::start(settings(dir.path()), testing::registry(dir.path()), tasks).await.unwrap(),
+        (guard, dir),
+    )
 }
 
 /// A closed connection does not tell whether the other server knows of a confirmation.
@@ -163,4 +173,24 @@ async fn the_end_of_the_consensus_is_noticed_without_a_change_of_the_leader() {
     let waits = timeout(TEST_TIMEOUT, crate::handle::until_leader(&server.raft, |_| false));
     let (waited, ()) = tokio::join!(waits, server.shutdown());
     assert!(waited.unwrap().is_err());
+}
+
+/// A server that was restored from a backup has founded its service too, and may have run for weeks
+/// when one of its former peers starts again.
+#[tokio::test]
+async fn only_a_new_service_stops_when_it_is_mistaken_for_another() {
+    let dir = tempfile::tempdir().unwrap();
+    let (tasks, _guard) = Tasks::new();
+    let server = Consensus::start(settings(dir.path()), testing::registry(dir.path()), tasks).await.unwrap();
+    server.join().await;
+    server.leadership_gained().await;
+
+    let new = SecondService::default();
+    new.suspect(&server.registry).await.unwrap();
+    assert!(new.detected.is_cancelled());
+
+    server.registry.log().set_note(ESTABLISHED, &true).await.unwrap();
+    let established = SecondService::default();
+    established.suspect(&server.registry).await.unwrap();
+    assert!(!established.detected.is_cancelled());
 }

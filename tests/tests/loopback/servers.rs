@@ -26,6 +26,7 @@ mod notifications;
 mod rights;
 mod rooms;
 mod scoped_tokens;
+mod stale;
 
 /// Numbers the fixtures, to give each its own loopback address.
 static COUNT: AtomicU8 = AtomicU8::new(1);

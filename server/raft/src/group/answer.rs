@@ -73,6 +73,10 @@ impl Group {
         let answer_all = async {
             loop {
                 let request = channel.receive_request().await?;
+                if let Some(rejection) = self.registry.reject_abandoned(&request) {
+                    return channel.send(&rejection).await;
+                }
+
                 let response = self.answer(&instance, channel, request).await?;
                 channel.send(&response).await?;
             }

@@ -3,12 +3,14 @@
 //! They are a crate of their own so that a server without replication does not depend on the consensus.
 
 mod changeset;
+mod move_aside;
 mod servers;
 mod store;
 
 use tokio::sync::oneshot;
 
 pub use changeset::{Changeset, TableChanges, Value};
+pub use move_aside::MoveAside;
 pub use servers::{ProcessResponse, RemoveError, ServerState};
 pub use store::{Replication, Store, StoreState};
 
