@@ -48,7 +48,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} keeps a copy with changes that the other servers have lost"
-          action: "`meetpoint servers` names the loss and the folder. Save what you need, then remove the folder."
+          action: "`meetpoint servers` names the loss and the folder. No other server has these changes, so move the folder out of the data directory instead of deleting it."
       - alert: MeetpointCertificateEnds
         expr: meetpoint_certificate_not_after_seconds - time() < 14 * 86400
         labels: { severity: warning }

@@ -119,6 +119,7 @@ pub use http::member::Member;
 pub use identity::IdentityError;
 pub use limits::{Block, ParsePolicyError, Policy, Quota};
 pub use meetpoint_proto::shell;
+pub use meetpoint_raft_types::MoveAside;
 pub use meetpoint_relay::{StunError, machine_ips};
 pub use reload_handle::ReloadHandle;
 #[cfg(feature = "replication")]

@@ -160,7 +160,7 @@ problems! {
     KnownCluster = CONFLICT, "known_cluster" {
         meaning: "This server has a cluster of this name already, with another type.",
         causes: ["Two operators chose the same name.", "The cluster was created with other arguments before."],
-        hint: "choose another name, or remove the cluster first: its type never changes",
+        hint: "a cluster's type never changes: choose another name, or run `meetpoint backup` and then remove the cluster",
     }
     ClusterInUse = CONFLICT, "cluster_in_use" {
         meaning: "Nodes are registered in the cluster, so it is not removed.",
@@ -271,7 +271,7 @@ problems! {
     LogFull = CONFLICT, "log_full" {
         meaning: "A limit of the log or of its cluster is reached.",
         causes: ["The log refuses appends at its `max_bytes`.", "The cluster's logs have reached `--logs-quota`."],
-        hint: "set a retention, remove entries, or raise the limit that the detail names",
+        hint: "raise the limit that the detail names, or run `meetpoint backup` and then set a retention or remove entries",
     }
     UnknownSecret = NOT_FOUND, "unknown_secret" {
         meaning: "The cluster has no secret of that id in use.",

@@ -11,12 +11,15 @@
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::{JoinToken, token};
+use meetpoint_raft_types::MoveAside;
 use thiserror::Error;
 
 use crate::config::{MIN_ADMIN_TOKEN_LEN, ServeConfig};
 use crate::data_dir::files::{CREDENTIAL_SECRET, JOIN_TOKEN, SEED_KEY};
 use crate::data_dir::{DataDir, DataError};
 use crate::util::random;
+
+const MOVE_FILE: MoveAside = MoveAside("the file");
 
 /// A secret can't be generated, read or written.
 #[derive(Debug, Error)]
@@ -26,11 +29,11 @@ pub enum SecretsError {
     #[error(transparent)]
     Data(#[from] DataError),
     /// The stored join token is malformed.
-    #[error("{JOIN_TOKEN} in the data directory: {0}; remove the file to have a new token generated")]
+    #[error("{JOIN_TOKEN} in the data directory: {}. Restore the file, or to generate a new token, {MOVE_FILE}", .0)]
     JoinToken(#[from] token::ParseTokenError),
     /// The stored admin or viewer token is too short.
     #[error(
-        "{file} in the data directory has fewer than {MIN_ADMIN_TOKEN_LEN} characters; remove the file to have a new token generated"
+        "{file} in the data directory has fewer than {MIN_ADMIN_TOKEN_LEN} characters. Restore the file, or to generate a new token, {MOVE_FILE}"
     )]
     ApiToken {
         /// The file.
@@ -41,18 +44,18 @@ pub enum SecretsError {
     SameToken,
     /// The record of a replaced token is damaged.
     #[error(
-        "{file} in the data directory is damaged; remove the file (the replaced token is then no longer accepted)"
+        "{file} in the data directory is damaged. Restore the file, or to stop accepting the replaced token, {MOVE_FILE}"
     )]
     TokenBefore {
         /// The file.
         file: &'static str,
     },
     /// The stored credential secret is malformed.
-    #[error("{CREDENTIAL_SECRET} in the data directory: {0}; remove the file to have a new secret generated")]
+    #[error("{CREDENTIAL_SECRET} in the data directory: {}. Restore the file, or to generate a new secret, {MOVE_FILE}", .0)]
     Credential(#[from] meetpoint_turn::SecretError),
     /// The stored seed key is malformed.
     #[error(
-        "{SEED_KEY} in the data directory is damaged; restore the file, or remove it to have a new key generated (servers that pinned the old one then refuse this server)"
+        "{SEED_KEY} in the data directory is damaged. Restore the file, or to generate a new key, {MOVE_FILE}. Servers that pinned the old key will reject this server"
     )]
     SeedKey,
     /// The system's random number generator failed.

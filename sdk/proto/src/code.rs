@@ -92,7 +92,7 @@ codes! {
     /// A newer connection of the same node took over.
     Replaced = "replaced", "a newer connection uses the same key or name; give each node its own key and name";
     /// Another process with the node's key is connected, and answers.
-    KeyInUse = "key_in_use", "another machine is connected with this node's key, as after its disk was copied; delete the key file of one of the two, which then gets a new key, and give it a name of its own";
+    KeyInUse = "key_in_use", "another machine is connected with this node's key, as after its disk was copied; check that one of the two keeps its key file, move the key file of the other aside so that it gets a new key, and give it a name of its own";
     /// The join token admits a new node only with the operator's approval, which it does not have yet.
     ApprovalPending = "approval_pending", "the node waits for the operator's approval; it joins by itself after `meetpoint nodes approve` at the server";
     /// The operator gave the node another name.

@@ -1,11 +1,12 @@
 //! The errors of the directory. Their messages say what to do.
 
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use meetpoint_proto::directory::MAX_UPDATES;
 use meetpoint_proto::directory::copy::{HashPrefix, MAX_RANGES};
+use meetpoint_raft_types::MoveAside;
 use thiserror::Error;
 
 /// Why an operation of the directory failed. A failed batch can be sent again.
@@ -48,12 +49,12 @@ pub enum DirectoryError {
     Io(Arc<io::Error>),
     /// The files are corrupt.
     #[error(
-        "the files of the directory are damaged ({0}): restore the folder, or delete it and let the nodes report again"
+        "the files of the directory are damaged ({}). {}", .0, Rebuild
     )]
     Store(Arc<fjall::Error>),
     /// A stored value has a format that this version can't read.
     #[error(
-        "the store of the directory has a {0} that can't be read: restore the folder, or delete it and let the nodes report again"
+        "the store of the directory has a {} that can't be read. {}", .0, Rebuild
     )]
     Unreadable(&'static str),
     /// The writer thread could not start, or has ended.
@@ -68,6 +69,19 @@ pub enum DirectoryError {
     /// A command or an exported part has an unknown format.
     #[error("another server's data for the directory can't be read ({0}): update this server")]
     Format(String),
+}
+
+/// The advice for a directory whose files are unusable.
+struct Rebuild;
+
+impl fmt::Display for Rebuild {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "Stop this server, {}. Backups do not include it, so without another server the nodes must report again",
+            MoveAside("`blocks` in the data directory")
+        )
+    }
 }
 
 impl From<postcard::Error> for DirectoryError {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use meetpoint_raft_types::MoveAside;
 use rusqlite::ErrorCode;
 use thiserror::Error;
 
@@ -11,8 +12,10 @@ pub(crate) enum Error {
     #[error("the database of the logs: {0}")]
     Sqlite(rusqlite::Error),
     #[error(
-        "the database of the logs is damaged ({0}). If other servers have it, stop this one and remove the folder `entries` of its data; \
-         otherwise restore a backup"
+        "the database of the logs is damaged ({}). Stop this server, {}. A replicated server then fetches the logs from \
+         the others; on a single server, restore the backup",
+        .0,
+        MoveAside("`entries` in the data directory")
     )]
     Damaged(rusqlite::Error),
     #[error("the folder of the logs: {0}")]

@@ -31,7 +31,8 @@ pub(crate) async fn resolve(
     }
     if !can_join {
         let why = format!(
-            "it is a copy of that of the server at {}, which runs: use an empty one, and --join",
+            "this is a copy of the data directory of the server at {}, which is running. Add --join to join it as a new \
+             server, which replaces the copied data",
             known.raft
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));

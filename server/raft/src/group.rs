@@ -33,7 +33,7 @@ use crate::machine::Machine;
 use crate::participant::Participant;
 use crate::store_machine::{StoreMachine, UNSETTLED_LOSS};
 use crate::types::{Generation, Members, Vote};
-use crate::{LOG_FILE, LOSS_NOTE, Store};
+use crate::{LOG_FILE, LOSS_NOTE, MoveAside, Store};
 
 /// Heartbeats decide no election here, so they can be rare.
 const HEARTBEAT_INTERVAL_MS: u64 = 300;
@@ -122,8 +122,9 @@ impl Group {
         self.folder.parent().map_or(Ok(()), sync_folder)?;
         let log = Log::open(&self.folder.join(LOG_FILE)).await.map_err(|error| {
             failed(format!(
-                "{}: {error}. If it is damaged and other servers run, remove this folder",
-                self.folder.display()
+                "failed to open {}: {error}. If it is damaged, stop this server, {}",
+                self.folder.display(),
+                MoveAside("that directory")
             ))
         })?;
         if let Some(loss) = log.note::<Option<Loss>>(UNSETTLED_LOSS).await?.flatten() {

@@ -163,8 +163,11 @@ fn make_room(dir: &Path) -> io::Result<()> {
         return Ok(());
     }
     let free = (1..MAX_KEPT).map(|number| dir.join(format!("{KEPT}.{number}"))).find(|path| !path.exists());
-    let free =
-        free.ok_or_else(|| io::Error::other("remove some of the folders `replaced.*` of earlier restores"))?;
+    let free = free.ok_or_else(|| {
+        io::Error::other(
+            "too many `replaced.*` directories from earlier restores; move some out of the data directory",
+        )
+    })?;
     fs::rename(kept, free)
 }
 

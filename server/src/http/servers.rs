@@ -155,7 +155,8 @@ pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> 
 
 /// Removes a server for good, for example one that is broken.
 ///
-/// It can join again with an empty data directory.
+/// The server exits. It can rejoin with an empty data directory: move the old one aside, and keep it
+/// until the server has caught up.
 #[utoipa::path(
     delete, path = "/v1/servers/{server}", tag = "server", operation_id = "remove_server", security(("admin" = [])),
     params(("server" = String, Path, description = "The server's name or its address")),

@@ -21,6 +21,7 @@ use meetpoint_io::file::Stamp;
 use meetpoint_io::tls::Validity;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
+use meetpoint_raft_types::MoveAside;
 use parking_lot::{Mutex, RwLock};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::ServerConfig;
@@ -101,8 +102,9 @@ pub enum IdentityError {
     Tls(#[from] rustls::Error),
     /// A stored file is unusable.
     #[error(
-        "{}: {reason}; restore the file, or remove its folder to have a new certificate generated (nodes then need new join tokens)",
-        path.display()
+        "{}: {reason}. Restore the file, or to generate a new certificate, {}. Nodes will then need new join tokens",
+        path.display(),
+        MoveAside("the file's directory")
     )]
     Stored {
         /// The file.

@@ -35,11 +35,12 @@ mod visitors;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use futures_util::FutureExt as _;
 use meetpoint_proto::seed::Host;
 use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings, Tasks, accept_each};
+use meetpoint_raft_types::MoveAside;
 use sqlx::Connection as _;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
@@ -73,8 +74,13 @@ use replicas::RaftReplicas;
 use stores::Stores;
 
 /// The advice for an operator whose registry or log is damaged.
-const DAMAGE_REMEDY: &str = "start this server with an empty --data, and it gets everything from the others; if it is the only one, restore a \
-                       backup (`meetpoint restore --force`)";
+static DAMAGE_REMEDY: LazyLock<String> = LazyLock::new(|| {
+    format!(
+        "if this is the last server, restore a backup (`meetpoint restore --force`). To rejoin the others with an empty \
+         data directory, {}",
+        MoveAside("the current one")
+    )
+});
 
 /// One of several servers that share a registry.
 pub struct RaftServer {
@@ -332,11 +338,16 @@ fn unusable_data(data: &Path, source: io::Error) -> StartError {
 async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> {
     let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
     if joins && data.join(files::REGISTRY).exists() && !has_log {
-        let why = "it has a registry of its own, which joining other servers would replace: use an empty one";
+        let why = format!(
+            "this directory contains a registry that was restored or belongs to a single server, and joining would replace \
+             it. To keep this data, start exactly one server without --join, and let the others join it. To join an \
+             existing service, {}, and start with an empty one",
+            MoveAside("the directory")
+        );
         return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));
     }
-    check_at_start(&data.join(files::REGISTRY), DAMAGE_REMEDY).await?;
-    check_at_start(&data.join(RAFT_FOLDER).join(RAFT_LOG), DAMAGE_REMEDY).await?;
+    check_at_start(&data.join(files::REGISTRY), &DAMAGE_REMEDY).await?;
+    check_at_start(&data.join(RAFT_FOLDER).join(RAFT_LOG), &DAMAGE_REMEDY).await?;
     let data = crate::data_dir::DataDir::open(data)?;
     data.make_dir(RAFT_FOLDER)?;
     // The registry may be that of a newer release. Opening it here gives a clearer error than the consensus would.

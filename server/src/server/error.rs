@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use meetpoint_raft_types::MoveAside;
 use meetpoint_relay::StunError;
 use thiserror::Error;
 
@@ -105,13 +106,17 @@ pub enum RunError {
     Stuck,
     /// This server has founded a Raft group of its own, while another group still counts it as a member.
     #[error(
-        "other servers know this address as that of one of them, but this one has founded a service of its own, because its --data was empty \
-         or restored and it has no --join: give it an empty --data and --join, or stop the others if they are to join this one"
+        "this server has founded a new service, because its data directory was empty or restored and it has no --join, but \
+         other servers expect one of their members at this address. If this server has the data that you want, stop the \
+         others and start it again. To join them instead, {}, and start with an empty one and --join",
+        MoveAside("the data directory")
     )]
     SecondService,
     /// This server was removed from the group of servers that share the registry.
     #[error(
-        "this server was removed from the others (by `meetpoint servers remove` or `recover`); to have it join them again, give it an empty --data"
+        "this server was removed from the service by `meetpoint servers remove` or `meetpoint servers recover`. To rejoin, \
+         {}, and start with an empty one and --join",
+        MoveAside("this server's data directory")
     )]
     Removed,
     /// The other servers have lost changes of this one's registry. It has kept a copy, and rejoins them when it is started again.

@@ -30,8 +30,8 @@ impl fmt::Display for Damaged {
         let table = column.split('.').next().unwrap_or_default();
         write!(
             f,
-            "{column} does not parse where {row}; correct or delete this row of {table} while the server is stopped \
-             (sqlite3 {REGISTRY} \"DELETE FROM {table} WHERE {row}\"), or restore a backup"
+            "{column} does not parse where {row}; restore a backup, or stop the server, copy its data directory to a \
+             safe place, and correct or delete this row of {table} (sqlite3 {REGISTRY} \"DELETE FROM {table} WHERE {row}\")"
         )
     }
 }

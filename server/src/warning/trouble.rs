@@ -32,7 +32,8 @@ impl fmt::Display for Trouble {
             Self::Diverged { folder, loss } => {
                 write!(
                     f,
-                    "{loss}; the former copy is in {folder} of --data: save what you need, then remove that folder"
+                    "{loss}; the former copy is in {folder} of --data. No other server has these changes, so move that \
+                     directory out of --data instead of deleting it"
                 )
             }
         }

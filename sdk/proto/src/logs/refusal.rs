@@ -64,7 +64,9 @@ pub enum Refusal {
 #[non_exhaustive]
 pub enum Limit {
     /// The log's own maximum size, in bytes.
-    #[error("the entry does not fit into the log's {0} bytes: raise its maximum size, or remove entries")]
+    #[error(
+        "the entry does not fit into the log's {0} bytes: raise its maximum size, or run `meetpoint backup` and then remove entries"
+    )]
     Log(u64),
     /// The size of the messages of one name for one member, in bytes.
     #[error(
@@ -79,11 +81,11 @@ pub enum Limit {
     Names(u64),
     /// The size of all logs and kept messages of the cluster, in bytes.
     #[error(
-        "the cluster's logs and kept messages have reached {0} bytes: set a retention, delete logs, or raise the server's --logs-quota"
+        "the cluster's logs and kept messages have reached {0} bytes: raise the server's --logs-quota, or run `meetpoint backup` and then set a retention or delete logs"
     )]
     Cluster(u64),
     /// The number of logs and mailboxes of the cluster.
-    #[error("the cluster has {0} logs and mailboxes: delete some")]
+    #[error("the cluster has {0} logs and mailboxes: run `meetpoint backup`, then delete some")]
     Logs(u64),
     /// The number of groups of the log.
     #[error("the log has {0} groups: delete some")]
@@ -92,6 +94,8 @@ pub enum Limit {
     #[error("this node has {0} readers: drop some")]
     Readers(u64),
     /// The space on the server's disk.
-    #[error("the server's disk is nearly full: free space there, or delete logs")]
+    #[error(
+        "the server's disk is nearly full: free space there, or copy the logs that you need elsewhere and then delete them"
+    )]
     Disk,
 }

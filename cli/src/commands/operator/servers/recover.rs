@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use meetpoint_server::{RecoverError, Survivor};
+use meetpoint_server::{MoveAside, RecoverError, Survivor};
 
 use crate::exit::Failure;
 use crate::output;
@@ -20,7 +20,8 @@ pub(super) async fn run(data: &Path, yes: bool) -> Result<(), Failure> {
     output::warn(format_args!(
         "the newest change that this server has was made {newest}.\n\
          LATER CHANGES ARE LOST, also those that the other servers have: {others}.\n\
-         Never start them on their data directories again; they can join with empty ones."
+         Those servers exit when they next reach this one. They can rejoin with empty data directories: on each, {}.",
+        MoveAside("the data directory")
     ));
     if !yes {
         confirm()?;
