@@ -19,7 +19,7 @@ x-server: &server
 x-environment: &environment
   MEETPOINT_JOIN: 172.30.79.2:8081,172.30.79.3:8081,172.30.79.4:8081
   MEETPOINT_SEEDS: a@172.30.79.2:8080,b@172.30.79.3:8080,c@172.30.79.4:8080
-  MEETPOINT_SECRET_FILE: /run/secrets/servers-secret
+  MEETPOINT_RAFT_SECRET_FILE: /run/secrets/servers-secret
 
 services:
   a:

@@ -50,7 +50,7 @@ spec:
               value: $(POD_NAME).meetpoint-servers:8081
             - name: MEETPOINT_JOIN
               value: meetpoint-0.meetpoint-servers:8081,meetpoint-1.meetpoint-servers:8081,meetpoint-2.meetpoint-servers:8081
-            - name: MEETPOINT_SECRET_FILE
+            - name: MEETPOINT_RAFT_SECRET_FILE
               value: /etc/meetpoint/servers-secret
           ports:
             - {name: http, containerPort: 8080}

@@ -105,11 +105,11 @@ pub use audit_chain::{
     AuditBroken, AuditChain, AuditEntry, AuditExtent, AuditHash, AuditHead, ParseHashError, canonical_json,
 };
 pub use config::{
-    AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
-    Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin, PortRange,
-    ProgramSources, PublicAddr, QuotaArgs, RaftArgs, RaftSettings, RegisterWith, RelayAddr, RelayArgs,
-    RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs,
-    TlsArgs, TlsFiles, parse_size,
+    AccessArgs, AccessLimits, ClusterArgs, ConfigError, FORMER_SECRET_FILE, ForeignCluster, GivenToken,
+    Invocation, LayerError, Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin,
+    PortRange, ProgramSources, PublicAddr, QuotaArgs, RaftArgs, RaftSecret, RaftSettings, RegisterWith,
+    RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting,
+    StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
 pub use data_dir::{DataError, give_to_owner_of, is_of_server};

@@ -349,6 +349,11 @@ problems! {
         causes: ["The same request was sent twice."],
         hint: "give another secret, or leave it out to have one made",
     }
+    RaftSecret = CONFLICT, "raft_secret" {
+        meaning: "The value is the secret of the replicated servers, which must not be used for anything else.",
+        causes: ["The command was given the file of the server's --secret-file."],
+        hint: "use a different value, or omit it to have one generated",
+    }
     GivenToken = CONFLICT, "given_token" {
         meaning: "The server got the token from a flag, a variable or a file that they name, so it can't replace it.",
         causes: ["--admin-token-file, --viewer-token-file or their variables are in use."],

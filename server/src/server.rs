@@ -127,7 +127,8 @@ impl Server {
         let join_token = usable_join_token(&config, &data, &identity, &service, started).await?;
         let (api_tokens, admin_token) = ApiTokens::establish(&config, &data, &service)?;
         let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
-        let keys = Keys { identity, seed_identity, api_tokens: Arc::new(api_tokens) };
+        let api_tokens = Arc::new(api_tokens);
+        let keys = Keys { identity, seed_identity, api_tokens, raft_secret: config.raft_secret.clone() };
 
         let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, .. } = sockets;
         let context = addons::Context {

@@ -113,7 +113,7 @@ pub(crate) enum ClusterSecretsCommand {
         #[command(flatten)]
         at: ClusterArgs,
         /// File that holds the secret to add. Default: the server generates one.
-        #[arg(long, env = "MEETPOINT_SECRET_FILE", value_name = "FILE")]
+        #[arg(long, env = "MEETPOINT_NEW_CLUSTER_SECRET_FILE", value_name = "FILE")]
         secret_file: Option<PathBuf>,
     },
     /// List the cluster secrets. The server does not store the secrets themselves, so only their ids are shown.

@@ -99,7 +99,7 @@ pub(crate) enum SecretsCommand {
         #[command(flatten)]
         server: ServerArgs,
         /// File that holds the new secret, 16 to 128 visible ASCII characters. Default: the server generates one.
-        #[arg(long, env = "MEETPOINT_SECRET_FILE", value_name = "FILE")]
+        #[arg(long, env = "MEETPOINT_NEW_RELAY_SECRET_FILE", value_name = "FILE")]
         secret_file: Option<PathBuf>,
         /// Shortest time for which the previous secret is still accepted, for programs that create credentials
         /// themselves. Default: 43200 (12 hours).

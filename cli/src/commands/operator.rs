@@ -26,6 +26,7 @@ pub(crate) mod leases;
 pub(crate) mod lockouts;
 pub(crate) mod logs;
 mod machines;
+mod new_secret;
 mod node;
 mod nodes;
 pub(crate) mod notifications;

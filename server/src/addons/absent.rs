@@ -80,7 +80,7 @@ const FEATURES: &[Feature] = &[
             ("raft-advertise", "MEETPOINT_RAFT_ADVERTISE"),
             ("join", "MEETPOINT_JOIN"),
             ("edge", "MEETPOINT_EDGE"),
-            ("secret-file", "MEETPOINT_SECRET_FILE"),
+            ("secret-file", "MEETPOINT_RAFT_SECRET_FILE"),
         ],
         folder: Some(RAFT_FOLDER),
         backup_prefix: None,

@@ -112,8 +112,8 @@ pub struct RaftArgs {
     /// of edge servers, also far from the others.
     #[arg(long, env = "MEETPOINT_EDGE", requires = "join")]
     pub edge: bool,
-    /// File with the secret that all servers share.
-    #[arg(long, env = "MEETPOINT_SECRET_FILE", value_name = "FILE", requires = "raft_addr")]
+    /// File with the secret that all servers share. It must not be used for anything else.
+    #[arg(long, env = "MEETPOINT_RAFT_SECRET_FILE", value_name = "FILE", requires = "raft_addr")]
     pub secret_file: Option<PathBuf>,
 }
 

@@ -33,6 +33,12 @@ pub enum ConfigError {
         "--secret-file {0}: the secret has fewer than {MIN_SECRET_CHARS} characters; `openssl rand -hex 32` makes one"
     )]
     ShortSecret(PathBuf),
+    /// A token has the same value as the secret of the servers.
+    #[error(
+        "the {0} is the same as the secret in --secret-file, so its holders could join as servers; use a different value \
+         for one of them"
+    )]
+    RaftSecretReused(&'static str),
     /// `--raft-addr` is an unspecified address, which other servers can't connect to.
     #[error("--raft-addr {0}: name an address of this machine that the other servers reach")]
     RaftAddr(SocketAddr),

@@ -37,6 +37,10 @@ const CONFIG_FLAG: &str = "config";
 /// Flags that print a page and set nothing.
 const HELP_FLAGS: [&str; 2] = ["help", "version"];
 
+/// The variable that earlier releases read for every `--secret-file`. It still applies if the
+/// command's own variable is not set.
+pub const FORMER_SECRET_FILE: &str = "MEETPOINT_SECRET_FILE";
+
 /// The command line and the environment of this process.
 #[derive(Debug, Clone)]
 pub struct Invocation {
@@ -65,7 +69,7 @@ pub struct Setting {
     pub name: String,
     /// The heading of the help that lists it.
     pub heading: Option<String>,
-    /// The environment variable that also sets it.
+    /// The environment variable that has set it, or else the one that could.
     pub env: Option<String>,
     /// The values as given. Empty if the setting has neither a value nor a default, and for secrets.
     pub values: Vec<String>,
@@ -115,7 +119,7 @@ impl Invocation {
         // This copies global flags to the subcommands.
         command.build();
         parser.build();
-        let mut names = Vec::new();
+        let mut names = vec![OsStr::new(FORMER_SECRET_FILE)];
         variables_of(&command, &mut names);
         let set = names.into_iter().filter_map(|name| Some((name.to_owned(), unquoted(variable(name)?))));
         let is_setting = |value: &OsString| !value.is_empty() && !value.to_str().is_some_and(is_service_link);
@@ -127,7 +131,7 @@ impl Invocation {
     /// A warning for each variable of this process that begins with `MEETPOINT_` and that no command knows.
     #[must_use]
     pub fn unknown_variables(&self) -> Vec<String> {
-        let mut known = Vec::new();
+        let mut known = vec![OsStr::new(FORMER_SECRET_FILE)];
         variables_of(&self.command, &mut known);
         std::env::vars_os()
             .filter_map(|(name, value)| unknown::warning(name.to_str()?, &value.to_string_lossy(), &known))
@@ -185,8 +189,9 @@ impl Invocation {
         let mut additions = Vec::new();
         let mut config = given.try_get_one::<PathBuf>(CONFIG_FLAG).ok().flatten().cloned();
         for (arg, long) in flags(command).filter(|(arg, _)| !is_given(arg)) {
-            let Some((name, value)) = arg.get_env().and_then(|name| self.variables.get_key_value(name))
-            else {
+            let former = (long == "secret-file").then_some(OsStr::new(FORMER_SECRET_FILE));
+            let mut names = arg.get_env().into_iter().chain(former);
+            let Some((name, value)) = names.find_map(|name| self.variables.get_key_value(name)) else {
                 continue;
             };
             additions.push(variable_addition(arg, long, &name.to_string_lossy(), value)?);
@@ -312,12 +317,16 @@ fn setting(arg: &Arg, long: &str, matches: &ArgMatches, additions: &[Addition]) 
         (None, Some(ValueSource::CommandLine)) => Origin::Flag,
         _ => Origin::Default,
     };
+    let variable = match added {
+        Some(addition) if origin == Origin::Environment => Some(addition.name.clone()),
+        _ => arg.get_env().map(|name| name.to_string_lossy().into_owned()),
+    };
     let is_secret = arg.is_hide_env_values_set();
     let values = matches.get_raw(id).into_iter().flatten().filter(|_| !is_secret);
     Setting {
         name: long.to_owned(),
         heading: arg.get_help_heading().map(str::to_owned),
-        env: arg.get_env().map(|name| name.to_string_lossy().into_owned()),
+        env: variable,
         values: values.map(|value| value.to_string_lossy().into_owned()).collect(),
         is_secret,
         origin,

@@ -12,6 +12,7 @@ mod layers;
 mod limits;
 mod public_addr;
 pub(crate) mod quotas;
+mod raft_secret;
 mod seed;
 mod settings;
 mod streams;
@@ -21,11 +22,10 @@ use std::num::{NonZeroU8, NonZeroU16, NonZeroU32};
 
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::seed::Host;
-use meetpoint_proto::{AddressClass, ClusterNetwork, ClusterSecret, SeedAddr, addr};
+use meetpoint_proto::{AddressClass, ClusterNetwork, SeedAddr, addr};
 use meetpoint_turn::MAX_PEER_BLOCKS;
 
 use crate::uplink::public_ip;
-use crate::util::text_file::read_secret;
 pub(crate) use api_tokens::read_api_token;
 pub use api_tokens::{MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN};
 use api_tokens::{admin_token, token_file};
@@ -35,11 +35,12 @@ pub use args::{
 };
 pub use error::ConfigError;
 pub(crate) use error::STUN_ALT_PORT;
-pub use layers::{Invocation, LayerError, Layered, Origin, Setting};
+pub use layers::{FORMER_SECRET_FILE, Invocation, LayerError, Layered, Origin, Setting};
 pub use limits::{AccessLimits, LimitArgs};
 pub use public_addr::PublicAddr;
 pub use quotas::QuotaArgs;
 pub use quotas::parse_size;
+pub use raft_secret::RaftSecret;
 pub use seed::SeedArgs;
 pub(crate) use settings::ListensByDefault;
 pub use settings::{
@@ -80,6 +81,12 @@ impl ServeArgs {
         let (stun_tcp, stun_tls) = (StreamAddrs::tcp(&stun_tcp, &stun)?, StreamAddrs::tls(&stun_tls, &stun)?);
         let relay = relay_settings(self.relay)?;
         check_seeds(&self.cluster.seeds)?;
+
+        let admin_token = admin_token(self.access.admin_token, self.access.admin_token_file)?;
+        let viewer_token = token_file("--viewer-token-file", self.access.viewer_token_file)?;
+        let api_tokens = [admin_token.as_ref(), viewer_token.as_ref()];
+        let raft_secret = RaftSecret::of(&self.raft, self.access.join_token.as_ref(), api_tokens)?;
+
         let join_token = self.access.join_token.map(|secret| secret.reveal().parse()).transpose()?;
         let tls = match (self.tls.tls_cert, self.tls.tls_key) {
             (Some(cert), Some(key)) => Some(TlsFiles { cert, key }),
@@ -116,8 +123,8 @@ impl ServeArgs {
             open_join: self.access.open_join,
             foreign_clusters: self.access.foreign_clusters,
             foreign_network_type: ClusterNetwork::Dynamic,
-            admin_token: admin_token(self.access.admin_token, self.access.admin_token_file)?,
-            viewer_token: token_file("--viewer-token-file", self.access.viewer_token_file)?,
+            admin_token,
+            viewer_token,
             tls,
             data: self.data,
             programs: ProgramSources::of_flag(self.programs)?,
@@ -133,26 +140,18 @@ impl ServeArgs {
             notify: self.notify.validate()?,
             seed_timing: SeedTiming::default(),
             raft_advertise: self.raft.raft_advertise.clone(),
-            raft: raft_settings(self.raft)?,
+            raft: raft_settings(self.raft, raft_secret.as_ref())?,
+            raft_secret,
         })
     }
 }
 
-fn raft_settings(args: RaftArgs) -> Result<Option<RaftSettings>, ConfigError> {
-    let RaftArgs { raft_addr: Some(addr), join, edge, secret_file: Some(path), .. } = args else {
-        return Ok(None);
-    };
+fn raft_settings(args: RaftArgs, secret: Option<&RaftSecret>) -> Result<Option<RaftSettings>, ConfigError> {
+    let Some((addr, secret)) = args.raft_addr.zip(secret) else { return Ok(None) };
     if addr.ip().is_unspecified() {
         return Err(ConfigError::RaftAddr(addr));
     }
-    let text = read_secret(&path);
-    let text =
-        text.map_err(|source| ConfigError::File { flag: "--secret-file", path: path.clone(), source })?;
-    if text.chars().count() < MIN_SECRET_CHARS {
-        return Err(ConfigError::ShortSecret(path));
-    }
-    let secret = text.parse().unwrap_or_else(|_| ClusterSecret::from_phrase(&text));
-    Ok(Some(RaftSettings { addr, join, edge, secret }))
+    Ok(Some(RaftSettings { addr, join: args.join, edge: args.edge, secret: secret.derive() }))
 }
 
 /// Parses a count.

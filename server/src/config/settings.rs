@@ -94,6 +94,8 @@ pub struct ServeConfig {
     pub seed_timing: SeedTiming,
     /// The settings of replication; `None` if this server is alone.
     pub raft: Option<RaftSettings>,
+    /// The secret of the replicated servers, which is rejected for any other purpose.
+    pub raft_secret: Option<super::RaftSecret>,
     /// The host and port by which the other servers reach this one, if its address may change.
     pub raft_advertise: Option<String>,
 }

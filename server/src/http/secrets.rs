@@ -87,6 +87,7 @@ pub(super) async fn add(
     Path(cluster): Path<String>,
     Body(body): Body<NewClusterSecret>,
 ) -> Result<(StatusCode, Json<CreatedClusterSecret>), Problem> {
+    app.keys.check_not_raft_secret(body.secret.as_deref())?;
     let given = body.secret.as_deref().map(str::parse::<ClusterSecret>).transpose();
     let given = given.map_err(|error| Problem::new(ProblemCode::Invalid, format!("secret: {error}")))?;
     let is_made_here = given.is_none();

@@ -19,7 +19,7 @@ use crate::addons::Addons;
 use crate::addresses::AddressWatch;
 use crate::api_tokens::ApiTokens;
 use crate::broker_channel::BrokerHandle;
-use crate::config::AccessLimits;
+use crate::config::{AccessLimits, RaftSecret};
 use crate::config_reload::ConfigReloader;
 use crate::drain::Drain;
 use crate::history::History;
@@ -66,6 +66,18 @@ pub(crate) struct Keys {
     pub(crate) identity: Arc<Identity>,
     pub(crate) seed_identity: Arc<SeedIdentity>,
     pub(crate) api_tokens: Arc<ApiTokens>,
+    pub(crate) raft_secret: Option<RaftSecret>,
+}
+
+impl Keys {
+    /// Rejects a secret or password from a request if it is the secret of the replicated servers.
+    pub(super) fn check_not_raft_secret(&self, given: Option<&str>) -> Result<(), Problem> {
+        if self.raft_secret.as_ref().zip(given).is_some_and(|(secret, given)| secret.matches(given)) {
+            let detail = "this is the secret by which the servers authenticate each other";
+            return Err(Problem::new(ProblemCode::RaftSecret, detail));
+        }
+        Ok(())
+    }
 }
 
 /// The STUN and TURN server, and its addresses.

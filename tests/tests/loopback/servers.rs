@@ -26,6 +26,7 @@ mod notifications;
 mod rights;
 mod rooms;
 mod scoped_tokens;
+mod secret;
 mod stale;
 
 /// Numbers the fixtures, to give each its own loopback address.

@@ -10,6 +10,9 @@ const RELEASED: &str = include_str!("../../released/flags.txt");
 /// Follows the flag under test. If the command complains about this one, it has accepted that flag.
 const UNKNOWN: &str = "--no-such-flag";
 
+/// The help lists its successors instead. `loopback/servers/secret.rs` checks that it still works.
+const DEPRECATED_VARIABLE: &str = "MEETPOINT_SECRET_FILE";
+
 /// Returns a command's error output, or its help.
 fn say(args: &[&str]) -> String {
     let output = Command::new(meetpoint()).args(args).output().expect("the binary runs");
@@ -67,7 +70,7 @@ fn each_flag_and_variable_of_the_release_is_taken() {
                 helps.entry(command.clone()).or_insert_with(|| say(&[&command[..], &["--help"]].concat()));
             // A secret's value is not shown.
             let is_read = ["=", "]"].iter().any(|end| help.contains(&format!("[env: {variable}{end}")));
-            if variable != "-" && !is_read {
+            if variable != "-" && variable != DEPRECATED_VARIABLE && !is_read {
                 broken.push(format!("{command:?}: {variable} is not read"));
             }
         }

@@ -2,7 +2,7 @@
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
+use meetpoint_server::{Setting, date};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -10,12 +10,11 @@ use super::answer::parse;
 use super::client::{Access, Client};
 use super::node::{Node, is_id_or_name, named};
 use super::tokens::Token;
-use super::{PAGE_SIZE, show, show_answer};
+use super::{PAGE_SIZE, new_secret, show, show_answer};
 use crate::args::{
     ClusterArgs, ClusterSecretsArgs, ClusterSecretsCommand, RevocationsArgs, RevocationsCommand, ServerArgs,
 };
 use crate::exit::Failure;
-use crate::input::secret_file;
 use crate::output::table::Table;
 
 #[derive(Deserialize)]
@@ -39,13 +38,12 @@ struct Revocation {
 }
 
 /// `meetpoint secrets`.
-pub(crate) async fn secrets(args: ClusterSecretsArgs) -> Result<(), Failure> {
+pub(crate) async fn secrets(args: ClusterSecretsArgs, settings: &[Setting]) -> Result<(), Failure> {
     match args.command {
         ClusterSecretsCommand::Create { at: ClusterArgs { server, cluster }, secret_file } => {
-            let secret = secret_file::read_given("--secret-file", secret_file.as_deref())?;
+            let client = Client::new(&server, Access::Change)?;
             let path = path(&cluster, "secrets");
-            let added =
-                Client::new(&server, Access::Change)?.post(&path, &json!({ "secret": secret })).await?;
+            let added = new_secret::add(&client, &path, json!({}), secret_file.as_deref(), settings).await?;
             show_answer(&server, &added, |added: CreatedSecret| {
                 added.value.unwrap_or_else(|| format!("added secret {}", added.secret.id))
             })?;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
+use meetpoint_server::{Setting, date};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::client::{Access, Client};
-use super::{PAGE_SIZE, or_dash, show, show_answer};
+use super::{PAGE_SIZE, new_secret, or_dash, show, show_answer};
 use crate::args::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
 use crate::exit::Failure;
 use crate::input::secret_file;
@@ -73,10 +73,10 @@ struct Traffic {
 }
 
 /// `meetpoint relay`.
-pub(crate) async fn relay(args: RelayArgs) -> Result<(), Failure> {
+pub(crate) async fn relay(args: RelayArgs, settings: &[Setting]) -> Result<(), Failure> {
     match args.command {
         RelayCommand::Users(command) => users(command).await,
-        RelayCommand::Secrets(command) => secrets(command).await,
+        RelayCommand::Secrets(command) => secrets(command, settings).await,
         RelayCommand::Sessions { server, command } => {
             sessions(command.unwrap_or(SessionsCommand::List { server })).await
         }
@@ -110,16 +110,16 @@ async fn users(command: UsersCommand) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn secrets(command: SecretsCommand) -> Result<(), Failure> {
+async fn secrets(command: SecretsCommand, settings: &[Setting]) -> Result<(), Failure> {
     match command {
         SecretsCommand::List { server } => {
             let list = Client::new(&server, Access::Read)?.items(SECRETS).await?;
             show_answer(&server, &list, secret_table)?;
         }
         SecretsCommand::Add { server, secret_file, overlap } => {
-            let secret = secret_file::read_given("--secret-file", secret_file.as_deref())?;
-            let body = json!({ "secret": secret, "overlap_s": overlap });
-            let added = Client::new(&server, Access::Change)?.post(SECRETS, &body).await?;
+            let client = Client::new(&server, Access::Change)?;
+            let body = json!({ "overlap_s": overlap });
+            let added = new_secret::add(&client, SECRETS, body, secret_file.as_deref(), settings).await?;
             show_answer(&server, &added, |added: CreatedSecret| added.value)?;
         }
         SecretsCommand::Drop { server, id } => {

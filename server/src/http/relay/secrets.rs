@@ -107,6 +107,7 @@ pub(in crate::http) async fn add(
     Body(body): Body<NewSecret>,
 ) -> Result<(StatusCode, Json<CreatedSecret>), Problem> {
     relay(&app)?;
+    app.keys.check_not_raft_secret(body.secret.as_deref())?;
     let is_good = |secret: &String| {
         let is_visible = secret.bytes().all(|b| b.is_ascii_graphic());
         is_visible && (MIN_SECRET_LEN..=MAX_SECRET_LEN).contains(&secret.len())

@@ -100,6 +100,7 @@ pub(in crate::http) async fn put(
     Body(body): Body<PutUser>,
 ) -> Result<(StatusCode, Json<PutUserView>), Problem> {
     relay(&app)?;
+    app.keys.check_not_raft_secret(body.password.as_deref())?;
     let is_good = |password: &String| {
         // The OpaqueString profile (RFC 8265) leaves these as they are.
         let is_printable = password.bytes().all(|b| b == b' ' || b.is_ascii_graphic());
