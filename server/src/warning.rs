@@ -52,6 +52,13 @@ pub enum Warning {
     RegistryDamaged(String),
     /// The server with this name, one of several, has a trouble.
     Server(String, Trouble),
+    /// One of several servers has not caught up with the leader.
+    ServerBehind {
+        /// The server's name.
+        name: String,
+        /// The number of changes that it lacks.
+        changes: u64,
+    },
     /// A limit will soon refuse nodes.
     Capacity(CapacityWarning),
     /// The certificate of `--tls-cert` has to be replaced.
@@ -109,6 +116,7 @@ impl Warning {
             Self::RegistryDamaged(_) => "registry_damaged",
             Self::Server(_, Trouble::DiskHung) => "disk_hung",
             Self::Server(_, Trouble::Diverged { .. }) => "diverged",
+            Self::ServerBehind { .. } => "server_behind",
             Self::Capacity(warning) => warning.code(),
             Self::Certificate(warning) => warning.code(),
             Self::NoIpv6 { .. } => "no_ipv6",
@@ -170,6 +178,7 @@ impl fmt::Display for Warning {
                 "THE REGISTRY IS DAMAGED ({fault}), and some requests will fail: stop the server and restore a backup",
             ),
             Self::Server(name, trouble) => write!(f, "server {name}: {trouble}"),
+            Self::ServerBehind { name, changes } => server_behind(f, name, *changes),
             Self::Capacity(warning) => warning.fmt(f),
             Self::Certificate(warning) => warning.fmt(f),
             Self::NoIpv6 { flag, addr, reason } => write!(
@@ -196,6 +205,11 @@ impl fmt::Display for Warning {
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
         }
     }
+}
+
+fn server_behind(f: &mut fmt::Formatter<'_>, name: &str, changes: u64) -> fmt::Result {
+    write!(f, "server {name} has not caught up (changes behind: {changes}); ")?;
+    f.write_str("do not stop or replace another server until it has")
 }
 
 fn external_ip_unresolved(

@@ -67,6 +67,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "rollback stale",
             "group",
             "consensus",
+            "lag",
             "leadership membership",
             "join rpc_server",
         ],

@@ -90,7 +90,7 @@ export function servers(store) {
   });
   const element = [
     withActions(head('Servers and seeds'), action(store, 'Add a seed', () => addSeed(store), { main: true })), notes, troubles,
-    card('Servers', h('p', { class: 'soft' }, 'The lag is the number of changes that a server still lacks.'), serverList.element),
+    card('Servers', h('p', { class: 'soft' }, 'The lag is the number of changes to the registry, logs and blocks that a server still lacks.'), serverList.element),
     card('Seeds', h('p', { class: 'soft' }, 'Nodes of this cluster join and relay there.'), seedList.element),
   ];
   return { title: 'Servers', element, show, end };

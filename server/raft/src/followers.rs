@@ -13,6 +13,9 @@ use crate::types::Metrics;
 
 /// A majority that was silent for longer may have elected another server.
 const LEADER_LEASE: Duration = Duration::from_secs(2);
+/// A server keeps up if it has everything that was committed this long ago. The same time makes a
+/// disk count as hung.
+const MAX_LAG: Duration = Duration::from_secs(5);
 
 /// This server's observations of the others. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +25,8 @@ pub(crate) struct Followers(Arc<Mutex<HashMap<u64, Follower>>>);
 struct Follower {
     /// The time at which the last request was sent that the server answered as a follower.
     asked: Option<Instant>,
+    /// The server has stored all entries that were committed at this time.
+    current_at: Option<Instant>,
     /// When the server last received a part of an entry or of a snapshot.
     progressed: Option<Instant>,
     /// Why it has not stored the last entries or snapshot.
@@ -38,6 +43,24 @@ impl Followers {
         let follower = all.entry(server).or_default();
         // Heartbeats overtake long requests.
         follower.asked = follower.asked.max(Some(asked));
+    }
+
+    /// Records that a server has all entries that were committed at this time.
+    pub(crate) fn note_current(&self, server: u64, at: Instant) {
+        let mut all = self.0.lock();
+        let follower = all.entry(server).or_default();
+        follower.current_at = follower.current_at.max(Some(at));
+    }
+
+    /// Records that a server lacks entries which it was assumed to have.
+    pub(crate) fn note_conflict(&self, server: u64) {
+        self.0.lock().entry(server).or_default().current_at = None;
+    }
+
+    /// Whether a server responds and is at most [`MAX_LAG`] behind.
+    pub(crate) fn keeps_up(&self, server: u64) -> bool {
+        let current_at = self.0.lock().get(&server).and_then(|follower| follower.current_at);
+        self.answers(server) && current_at.is_some_and(|at| at.elapsed() < MAX_LAG)
     }
 
     /// Records that a server was reached, and the start of its process in milliseconds since 1970.

@@ -209,7 +209,12 @@ impl Group {
         self.failure.lock().clone().filter(|(at, _)| at.elapsed() < UNFIT_TIME).map(|(_, cause)| cause)
     }
 
-    fn current(&self) -> Option<Arc<Instance>> {
+    /// Whether the group cannot be founded yet, because not all servers are known to support it.
+    pub(crate) fn awaits_upgrade(&self) -> bool {
+        matches!(*self.obstacle.lock(), Some((io::ErrorKind::Unsupported, _)))
+    }
+
+    pub(crate) fn current(&self) -> Option<Arc<Instance>> {
         self.instance.borrow().clone()
     }
 

@@ -15,6 +15,7 @@
 //! * `participant`, `machine`: the parts that all groups share. `handle`: the running openraft instance. `codec`: serialisation.
 //! * `proposer`, `handover`: the leader's own changes. `leadership`: waiting for, confirming and transferring leadership. `followers`: the
 //!   leader lease.
+//! * `lag`: how far each server is behind, and whether it is ready.
 //! * `takeover`: the early election after the leader's process has exited.
 //! * `confirmations`, `rollback`, `history`: protection against a server whose disk was rolled back.
 //! * `membership`, `restart`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
@@ -38,6 +39,7 @@ mod handle;
 mod handover;
 mod history;
 mod join;
+mod lag;
 mod leadership;
 mod log;
 mod loss;
@@ -76,7 +78,7 @@ pub use consensus::{Consensus, Ended, Settings, StartError};
 pub use group::StoreSettings;
 pub use leadership::LEADER_LOST_TIMEOUT;
 pub use meetpoint_raft_types::{
-    Agreed, Changeset, FIRST_SCHEMA, LOG_FILE, LOSS_NOTE, MoveAside, ProcessResponse, RemoveError,
+    Agreed, Changeset, FIRST_SCHEMA, LOG_FILE, LOSS_NOTE, Lag, MoveAside, ProcessResponse, RemoveError,
     Replication, ServerState, Store, StoreState, TableChanges, Value,
 };
 pub use proposer::{NotLeading, Proposer};

@@ -31,7 +31,11 @@ impl Consensus {
     pub fn schemas_of_others(&self) -> Vec<(String, Option<i64>)> {
         let now = state(&self.raft);
         let others = now.membership_config.nodes().filter(|(id, _)| **id != now.id);
-        others.map(|(id, address)| (address.name.clone(), self.network.schema(*id))).collect()
+        others
+            .map(|(id, address)| {
+                (address.name.clone(), self.network.release(*id).map(|release| release.schema))
+            })
+            .collect()
     }
 
     /// The ids of the servers that vote, and those of all servers.
@@ -47,32 +51,24 @@ impl Consensus {
         let now = state(&self.raft);
         let votes = |id: &u64| !self.groups.iter().any(|group| group.lacks_voter(*id));
         let voters: BTreeSet<u64> = now.membership_config.voter_ids().filter(votes).collect();
-        let last = now.last_log_index.unwrap_or(0);
         let followers = &self.network.followers;
         // Only the leading server answers clients, and each one while none leads.
         let leads = followers.has_leader_lease(&now);
-        let server = |(id, address): (&u64, &Address)| {
-            let has = now.replication.as_ref().filter(|_| followers.answers(*id));
-            let has = has.and_then(|all| all.get(id)?.map(|log_id| log_id.index));
-            ServerState {
-                id: *id,
-                name: address.name.clone(),
-                raft: address.raft.clone(),
-                role: match (leads && *id == now.id, voters.contains(id)) {
-                    (true, _) => "leader",
-                    (false, true) => "follower",
-                    (false, false) if address.is_edge => "edge",
-                    (false, false) => "learner",
-                },
-                behind: match *id == now.id {
-                    true => Some(0),
-                    false => has.map(|has| last.saturating_sub(has)).filter(|_| followers.answers(*id)),
-                },
-                started_ms: match *id == now.id {
-                    true => Some(self.restart.started_ms),
-                    false => followers.started_ms(*id),
-                },
-            }
+        let server = |(id, address): (&u64, &Address)| ServerState {
+            id: *id,
+            name: address.name.clone(),
+            raft: address.raft.clone(),
+            role: match (leads && *id == now.id, voters.contains(id)) {
+                (true, _) => "leader",
+                (false, true) => "follower",
+                (false, false) if address.is_edge => "edge",
+                (false, false) => "learner",
+            },
+            lag: self.lag_of(*id, address),
+            started_ms: match *id == now.id {
+                true => Some(self.restart.started_ms),
+                false => followers.started_ms(*id),
+            },
         };
         now.membership_config.nodes().map(server).collect()
     }

@@ -22,6 +22,7 @@ use crate::handle::Raft;
 use crate::history::History;
 use crate::log::Log;
 use crate::registry::{Downgrade, Registry};
+use crate::release::Release;
 use crate::rpc::{Request, Response};
 use crate::types::{Address, Confirmed, Generation, Membership, Metrics, Types};
 
@@ -52,8 +53,8 @@ pub(crate) struct Network {
     join: Arc<[String]>,
     /// The time at which each server was last searched for among those.
     searched: Arc<Mutex<HashMap<u64, Instant>>>,
-    /// The newest migration that each server knew when it last answered.
-    schemas: Arc<Mutex<HashMap<u64, i64>>>,
+    /// The release that each server ran when it last responded.
+    releases: Arc<Mutex<HashMap<u64, Release>>>,
     /// The converters for servers of older releases, by their newest migration.
     older: Arc<tokio::sync::Mutex<BTreeMap<i64, Arc<dyn Downgrade>>>>,
 }
@@ -78,7 +79,7 @@ impl Network {
             registry_state: Arc::default(),
             join: join.into(),
             searched: Arc::default(),
-            schemas: Arc::default(),
+            releases: Arc::default(),
             older: Arc::default(),
         }
     }
@@ -96,9 +97,9 @@ impl Network {
         self.registry_state.get_or_init(|| raft.metrics());
     }
 
-    /// The newest migration that a server knows. `None` if it has not answered yet.
-    pub(crate) fn schema(&self, server: u64) -> Option<i64> {
-        self.schemas.lock().get(&server).copied()
+    /// The release of a server. `None` if it has not responded yet.
+    pub(crate) fn release(&self, server: u64) -> Option<Release> {
+        self.releases.lock().get(&server).cloned()
     }
 
     /// Sends a request on an unused connection, or on a new one. A refusal is an error.
@@ -235,7 +236,7 @@ impl Network {
             Response::Here(started_ms) => self.followers.note_start(server, started_ms),
             answer => return Err(answer.refusal()),
         }
-        self.schemas.lock().insert(server, channel.release().schema);
+        self.releases.lock().insert(server, channel.release());
         let Some((store, generation)) = self.store else { return Ok(channel) };
         match self
             .exchange(server, &mut channel, &Request::Group { store: store.to_owned(), generation })

@@ -152,12 +152,18 @@ impl RaftNetworkV2<Types> for Peer {
         let begun = Instant::now();
         let asked = Confirmed::by(&rpc);
         let prev = rpc.prev_log_id;
+        let is_complete = rpc.leader_commit.is_some() && asked.last >= rpc.leader_commit;
         let answer = self.ask(Request::Append(Box::new(rpc))).await?;
         let Response::Appended(answer) = answer else {
             return Err(NetworkError::new(&answer.refusal()).into());
         };
         if !matches!(answer, Appended::HigherVote(_)) {
             self.network.followers.note(self.server, begun);
+        }
+        match answer {
+            Appended::Success if is_complete => self.network.followers.note_current(self.server, begun),
+            Appended::Conflict => self.network.followers.note_conflict(self.server),
+            _ => {}
         }
         self.network.log.confirmations.note_answer(self.server, &asked, &answer);
         Ok(answer.result(prev, asked.last))

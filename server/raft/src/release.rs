@@ -15,6 +15,8 @@ pub const ALPN: &[u8] = b"meetpoint-servers";
 pub(crate) const TERMINATES_CLIENTS: u32 = 4;
 /// The version since which stores have Raft groups, histories are compared, and a receiver reports its progress.
 pub(crate) const STORE_GROUPS: u32 = 5;
+/// The version since which the leader reports a server's lag to that server.
+pub(crate) const REPORTS_LAG: u32 = 6;
 
 /// A server's version, and the messages and the schema that it knows. Further fields may be appended: older servers ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +34,7 @@ pub(crate) struct Release {
 impl Release {
     /// The release of this server.
     pub(crate) fn own(schema: i64) -> Self {
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: STORE_GROUPS, schema }
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: REPORTS_LAG, schema }
     }
 
     /// The release of servers that do not announce one.

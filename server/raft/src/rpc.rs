@@ -9,9 +9,10 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::Lag;
 use crate::codec::failed;
 use crate::history::History;
-use crate::release::{STORE_GROUPS, TERMINATES_CLIENTS};
+use crate::release::{REPORTS_LAG, STORE_GROUPS, TERMINATES_CLIENTS};
 use crate::survey::Standing;
 use crate::types::{Address, Checkpoint, Confirmed, Generation, LogId, Membership, Types, Vote};
 
@@ -85,6 +86,8 @@ pub(crate) enum Request {
         entry: LogId,
         history: History,
     },
+    /// Asks the leader for the lag of the server with this id.
+    Lag(u64),
 }
 
 /// A request of the registry's leader about a store's group.
@@ -172,6 +175,7 @@ impl Request {
             | Self::Clients { via: id, .. }
             | Self::Control { via: id, .. }
             | Self::Stun(id)
+            | Self::Lag(id)
             | Self::Confirmed(id) => return Some(*id),
             _ => return None,
         };
@@ -201,6 +205,7 @@ impl Request {
             | Self::Checkpoint { .. }
             | Self::ReadIndex
             | Self::History { .. } => STORE_GROUPS,
+            Self::Lag(_) => REPORTS_LAG,
         }
     }
 }
@@ -230,6 +235,7 @@ pub(crate) enum Response {
     ReadIndex(u64),
     /// The leader has to send its history for this entry, and then repeat the request.
     ShowHistory(LogId),
+    Lag(Lag),
 }
 
 impl Response {

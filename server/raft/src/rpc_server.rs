@@ -132,6 +132,7 @@ impl RpcServer {
                 }
                 Request::Stun(server) => return self.handler.serve_stun(channel, server).await,
                 Request::Blocks | Request::Logs => return Ok(()),
+                Request::Lag(server) => self.consensus.report_lag(server).map(Response::Lag),
                 Request::IsFit if self.consensus.is_fit() => Ok(Response::Done),
                 Request::IsFit => Err(failed("it could not lead all stores")),
                 Request::Order { store, order } => self.consensus.group(&store)?.obey(order).await,

@@ -21,6 +21,7 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::problem::{Problem, ProblemCode};
+use super::raft_group::Lag;
 use super::readiness_check::Check;
 use crate::clock::{UnixMs, millis};
 use crate::metrics::process::free_bytes;
@@ -75,7 +76,8 @@ pub(super) async fn healthz() -> Json<Health> {
 
 /// Readiness probe.
 ///
-/// Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.
+/// Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space. A
+/// replicated server must also have caught up with the leader.
 #[utoipa::path(
     get, path = "/readyz", tag = "health",
     responses(
@@ -126,14 +128,20 @@ fn judged(checks: Vec<Check>) -> Result<Json<Ready>, Problem> {
     }
 }
 
+/// Fails unless the leader confirms that this server has caught up.
+pub(super) fn check_caught_up(lag: std::io::Result<Lag>) -> Result<(), Problem> {
+    let detail = match lag {
+        Ok(lag) if lag.is_caught_up => return Ok(()),
+        Ok(lag) => format!("this server is catching up with the leader (changes behind: {})", lag.changes),
+        // A leader of an earlier release has responded, but cannot report the lag.
+        Err(error) if error.kind() == std::io::ErrorKind::Unsupported => return Ok(()),
+        Err(error) => format!("no leader confirms that this server has caught up: {error}"),
+    };
+    Err(Problem::new(ProblemCode::NotReady, detail))
+}
+
 /// The readiness of a server that does not lead: it can do its part for the clients that connect to it.
-pub(super) async fn of_process(stun: SocketAddr, data: &Path, is_led: bool) -> Result<Json<Ready>, Problem> {
-    if !is_led {
-        return Err(Problem::new(
-            ProblemCode::NotReady,
-            "no other server leads, or none that this one reaches",
-        ));
-    }
+pub(super) async fn of_process(stun: SocketAddr, data: &Path) -> Result<Json<Ready>, Problem> {
     let (stun, disk) = tokio::join!(stun_answers(stun), disk_has_room(data));
     judged(vec![stun, disk])
 }

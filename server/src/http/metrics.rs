@@ -102,6 +102,10 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
     let members = app.broker.query(Members::of).await?;
     let machines = app.stun.machines.states().await.ok_or_else(gone)?;
     let is_leading = app.raft_group.leaderless_since.is_none();
+    let lag = match &app.raft_group.servers {
+        Some(servers) if is_leading => servers.own_lag().await.ok(),
+        _ => None,
+    };
     let certificate_ends_s = app.keys.identity.not_after_s();
     let mut of_addons = registry();
     addons::register_metrics(&app, &mut of_addons).await;
@@ -112,6 +116,7 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
         seed_bytes: app.service.fleet().seed_bytes(),
         is_draining: app.lifecycle.drain.is_on(),
         is_leading,
+        lag,
         certificate_ends_s,
         troubles: app.raft_group.troubles.clone(),
         of_addons,

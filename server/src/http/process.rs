@@ -31,7 +31,7 @@ use tower::ServiceExt as _;
 use super::health::{self, Ready, healthz};
 use super::metrics::{is_from_here, text_response, wanted};
 use super::problem::{self, Problem, ProblemCode};
-use super::raft_group::RELAY_USAGE_PATH;
+use super::raft_group::{RELAY_USAGE_PATH, Servers};
 use super::{header, probes, servers};
 use crate::metrics;
 use crate::warning::{Trouble, Troubles};
@@ -53,8 +53,7 @@ pub(crate) struct Parts {
     pub(crate) stun_probe: SocketAddr,
     pub(crate) data: PathBuf,
     pub(crate) troubles: Arc<Troubles>,
-    /// Whether any server leads, this one included.
-    pub(crate) is_led: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) servers: Arc<dyn Servers>,
     pub(crate) tls: TlsAcceptor,
 }
 
@@ -127,9 +126,10 @@ where
 }
 
 async fn readyz(State(process): State<Process>) -> Result<Json<Ready>, Problem> {
-    let Parts { stun_probe, data, is_led, troubles, .. } = &*process.0;
+    let Parts { stun_probe, data, servers, troubles, .. } = &*process.0;
     health::check_disk_answers(troubles)?;
-    health::of_process(*stun_probe, data, is_led()).await
+    health::check_caught_up(servers.own_lag().await)?;
+    health::of_process(*stun_probe, data).await
 }
 
 async fn own_troubles(State(process): State<Process>) -> Json<Vec<Trouble>> {
@@ -141,11 +141,12 @@ async fn take_relay_usage(State(process): State<Process>) -> Json<Usage> {
 }
 
 async fn scrape(State(process): State<Process>, headers: HeaderMap) -> Result<Response, Problem> {
-    let Parts { machines, data, troubles, .. } = &*process.0;
+    let Parts { machines, data, troubles, servers, .. } = &*process.0;
     let gone = || Problem::new(ProblemCode::NotReady, "the server is shutting down");
     let machines = machines.states().await.ok_or_else(gone)?;
     let format = wanted(&headers);
-    text_response(format, metrics::of_process(format, &machines, data, troubles))
+    let lag = servers.own_lag().await.ok();
+    text_response(format, metrics::of_process(format, &machines, data, troubles, lag))
 }
 
 /// Restricts `/metrics` to this machine, because tokens can't be checked while no server leads.

@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 use meetpoint_raft_types::ProcessResponse;
-pub(crate) use meetpoint_raft_types::{RemoveError, ServerState};
+pub(crate) use meetpoint_raft_types::{Lag, RemoveError, ServerState};
 
 use super::arrival::Arrival;
 use super::handoff::Handoff;
 use crate::addons;
-use crate::warning::Troubles;
+use crate::warning::{Troubles, Warning};
 
 /// The path at which the leader takes the relayed bytes of another server. Clients can't request it.
 pub(crate) const RELAY_USAGE_PATH: &str = "/relay-usage";
@@ -30,6 +30,19 @@ pub(crate) struct RaftGroup {
     pub(crate) addons: addons::Replicated,
 }
 
+impl RaftGroup {
+    /// All servers. Empty if this is the only one.
+    pub(super) fn list(&self) -> Vec<ServerState> {
+        self.servers.as_ref().map(|servers| servers.list()).unwrap_or_default()
+    }
+}
+
+/// The warning about a server that responds but has not caught up.
+pub(super) fn lag_warning(server: &ServerState) -> Option<Warning> {
+    let lag = server.lag.filter(|lag| !lag.is_caught_up && lag.changes > 0)?;
+    Some(Warning::ServerBehind { name: server.name.clone(), changes: lag.changes })
+}
+
 /// The operator's view of the servers, and the changes that an operator can make. Only the leader has the full view.
 ///
 /// Used as a trait object: the compiler proves `Send` anew for each HTTP handler, and with the types of the consensus in the handlers'
@@ -39,6 +52,9 @@ pub(crate) trait Servers: Send + Sync {
 
     /// This server's id.
     fn own(&self) -> u64;
+
+    /// This server's lag. Fails with `Unsupported` if the leader runs an earlier release.
+    fn own_lag(&self) -> BoxFuture<'_, io::Result<Lag>>;
 
     /// The ids of the other servers.
     fn others(&self) -> Vec<u64>;

@@ -23,7 +23,7 @@ use super::problem::{Problem, ProblemCode};
 use super::status::StatusWarning;
 use crate::broker_channel::Via;
 use crate::clock::UnixMs;
-use crate::http::raft_group::{RemoveError, ServerState, Servers};
+use crate::http::raft_group::{RemoveError, ServerState, Servers, lag_warning};
 use crate::service::{Action, Actor};
 use crate::store::StoreError;
 use crate::warning::Warning;
@@ -119,14 +119,18 @@ pub(super) struct ServerView {
     /// The address at which the other servers reach this one.
     #[schema(example = "10.0.1.1:8081")]
     raft_addr: String,
-    /// `leader`, `follower`, `edge` if it does not vote, or `learner` until it has all changes.
+    /// `leader`, `follower`, `edge` if it does not vote, or `learner` until it votes in all Raft groups.
     #[schema(example = "follower")]
     role: &'static str,
-    /// The number of changes that the server does not have yet. `null` if it does not answer.
+    /// The number of changes to the registry, the logs and the block directory that the server lacks.
+    /// `null` if it does not respond.
     behind: Option<u64>,
+    /// Whether the server has all data except the changes of the last five seconds. It is not ready
+    /// until then.
+    caught_up: bool,
     /// When the server's process was started, in milliseconds since 1970. `null` if not known yet.
     started_unix_ms: Option<i64>,
-    /// The server's troubles: `disk_hung` or `diverged`.
+    /// The server's troubles: `disk_hung`, `diverged` or `server_behind`.
     warnings: Vec<StatusWarning>,
 }
 
@@ -143,14 +147,21 @@ pub(super) struct ServerList {
     responses((status = OK, body = ServerList, description = "The servers"))
 )]
 pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> {
-    let servers = app.raft_group.servers.as_ref().map(|servers| servers.list()).unwrap_or_default();
     let troubles = app.raft_group.troubles.of_all.lock().clone();
-    let view = |ServerState { name, raft, role, behind, started_ms, .. }| {
-        let own = troubles.iter().filter(|(server, _)| *server == name).cloned();
-        let warnings = own.map(|(server, trouble)| (&Warning::Server(server, trouble)).into()).collect();
-        ServerView { name, raft_addr: raft, role, behind, started_unix_ms: started_ms, warnings }
+    let view = |server: ServerState| {
+        let own = troubles.iter().filter(|(name, _)| *name == server.name).cloned();
+        let warnings = own.map(|(name, trouble)| Warning::Server(name, trouble)).chain(lag_warning(&server));
+        ServerView {
+            warnings: warnings.map(|warning| (&warning).into()).collect(),
+            name: server.name,
+            raft_addr: server.raft,
+            role: server.role,
+            behind: server.lag.map(|lag| lag.changes),
+            caught_up: server.lag.is_some_and(|lag| lag.is_caught_up),
+            started_unix_ms: server.started_ms,
+        }
     };
-    Json(ServerList { items: servers.into_iter().map(view).collect() })
+    Json(ServerList { items: app.raft_group.list().into_iter().map(view).collect() })
 }
 
 /// Removes a server for good, for example one that is broken.

@@ -117,7 +117,8 @@ async fn servers(app: &App) -> Result<Vec<SiteView>, Problem> {
     let Some(servers) = &app.raft_group.servers else {
         return Ok(vec![view(None, "server".to_owned(), "single")]);
     };
-    let of_group = |ServerState { id, name, role, behind, .. }| {
+    let of_group = |ServerState { id, name, role, lag, .. }| {
+        let behind = lag.map(|lag| lag.changes);
         let site = view(Some(id), name, if role == "learner" { "follower" } else { role });
         // A server of an earlier release replicates, but does not report.
         let state = match behind {

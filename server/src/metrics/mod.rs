@@ -16,6 +16,7 @@ use std::sync::{Arc, LazyLock};
 
 use meetpoint_broker::Broker;
 use meetpoint_proto::NetworkClass;
+use meetpoint_raft_types::Lag;
 use meetpoint_relay::ShardState;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::family::Family;
@@ -47,6 +48,8 @@ pub(crate) struct Snapshot {
     pub(crate) is_draining: bool,
     /// Whether this server can change the registry. Of several servers only the leader can.
     pub(crate) is_leading: bool,
+    /// `None` for a single server, and while no server leads.
+    pub(crate) lag: Option<Lag>,
     pub(crate) certificate_ends_s: Option<u64>,
     pub(crate) troubles: Arc<Troubles>,
     pub(crate) of_addons: Registry,
@@ -120,8 +123,13 @@ impl Metrics {
         draining.set(i64::from(snapshot.is_draining));
         state.register("draining", "1 while the server drains before it stops", draining);
         process::register_certificate(&mut state, snapshot.certificate_ends_s);
-        let [own, process] =
-            process_registries(&snapshot.machines, &self.data, &snapshot.troubles, snapshot.is_leading);
+        let [own, process] = process_registries(
+            &snapshot.machines,
+            &self.data,
+            &snapshot.troubles,
+            snapshot.lag,
+            snapshot.is_leading,
+        );
         encode(format, [&self.instruments, &state, &snapshot.of_addons, &own, &process])
     }
 }
@@ -140,8 +148,9 @@ pub(crate) fn of_process(
     machines: &[ShardState],
     data: &Path,
     troubles: &Troubles,
+    lag: Option<Lag>,
 ) -> Result<String, std::fmt::Error> {
-    encode(format, &process_registries(machines, data, troubles, false))
+    encode(format, &process_registries(machines, data, troubles, lag, false))
 }
 
 /// The metrics that every server has, leader or not.
@@ -149,6 +158,7 @@ fn process_registries(
     machines: &[ShardState],
     data: &Path,
     troubles: &Troubles,
+    lag: Option<Lag>,
     is_leading: bool,
 ) -> [Registry; 2] {
     let mut state = registry();
@@ -162,6 +172,7 @@ fn process_registries(
         leading,
     );
     machines::register(&mut state, machines);
+    process::register_lag(&mut state, lag);
     process::register_disk(&mut state, data, troubles);
     let mut process = Registry::default();
     process::register(&mut process);

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
+use meetpoint_raft_types::Lag;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
@@ -44,6 +45,14 @@ fn resident_bytes() -> Option<u64> {
 /// Free bytes on the data directory's file system that this process can use.
 pub(crate) fn free_bytes(dir: &Path) -> Option<u64> {
     fs4::available_space(dir).ok()
+}
+
+/// Registers how far this server is behind the leader, if that is known.
+pub(super) fn register_lag(registry: &mut Registry, lag: Option<Lag>) {
+    let help = "Changes to the registry, the logs and the block directory that this server lacks";
+    gauge(registry, "replication_behind", help, lag.map(|lag| lag.changes));
+    let help = "1 if this server has caught up with the leader";
+    gauge(registry, "replication_caught_up", help, lag.map(|lag| lag.is_caught_up.into()));
 }
 
 /// Registers [`free_bytes`], and this server's troubles.

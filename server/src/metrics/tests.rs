@@ -47,6 +47,7 @@ fn text(format: Format, metrics: &Metrics) -> String {
         seed_bytes: 0,
         is_draining: false,
         is_leading: true,
+        lag: None,
         certificate_ends_s: Some(2),
         troubles: Default::default(),
     };

@@ -14,7 +14,7 @@ use crate::broker_channel::Via;
 use crate::fleet::{Request, Responder};
 use crate::http::control::link::ControlLink;
 use crate::http::process::Process;
-use crate::http::raft_group::{RaftGroup, RemoveError, ServerState, Servers};
+use crate::http::raft_group::{Lag, RaftGroup, RemoveError, ServerState, Servers};
 use crate::mux;
 
 /// Passes each request of another server to the part of this server that answers it.
@@ -86,6 +86,10 @@ impl Servers for Consensus {
 
     fn own(&self) -> u64 {
         self.own_id()
+    }
+
+    fn own_lag(&self) -> BoxFuture<'_, io::Result<Lag>> {
+        Consensus::own_lag(self).boxed()
     }
 
     fn others(&self) -> Vec<u64> {

@@ -379,7 +379,7 @@ fn process_of(
         stun_probe: probe_address(&turn.listen_addrs),
         data: config.data.clone(),
         troubles: Arc::clone(troubles),
-        is_led: Box::new(move || consensus.has_leader()),
+        servers: Arc::new(consensus),
         tls,
     })
 }

@@ -21,7 +21,7 @@ mod recover;
 
 /// Time between two checks whether a server is back.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A server that lags by fewer changes counts as caught up.
+/// With a leader that does not report `caught_up`, a server that lags by fewer changes counts as such.
 const MAX_LAG_CHANGES: u64 = 100;
 
 #[derive(Deserialize)]
@@ -31,9 +31,17 @@ struct Server {
     raft_addr: String,
     /// The number of changes by which the server lags. `None` if it does not answer.
     behind: Option<u64>,
+    /// `None` if the leader runs an earlier release.
+    caught_up: Option<bool>,
     started_unix_ms: Option<i64>,
     #[serde(default)]
     warnings: Vec<Warning>,
+}
+
+impl Server {
+    fn is_caught_up(&self) -> bool {
+        self.caught_up.unwrap_or_else(|| self.behind.is_some_and(|behind| behind < MAX_LAG_CHANGES))
+    }
 }
 
 /// `meetpoint servers`.
@@ -72,6 +80,8 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
     }
     for before in servers {
         let name = &before.name;
+        wait_for_others(&client, name, patience).await?;
+
         let begun = Instant::now();
         match client.post(&format!("/v1/servers/{}/restart", segment(name)), &Value::Null).await {
             // A server that forwarded the request may have exited before it passed the response on.
@@ -95,13 +105,32 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
     Ok(())
 }
 
+/// Waits until all voting servers except `next` have caught up, so that they can do without it.
+async fn wait_for_others(client: &Client, next: &str, patience: Duration) -> Result<(), Failure> {
+    let is_needed = |server: &Server| server.name != next && server.role != "edge";
+    let begun = Instant::now();
+    loop {
+        let obstacle = match list(client).await {
+            Ok(servers) => match servers.iter().find(|server| is_needed(server) && !server.is_caught_up()) {
+                Some(server) => format!("{} has not caught up", server.name),
+                None => return Ok(()),
+            },
+            Err(failure) => failure.message().to_owned(),
+        };
+        if begun.elapsed() > patience {
+            return Err(Failure::failed(format!(
+                "{next} was not restarted after waiting {patience:?}: {obstacle}"
+            )));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
 /// Whether the server has restarted and caught up. During an election there is no answer.
 async fn is_back(client: &Client, before: &Server) -> bool {
     let Ok(servers) = list(client).await else { return false };
     servers.iter().any(|now| {
-        now.name == before.name
-            && now.started_unix_ms > before.started_unix_ms
-            && now.behind.is_some_and(|behind| behind < MAX_LAG_CHANGES)
+        now.name == before.name && now.started_unix_ms > before.started_unix_ms && now.is_caught_up()
     })
 }
 

@@ -201,7 +201,7 @@ impl Replication for Group {
     fn catch_up(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(self.reads.run(async {
             if self.registry.has_lease() {
-                if matches!(*self.obstacle.lock(), Some((io::ErrorKind::Unsupported, _))) {
+                if self.awaits_upgrade() {
                     return Err(self.obstacle());
                 }
                 let instance = self.leading().await?;

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 pub use changeset::{Changeset, TableChanges, Value};
 pub use move_aside::MoveAside;
-pub use servers::{ProcessResponse, RemoveError, ServerState};
+pub use servers::{Lag, ProcessResponse, RemoveError, ServerState};
 pub use store::{Replication, Store, StoreState};
 
 /// The name of the log's file in the folder of the consensus.

@@ -1,6 +1,16 @@
 //! The answers to an operator's requests about servers.
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
+
+/// How far a server is behind the leader, across the registry and all stores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lag {
+    /// The number of log entries that the server lacks. Zero only if it has all data.
+    pub changes: u64,
+    /// Whether the server keeps up. Under load it does so while it lacks the newest few changes.
+    pub is_caught_up: bool,
+}
 
 /// One server, as the server that was asked sees it.
 #[derive(Debug)]
@@ -13,8 +23,8 @@ pub struct ServerState {
     pub raft: String,
     /// `leader`, `follower`, `edge` or `learner`.
     pub role: &'static str,
-    /// The number of log entries that the server lacks; `None` if it does not answer.
-    pub behind: Option<u64>,
+    /// `None` if the server does not respond.
+    pub lag: Option<Lag>,
     /// When the server's process was started, in milliseconds since 1970, as last reported.
     pub started_ms: Option<i64>,
 }

@@ -1,4 +1,4 @@
-//! Tests of a hung disk and of a diverged copy among several servers.
+//! Tests of a hung disk, a diverged copy and a missing store among several servers.
 
 use std::fs;
 use std::process::Command;
@@ -113,5 +113,37 @@ async fn diverged_copy_is_reported_until_it_is_removed() {
     fs::remove_dir_all(copy).unwrap();
     group.until_listed(0, "s1", |one| one["warnings"][0].is_null()).await;
     until_metric(second, "meetpoint_diverged_copies 0").await;
+    group.stop();
+}
+
+/// A file in place of the directory of its Raft log keeps the server from receiving one store.
+#[tokio::test(flavor = "multi_thread")]
+async fn server_that_lacks_a_store_is_behind_everywhere() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut group = Group::start(dir.path(), 2).await;
+    group.until_listed(0, "s1", |one| one["caught_up"] == true && one["behind"] == 0).await;
+
+    let third = Member::new(dir.path());
+    let obstacles = ["logs", "blocks"].map(|store| third.data.join("raft").join(store));
+    fs::create_dir_all(third.data.join("raft")).unwrap();
+    obstacles.iter().for_each(|obstacle| fs::write(obstacle, "").unwrap());
+    let first = &group.members[0];
+    group.running.push(third.start(&format!("s0@{},s2@{}", first.http, third.http), &[first]));
+
+    for obstacle in obstacles {
+        let ready = until(third.http, "/readyz", "", |reply| reply.text.contains("catching up")).await;
+        ready.assert_problem(503, "not_ready");
+        group
+            .until_listed(0, "s2", |one| one["caught_up"] == false && one["behind"].as_u64() > Some(0))
+            .await;
+        until(first.http, "/v1/status", "", |reply| reply.text.contains("server s2 has not caught up")).await;
+        until_metric(&third, "meetpoint_replication_caught_up 0").await;
+        fs::remove_file(obstacle).unwrap();
+    }
+
+    until(third.http, "/readyz", "", |reply| reply.status == 200).await;
+    group.until_listed(0, "s2", |one| one["caught_up"] == true && one["behind"] == 0).await;
+    until_metric(&third, "meetpoint_replication_behind 0").await;
+    group.members.push(third);
     group.stop();
 }
