@@ -28,7 +28,7 @@ use crate::tasks::Tasks;
 use crate::types::Address;
 use crate::{ID, LOG_FILE, Replication, duplicate_id};
 
-/// The interval of the leader's heartbeats. Far more than a disk usually needs for a sync.
+/// The interval of the leader's heartbeats, which do not wait for any disk.
 const HEARTBEAT_INTERVAL_MS: u64 = 100;
 /// The minimum and the maximum time without a heartbeat before an election.
 const ELECTION_TIMEOUT_MS: (u64, u64) = (400, 800);

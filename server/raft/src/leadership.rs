@@ -33,12 +33,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub const LEADER_LOST_TIMEOUT: Duration = POLL_INTERVAL.saturating_mul(SILENT_POLLS);
 
 impl Consensus {
-    /// Whether this server knows of a leader, which may be itself.
-    #[must_use]
-    pub fn has_leader(&self) -> bool {
-        state(&self.raft).current_leader.is_some()
-    }
-
     /// Waits until this server leads, and a majority answers it.
     pub async fn leadership_gained(&self) {
         let has_lease = |now: &Metrics| self.network.followers.has_leader_lease(now);

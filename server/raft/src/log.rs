@@ -3,6 +3,8 @@
 //! An entry is synced to disk before it is acknowledged. Entries that a snapshot covers are removed. Writes that belong together are one
 //! transaction, because a server may be killed at any moment. The table `notes` holds all state other than entries, by name.
 
+mod queue;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
@@ -27,6 +29,7 @@ use crate::confirmations::Confirmations;
 use crate::history::History;
 use crate::types::{Confirmed, LogId, Types, size};
 use crate::{ABANDONED, HAD, ID};
+use queue::{Queue, Write};
 
 /// The size of the pool: the replication to each other server reads, and the consensus writes.
 const MAX_SQLITE_CONNECTIONS: u32 = 8;
@@ -46,9 +49,10 @@ const MAX_BOUNDARIES: u32 = 256;
 const MAX_FREE_PAGES: i64 = 65_536;
 
 /// The log of changes and votes. Clones are the same log.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Log {
     pool: SqlitePool,
+    queue: Queue,
     /// The newest entries, without gaps.
     recent: Arc<Mutex<BTreeMap<u64, EntryOf<Types>>>>,
     /// The confirmations of other servers. They are stored together with entries, which costs no sync of its own.
@@ -78,6 +82,7 @@ impl Log {
         let pool = pool.connect_with(options).await;
         let log = Self {
             pool: pool.map_err(failed)?,
+            queue: Queue::default(),
             recent: Arc::default(),
             confirmations: Confirmations::default(),
         };
@@ -130,7 +135,7 @@ impl Log {
         }
     }
 
-    /// The newest entry that this log has, or had.
+    /// The newest entry that this log has on disk, or had.
     pub(crate) async fn newest(&self) -> io::Result<Option<LogId>> {
         if let Some((_, cached)) = self.recent.lock().last_key_value() {
             return Ok(Some(cached.log_id));
@@ -262,6 +267,27 @@ impl Log {
         Ok(())
     }
 
+    /// Removes the entries that a snapshot covers.
+    async fn remove_up_to(&self, upto: LogId) -> io::Result<()> {
+        // If a snapshot replaces the log, its last boundaries may never have been committed.
+        let kept = if self.entry(upto).await?.is_some() { MAX_BOUNDARIES } else { 0 };
+        self.remove("DELETE FROM boundaries WHERE place NOT IN (SELECT place FROM boundaries ORDER BY place DESC LIMIT ?)", kept.into()).await?;
+        self.recent.lock().retain(|place, _| *place > upto.index);
+        let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
+        set(&mut tx, &(PURGED, to_bytes(&upto)?)).await?;
+        let covered = sqlx::query("DELETE FROM entries WHERE place <= ?").bind(upto.index.cast_signed());
+        covered.execute(&mut *tx).await.map_err(failed)?;
+        let free: i64 =
+            sqlx::query_scalar("PRAGMA freelist_count").fetch_one(&mut *tx).await.map_err(failed)?;
+        let all: i64 = sqlx::query_scalar("PRAGMA page_count").fetch_one(&mut *tx).await.map_err(failed)?;
+        tx.commit().await.map_err(failed)?;
+        if free > MAX_FREE_PAGES && all - free < MAX_FREE_PAGES / 2 {
+            // If this fails, the next purge tries again.
+            let _ = sqlx::query("VACUUM").execute(&self.pool).await;
+        }
+        Ok(())
+    }
+
     async fn last(&self) -> io::Result<Option<LogId>> {
         let entry: Option<Vec<u8>> =
             sqlx::query_scalar("SELECT entry FROM entries ORDER BY place DESC LIMIT 1")
@@ -298,11 +324,13 @@ impl RaftLogReader<Types> for Log {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => i64::MAX.unsigned_abs(),
         };
+        self.queue.settled_before(end).await?;
         self.read(first, end, usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, first: u64, end: u64) -> io::Result<Vec<EntryOf<Types>>> {
-        self.read(first, end, REQUEST_BYTES).await
+        let settled = self.queue.settled_before(end.min(first + 1)).await?;
+        self.read(first, end.min(settled), REQUEST_BYTES).await
     }
 
     async fn read_vote(&mut self) -> Result<Option<VoteOf<Types>>, io::Error> {
@@ -314,6 +342,7 @@ impl RaftLogStorage<Types> for Log {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
+        self.flush().await?;
         let last_purged_log_id: Option<LogId> = self.note(PURGED).await?;
         let last_log_id = self.newest().await?;
         Ok(LogState { last_purged_log_id, last_log_id })
@@ -324,6 +353,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> Result<(), io::Error> {
+        self.flush().await?;
         self.set_note(VOTE, vote).await
     }
 
@@ -332,41 +362,30 @@ impl RaftLogStorage<Types> for Log {
         I: IntoIterator<Item = <Types as RaftTypeConfig>::Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        self.store(entries.into_iter().collect()).await?;
-        callback.io_completed(Ok(()));
-        Ok(())
+        self.enqueue(Write::Append(entries.into_iter().collect(), vec![callback])).await
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        self.recent.lock().retain(|place, _| last.is_some_and(|last| *place <= last.index));
+        self.flush().await?;
         let first = last.map_or(0, |last| last.index + 1);
-        self.remove("DELETE FROM boundaries WHERE place >= ?", first).await?;
-        self.remove("DELETE FROM entries WHERE place >= ?", first).await
+        self.recent.lock().retain(|place, _| *place < first);
+
+        let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
+        for sql in ["DELETE FROM boundaries WHERE place >= ?", "DELETE FROM entries WHERE place >= ?"] {
+            sqlx::query(sql).bind(first.cast_signed()).execute(&mut *tx).await.map_err(failed)?;
+        }
+        tx.commit().await.map_err(failed)
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        // If a snapshot replaces the log, its last boundaries may never have been committed.
-        let kept = if self.entry(upto).await?.is_some() { MAX_BOUNDARIES } else { 0 };
-        self.remove("DELETE FROM boundaries WHERE place NOT IN (SELECT place FROM boundaries ORDER BY place DESC LIMIT ?)", kept.into()).await?;
-        self.recent.lock().retain(|place, _| *place > upto.index);
-        let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
-        set(&mut tx, &(PURGED, to_bytes(&upto)?)).await?;
-        let covered = sqlx::query("DELETE FROM entries WHERE place <= ?").bind(upto.index.cast_signed());
-        covered.execute(&mut *tx).await.map_err(failed)?;
-        let free: i64 =
-            sqlx::query_scalar("PRAGMA freelist_count").fetch_one(&mut *tx).await.map_err(failed)?;
-        let all: i64 = sqlx::query_scalar("PRAGMA page_count").fetch_one(&mut *tx).await.map_err(failed)?;
-        tx.commit().await.map_err(failed)?;
-        if free > MAX_FREE_PAGES && all - free < MAX_FREE_PAGES / 2 {
-            // If this fails, the next purge tries again.
-            let _ = sqlx::query("VACUUM").execute(&self.pool).await;
-        }
-        Ok(())
+        self.enqueue(Write::Purge(upto)).await
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+    use openraft::type_config::TypeConfigExt as _;
     use openraft::type_config::alias::LeaderIdOf;
 
     use super::*;
@@ -390,6 +409,29 @@ mod tests {
                 (Some(place(purged)), Some(place(last)))
             );
         }
+    }
+
+    /// Another connection holds the write lock, which stalls the log as a slow disk does.
+    #[tokio::test]
+    async fn a_stalled_write_delays_its_acknowledgement_and_its_readers_only() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut log = Log::open(&dir.path().join("log.db")).await.expect("a log");
+        let id = |index| LogId::new(LeaderIdOf::<Types> { term: 1, node_id: 1 }, index);
+        let entry = |index| EntryOf::<Types>::new_blank(id(index));
+        log.store(vec![entry(0), entry(1)]).await.expect("entries");
+
+        let stall = log.pool.begin_with("BEGIN IMMEDIATE").await.expect("the lock");
+        let (sender, mut flushed) = Types::oneshot();
+        log.append([entry(2)], IOFlushed::noop()).await.expect("it does not wait");
+        log.append([entry(3)], IOFlushed::signal(sender)).await.expect("it does not wait");
+        assert_eq!(log.limited_get_log_entries(1, 4).await.expect("those on disk").len(), 1);
+        assert!(log.limited_get_log_entries(2, 4).now_or_never().is_none());
+        log.purge(id(0)).await.expect("it does not wait");
+        assert!((&mut flushed).now_or_never().is_none());
+
+        stall.rollback().await.expect("the lock is released");
+        assert_eq!(log.try_get_log_entries(..).await.expect("all entries").len(), 3);
+        flushed.await.expect("a callback").expect("the entry is on disk");
     }
 
     #[tokio::test]

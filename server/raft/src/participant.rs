@@ -95,6 +95,9 @@ impl Participant {
         if let Err(error) = self.raft.shutdown().await {
             warn!(%error, "the consensus did not end cleanly");
         }
+        if let Err(error) = self.log().flush().await {
+            warn!(%error, "the last writes to the Raft log failed");
+        }
     }
 
     /// The final response on a connection, if the request is from a server that a recovery has left

@@ -157,11 +157,18 @@ impl StateMachine {
     }
 
     /// Renames a draft to a snapshot. A snapshot keeps its name.
-    fn take(&self, last: Option<LogId>, membership: Membership, draft: &Path) -> io::Result<StoredSnapshot> {
+    async fn take(
+        &self,
+        last: Option<LogId>,
+        membership: Membership,
+        draft: &Path,
+    ) -> io::Result<StoredSnapshot> {
         let name = draft.file_name().unwrap_or_default().to_string_lossy();
         let name = name.replacen(DRAFT_PREFIX, SNAPSHOT_PREFIX, 1);
         std::fs::rename(draft, self.folder.join(&name))?;
-        sync_folder(&self.folder)?;
+        // A stalled disk must not block a thread that may have to send heartbeats.
+        let folder = self.folder.clone();
+        tokio::task::spawn_blocking(move || sync_folder(&folder)).await??;
         Ok(StoredSnapshot { last, membership, file: name.into() })
     }
 
@@ -213,7 +220,7 @@ impl StateMachine {
     ) -> io::Result<()> {
         let snapshot = self.build_snapshot().await?.snapshot;
         let membership = Membership::new(Some(log_id), alone);
-        let taken = self.take(Some(log_id), membership.clone(), &snapshot)?;
+        let taken = self.take(Some(log_id), membership.clone(), &snapshot).await?;
         let unrecorded = UnrecordedState { last: Some(log_id), membership };
         let notes = vec![
             (UNRECORDED, to_bytes(&unrecorded)?),
@@ -252,7 +259,7 @@ impl StateMachine {
         File::options().write(true).open(draft.path()).await?.sync_all().await?;
         self.registry.sync().await?;
         let last = copied.map(|log_id| from_bytes(&log_id)).transpose()?.max(unrecorded.last);
-        let taken = self.take(last, unrecorded.membership, draft.path())?;
+        let taken = self.take(last, unrecorded.membership, draft.path()).await?;
         self.keep(&taken, Vec::new()).await?;
         Ok(self.snapshot(&taken))
     }
@@ -286,7 +293,7 @@ impl StateMachine {
         snapshot: PathBuf,
     ) -> Result<(), io::Error> {
         let _exclusive = self.snapshot_lock.lock().await;
-        let taken = self.take(meta.last_log_id, meta.last_membership.clone(), &snapshot)?;
+        let taken = self.take(meta.last_log_id, meta.last_membership.clone(), &snapshot).await?;
         let snapshot = self.folder.join(&taken.file);
         let newest = self.registry.position_of(&snapshot).await?;
         let newest: Option<LogId> = newest.map(|log_id| from_bytes(&log_id)).transpose()?;

@@ -28,6 +28,7 @@ mod rooms;
 mod scoped_tokens;
 mod secret;
 mod stale;
+mod stalls;
 
 /// Numbers the fixtures, to give each its own loopback address.
 static COUNT: AtomicU8 = AtomicU8::new(1);
