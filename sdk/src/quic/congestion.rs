@@ -1,16 +1,18 @@
-//! Congestion control that lets a connection go on at once over a new path.
+//! Congestion control that lets a connection resume immediately on a new path.
 //!
-//! When a path is lost in the middle of a transfer, as many bytes are in flight as the congestion window allows. None of them will be
-//! acknowledged, and QUIC notices that only by an answer to something that it sends. It may send nothing until its probe timeout, which
-//! doubles each time and grows as long as the outage. So a new path opens the window for a few packets (RFC 9000, section 9.4, allows a
-//! new start), until the first answer. The rest is CUBIC, with a gentler [`slow_start`].
+//! When a path fails during a transfer, the congestion window is full of packets that will never be
+//! acknowledged. QUIC then sends nothing until its probe timeout, which doubles for as long as the
+//! outage lasts. A new path therefore opens the window for a few packets, until one of them is
+//! acknowledged. [`stale_rtt`] handles the acknowledgements that the outage has delayed. The rest
+//! is CUBIC, with a gentler [`slow_start`].
 
 mod loss;
 mod slow_start;
+mod stale_rtt;
 
 use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
@@ -21,9 +23,12 @@ use tokio::sync::{Notify, watch};
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use loss::LossMeter;
 use slow_start::SlowStart;
+use stale_rtt::StaleRtt;
 
 /// More than QUIC sends as probes beyond the window, however long an outage lasts: two packets each time, 17 times.
 const REOPENED_BYTES: u64 = 64 << 10;
+/// Room for another probe, even if QUIC has sent two of its own in long packets.
+const PROBE_BYTES: u64 = 16 << 10;
 /// The least window with long packets, until one is lost. CUBIC's first window has room for one, whose acknowledgement the peer would delay by 25 ms.
 const MIN_JUMBO_PACKETS: u64 = 4;
 /// The unit in which CUBIC's window grows. A packet of 1,200 bytes carries four fifths of a TCP segment's data, so a connection would both grow
@@ -43,6 +48,7 @@ impl ControllerFactory for Factory {
             in_flight: 0,
             loss: LossMeter::default(),
             slow_start: Some(SlowStart::default()),
+            stale_rtt: StaleRtt::default(),
             signals: Arc::default(),
         })
     }
@@ -51,7 +57,9 @@ impl ControllerFactory for Factory {
 /// The state that a connection's controller shares with the node. quinn has no other report of single packets.
 #[derive(Debug, Default)]
 pub(super) struct Signals {
-    is_reopened: AtomicBool,
+    /// The bytes that may be sent beyond the window, until the next acknowledgement.
+    extra_window: AtomicU64,
+    is_rtt_inflated: AtomicBool,
     is_closing: AtomicBool,
     sent: Notify,
     heavy_loss: Notify,
@@ -66,7 +74,17 @@ impl Signals {
 
     /// Lets a few packets out over a path that has just changed.
     pub(super) fn reopen(&self) {
-        self.is_reopened.store(true, Relaxed);
+        self.extra_window.fetch_add(REOPENED_BYTES, Relaxed);
+    }
+
+    /// Makes room for another probe, because the previous ones were not acknowledged.
+    pub(super) fn allow_probe(&self) {
+        self.extra_window.fetch_add(PROBE_BYTES, Relaxed);
+    }
+
+    /// Returns whether QUIC's round-trip estimate is still inflated by an outage.
+    pub(super) fn is_rtt_inflated(&self) -> bool {
+        self.is_rtt_inflated.load(Relaxed)
     }
 
     /// Waits until a packet has been sent since this last returned. For one task only.
@@ -99,6 +117,7 @@ struct Reopening {
     loss: LossMeter,
     /// `None` after the first loss.
     slow_start: Option<SlowStart>,
+    stale_rtt: StaleRtt,
     /// Shared with the copies that [`Connection::congestion_state`] gives.
     signals: Arc<Signals>,
 }
@@ -110,9 +129,11 @@ impl Controller for Reopening {
     }
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
-        if self.signals.is_reopened.swap(false, Relaxed) {
+        if self.signals.extra_window.load(Relaxed) > 0 {
+            self.signals.extra_window.store(0, Relaxed);
             self.slow_start = self.slow_start.map(|_| SlowStart::default());
         }
+        self.stale_rtt.on_ack(now - sent, rtt.get());
         self.loss.acknowledged += bytes;
         if !self.signals.acknowledged.is_closed() {
             self.signals.acknowledged.send_modify(|newest| *newest = Some(sent).max(*newest));
@@ -124,6 +145,8 @@ impl Controller for Reopening {
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest: Option<u64>) {
         self.in_flight = in_flight;
+        self.stale_rtt.on_end_acks();
+        self.signals.is_rtt_inflated.store(self.stale_rtt.is_inflated(), Relaxed);
         if self.loss.review(now) {
             self.signals.heavy_loss.notify_one();
         }
@@ -143,11 +166,12 @@ impl Controller for Reopening {
     }
 
     fn window(&self) -> u64 {
-        let window = self.cubic.window().max(self.min_window);
-        if self.signals.is_reopened.load(Relaxed) || self.signals.is_closing.load(Relaxed) {
-            window.max(self.in_flight) + REOPENED_BYTES
-        } else {
-            window
+        let window = self.stale_rtt.scale(self.cubic.window().max(self.min_window));
+        let closing = if self.signals.is_closing.load(Relaxed) { REOPENED_BYTES } else { 0 };
+
+        match self.signals.extra_window.load(Relaxed) + closing {
+            0 => window,
+            extra => window.max(self.in_flight) + extra,
         }
     }
 

@@ -9,7 +9,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
 use quinn::Connection;
@@ -30,6 +30,13 @@ const GOODBYE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a connection that has a path may receive nothing. Two keepalives fall within this time.
 pub(super) const UNHEARD_TIMEOUT: Duration = Duration::from_secs(240);
+
+/// The bounds of the wait for the acknowledgement of a probe. The wait doubles after each loss.
+const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The most probes on one path. Correcting the estimate after an outage of a day takes about 90.
+const MAX_PROBES: usize = 128;
 
 /// QUIC's own limit, which comes last.
 pub(super) fn idle_timeout(path_loss_timeout: Duration) -> Duration {
@@ -59,19 +66,50 @@ pub(super) fn lost(
     }
 }
 
-/// Sends something after each change of the path, so that what got lost on the former one is noticed at once: QUIC by itself repeats it
-/// ever more rarely.
+/// Restarts the flow of data after each change of the path.
 async fn follow(
     paths: &PathTable,
     peer: &NodeId,
     connection: &Connection,
     mut route: Option<Route>,
 ) -> Infallible {
+    route = paths.moved(peer, route).await;
     loop {
-        route = paths.moved(peer, route).await;
-        if route.is_some() {
-            Signals::of(connection).reopen();
-            nudge(connection);
+        let resuming = async {
+            if route.is_some() {
+                resume(connection).await;
+            }
+            std::future::pending::<Infallible>().await
+        };
+        route = tokio::select! {
+            never = resuming => match never {},
+            route = paths.moved(peer, route) => route,
+        };
+    }
+}
+
+/// Probes a new path until QUIC has recovered from the loss of the old one.
+///
+/// An acknowledged probe shows QUIC which packets were lost. The first probes may be lost too,
+/// because the peer finds its end of the path a little later. Further probes give QUIC the samples
+/// that correct its round-trip estimate.
+async fn resume(connection: &Connection) {
+    let signals = Signals::of(connection);
+    let mut acknowledged = signals.acknowledged();
+    let mut interval = (connection.min_rtt() * 2).clamp(MIN_PROBE_INTERVAL, MAX_PROBE_INTERVAL);
+    signals.reopen();
+
+    for _ in 0..MAX_PROBES {
+        let sent = Some(Instant::now());
+        if !nudge(connection) {
+            return;
+        }
+
+        if timeout(interval, acknowledged.wait_for(|newest| *newest >= sent)).await.is_err() {
+            interval = (interval * 2).min(MAX_PROBE_INTERVAL);
+            signals.allow_probe();
+        } else if !signals.is_rtt_inflated() {
+            return;
         }
     }
 }

@@ -119,6 +119,36 @@ async fn a_transfer_goes_on_at_once_over_a_new_path() {
     sending.abort();
 }
 
+/// One side finds its end of the new path first, so everything that it sends at that moment is lost.
+/// The other side then acknowledges packets from before the outage, which inflates the round trip.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_recovers_when_the_two_sides_regain_the_path_at_different_times() {
+    let (a, mut b) = (Node::new(1), Node::new(2));
+    introduce(&a, &b);
+    let (ab, ba) = connect(&a, &mut b).await;
+    let _watches = (a.quic.watch(b.id, &ab), b.quic.watch(a.id, &ba));
+    let signals = congestion::Signals::of(&ab);
+    let mut send = ab.open_uni().await.unwrap();
+
+    // The receiver's acknowledgements are lost first, and then the data too.
+    let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    b.path(a.id, silent.local_addr().unwrap());
+    send.write_all(b"before").await.unwrap();
+    let mut recv = ba.accept_uni().await.unwrap();
+    a.mux.paths().remove(&b.id);
+    b.mux.paths().remove(&a.id);
+    send.write_all(&pattern(1 << 20)).await.unwrap();
+    send.finish().unwrap();
+    sleep(Duration::from_secs(12)).await;
+
+    a.path(b.id, b.addr());
+    sleep(Duration::from_millis(300)).await;
+    b.path(a.id, a.addr());
+    let received = timeout(Duration::from_secs(10), recv.read_to_end(2 << 20)).await.unwrap().unwrap();
+    assert_eq!(received.len(), 6 + (1 << 20));
+    wait_until("the estimate is corrected", || !signals.is_rtt_inflated()).await;
+}
+
 #[tokio::test]
 async fn without_a_path_for_long_a_connection_ends() {
     const LOSS_TIMEOUT: Duration = Duration::from_secs(1);
