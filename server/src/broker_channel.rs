@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use meetpoint_broker::{Broker, ConnId, HolderOrder, Input, Site};
+use meetpoint_broker::{Broker, ConnId, Disconnect, HolderOrder, Input, Site};
 use meetpoint_proto::wire::{ClientMessage, DecodeError, PresenceRecord, ServerMessage};
 use meetpoint_proto::{ClusterName, NodeId};
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -103,6 +103,7 @@ pub(crate) enum Request {
     },
     Closed {
         conn: ConnId,
+        cause: Disconnect,
     },
     SecretDiffers {
         source: SocketAddr,
@@ -177,8 +178,8 @@ impl BrokerHandle {
         self.send(Request::Malformed { conn, error }).await
     }
 
-    pub(crate) async fn closed(&self, conn: ConnId) -> Result<(), Gone> {
-        self.send(Request::Closed { conn }).await
+    pub(crate) async fn closed(&self, conn: ConnId, cause: Disconnect) -> Result<(), Gone> {
+        self.send(Request::Closed { conn, cause }).await
     }
 
     /// A node did not prove a cluster secret of this server over its channel, and was refused.

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_broker::{Broker, ConnId, Input, Output, RelayAccess};
+use meetpoint_broker::{Broker, ConnId, Disconnect, Input, Output, RelayAccess};
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, NodeId};
@@ -216,10 +216,10 @@ impl BrokerTask {
                 }
             },
             Request::Malformed { conn, error } => Input::Malformed { conn, error },
-            Request::Closed { conn } => {
+            Request::Closed { conn, cause } => {
                 self.traces.closed(conn);
                 self.connections.remove(&conn);
-                Input::Closed { conn }
+                Input::Closed { conn, cause }
             }
             Request::SecretDiffers { source } => return self.secret_differs(source),
             Request::BadToken { cluster, node, source, fault } => {
@@ -378,7 +378,7 @@ impl BrokerTask {
             info!(conn = conn.0, "a node does not read; its connection is closed");
             outbound.too_slow.cancel();
             self.connections.remove(&conn);
-            self.broker.handle(Instant::now(), Input::Closed { conn });
+            self.broker.handle(Instant::now(), Input::Closed { conn, cause: Disconnect::Unknown });
         }
     }
 }

@@ -68,6 +68,7 @@ mod embedded;
 mod events;
 mod fleet;
 mod history;
+mod hop;
 mod http;
 mod identity;
 pub mod invitation;

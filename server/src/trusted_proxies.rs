@@ -13,6 +13,7 @@ use meetpoint_turn::Cidr;
 use tokio::net::TcpStream;
 use tracing::warn;
 
+use crate::hop::{Hop, Hops};
 use crate::warning::Warning;
 
 /// The networks of the trusted proxies.
@@ -20,17 +21,23 @@ pub(crate) struct TrustedProxies {
     blocks: Vec<Cidr>,
     /// The first proxy that was seen and is not trusted.
     unnamed: OnceLock<IpAddr>,
+    hops: Hops,
 }
 
 impl TrustedProxies {
     pub(crate) fn new(blocks: Vec<Cidr>) -> Self {
-        Self { blocks, unnamed: OnceLock::new() }
+        Self { blocks, unnamed: OnceLock::new(), hops: Hops::default() }
     }
 
     /// Whether this address belongs to a trusted proxy.
     pub(crate) fn has(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         self.blocks.iter().any(|block| block.contains(ip))
+    }
+
+    /// Returns the hop for a new connection from `ip`, if that is a trusted proxy.
+    pub(crate) fn hop(&self, ip: IpAddr) -> Option<Hop> {
+        self.has(ip).then(|| self.hops.get(ip.to_canonical()))
     }
 
     /// The client's address of a connection from `peer`, from its header of the PROXY protocol if it has one. Such a header from anybody

@@ -29,7 +29,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "server/src",
         &[
-            "api_scope audit_chain clock limits mux problem_code reload_handle seed_facts shell token_fault unverified_tls uplink util warning",
+            "api_scope audit_chain clock hop limits mux problem_code reload_handle seed_facts shell token_fault unverified_tls uplink util warning",
             "data_dir invitation metrics trusted_proxies",
             "config events store",
             "broker_channel listen programs secrets",

@@ -84,6 +84,7 @@ fn a_changed_byte_is_noticed() {
 fn joins_are_measured() {
     let data = tempfile::tempdir().unwrap();
     let args = JoinsArgs {
+        progress: false,
         followers: 0,
         spare_leader: false,
         processes: 1,

@@ -10,7 +10,9 @@ mod view;
 
 pub use event::{Event, TicketSide};
 pub use holder::{HolderOrder, HolderReport};
-pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, Stamp, StunCredential};
+pub use input::{
+    AnnouncedNode, ClusterConfig, ConnId, Disconnect, Input, RelayAccess, Site, Stamp, StunCredential,
+};
 pub use lease::{Author, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
 pub use seeds::{LinkedSeed, RelayRoundTrip, Seeds, seed_relay_id, server_relay_id};

@@ -1,5 +1,6 @@
 //! Control connections: the messages allowed in each phase, and closing.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,22 +8,37 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::{ClientMessage, Offer, Refusal, ServerMessage, encode};
 
-use crate::api::{ConnId, Event, Output};
+use crate::api::{ConnId, Disconnect, Event, Output};
 use crate::state::{Conn, Phase, Presence, Request, Timer};
 use crate::{Broker, millis};
 
 /// The retry delay for a node that finds the server full.
 const FULL_RETRY_MS: u64 = 5_000;
 
-/// How a node's connection has ended.
+/// Why a node's control connection closed.
+///
+/// Peers close their connections to a node that has left or exited. In all other cases the node may
+/// still be running, so they wait for it until their path-loss timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Departure {
-    /// The node has said goodbye.
+    /// The node sent `leave`.
     Goodbye,
-    /// The connection was closed, by either side.
-    Closed,
-    /// Nothing was heard of the node any more: it may be asleep, or without a network.
+    /// The node's process exited, or the node was rejected.
+    Exited,
+    /// The node may be asleep, offline or reconnecting.
     Silent,
+    /// A seed, server or proxy in front of the node failed, so the node is expected to reconnect.
+    CutOff,
+}
+
+impl From<Disconnect> for Departure {
+    fn from(cause: Disconnect) -> Self {
+        match cause {
+            Disconnect::Exited => Self::Exited,
+            Disconnect::Unknown => Self::Silent,
+            Disconnect::CutOff => Self::CutOff,
+        }
+    }
 }
 
 impl Broker {
@@ -130,10 +146,9 @@ impl Broker {
         if !self.conns.contains_key(&conn) {
             return;
         }
-        let departure = if refusal.code == Code::TooSlow { Departure::Silent } else { Departure::Closed };
         self.send(conn, ServerMessage::Closing(refusal));
         self.outputs.push_back(Output::Close { conn });
-        self.drop_conn(now, conn, departure);
+        self.drop_conn(now, conn, Departure::Silent);
     }
 
     /// Ends a connection that is not, or no longer, a member's.
@@ -148,13 +163,13 @@ impl Broker {
         self.outputs.push_back(Output::Event(Event::Rejected { source, code: refusal.code, member }));
         self.send(conn, ServerMessage::Rejected(refusal));
         self.outputs.push_back(Output::Close { conn });
-        self.drop_conn(now, conn, Departure::Closed);
+        self.drop_conn(now, conn, Departure::Exited);
     }
 
     /// Closes a connection that is not resumed.
     pub(crate) fn abandon(&mut self, now: Instant, conn: ConnId) {
         self.outputs.push_back(Output::Close { conn });
-        self.drop_conn(now, conn, Departure::Closed);
+        self.drop_conn(now, conn, Departure::Silent);
     }
 
     /// Tells all members that the server will shut down.
@@ -216,24 +231,58 @@ impl Broker {
         for (request, name) in &presence.lease_requests {
             cluster.leases.withdraw(name, conn, *request);
         }
+
+        let involved = self.involved_with(&presence);
         for ticket in presence.requested.iter().chain(&presence.targeted) {
             self.end_ticket(*ticket);
         }
-        let silent = departure == Departure::Silent || (presence.is_dormant && !is_graceful);
+
+        let silent = match departure {
+            Departure::Goodbye => false,
+            Departure::Exited => presence.is_dormant,
+            Departure::Silent | Departure::CutOff => true,
+        };
         let message = ServerMessage::PeerLeft { id: presence.node, silent };
         if has_rules {
-            self.unlist(conn, &presence, &message);
+            self.unlist(conn, &presence, involved, &message);
         } else {
             if presence.announced {
                 self.broadcast(&presence.cluster, conn, &message);
             }
-            // The member's connections to others may outlast its silence, but not its departure.
-            self.notify_connected(&presence, &message);
+            self.notify_involved(&presence, involved, &message);
         }
+
         self.end_standing(now, conn, &mut presence);
+        self.expect_return(now, &presence, departure == Departure::CutOff);
         let contenders = std::mem::take(&mut presence.contenders);
         self.farewell(now, *presence, is_graceful);
         self.contended_gone(now, contenders);
+    }
+
+    /// Returns the members that have a path to this member, or are trying to connect to it.
+    fn involved_with(&self, presence: &Presence) -> BTreeSet<ConnId> {
+        let Some(cluster) = self.clusters.get(&presence.cluster) else { return BTreeSet::new() };
+        let connected = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());
+        let connecting = presence.targeted.iter().filter_map(|ticket| Some(self.tickets.get(ticket)?.asker));
+
+        connected.chain(connecting).collect()
+    }
+
+    /// Sends `message` to those of the `involved` members that the directory does not notify.
+    fn notify_involved(
+        &mut self,
+        presence: &Presence,
+        mut involved: BTreeSet<ConnId>,
+        message: &ServerMessage,
+    ) {
+        if let Some(cluster) = self.clusters.get(&presence.cluster).filter(|_| presence.announced) {
+            involved.retain(|conn| !cluster.subscribers.contains(conn));
+        }
+
+        for conn in involved {
+            self.catch_up(conn, Some(presence.node));
+            self.send(conn, message.clone());
+        }
     }
 
     fn farewell(&mut self, now: Instant, presence: Presence, graceful: bool) {

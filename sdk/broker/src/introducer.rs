@@ -21,7 +21,7 @@ use meetpoint_proto::{
     Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, NodeId, PublicKey, TicketId,
 };
 
-use crate::api::{ClusterConfig, ConnId, Event, Input, Output};
+use crate::api::{ClusterConfig, ConnId, Disconnect, Event, Input, Output};
 use crate::source::same_site;
 use crate::{Broker, Limits};
 
@@ -228,7 +228,7 @@ impl Introducer {
     fn forget(&mut self, now: Instant, peer: &NodeId) {
         let Some(guest) = self.guests.remove(peer) else { return };
         self.peers.remove(&guest.conn);
-        self.broker.handle(now, Input::Closed { conn: guest.conn });
+        self.broker.handle(now, Input::Closed { conn: guest.conn, cause: Disconnect::Unknown });
     }
 
     fn close(&mut self, now: Instant, peer: NodeId) {

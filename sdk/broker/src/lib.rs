@@ -78,8 +78,8 @@ use std::time::{Duration, Instant};
 
 pub use announcements::ANNOUNCED_FOR;
 pub use api::{
-    AdmissionProof, AdmitRequest, AnnouncedNode, Author, Census, ClusterConfig, ConnId, Event, Forecast,
-    HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker,
+    AdmissionProof, AdmitRequest, AnnouncedNode, Author, Census, ClusterConfig, ConnId, Disconnect, Event,
+    Forecast, HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker,
     LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView,
     RefusedView, RelayAccess, RelayRoundTrip, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide,
     TokenProof, seed_relay_id, server_relay_id,
@@ -94,7 +94,6 @@ use meetpoint_proto::{ClusterName, Code, PresenceId, TicketId, Timers, addr};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-use connection::Departure;
 use hints::Hints;
 use pairs::Pairs;
 use returns::Returns;
@@ -186,7 +185,7 @@ impl Broker {
             Input::Resume { conn, record } => self.resume(now, conn, *record),
             Input::Message { conn, message } => self.message(now, conn, message),
             Input::Malformed { conn, error } => self.refuse(now, conn, error.refusal()),
-            Input::Closed { conn } => self.drop_conn(now, conn, Departure::Closed),
+            Input::Closed { conn, cause } => self.drop_conn(now, conn, cause.into()),
             Input::Admitted { conn, credential, .. } if self.is_resuming(conn) => {
                 self.resumed(now, conn, credential);
             }
@@ -272,6 +271,7 @@ impl Broker {
                 Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),
                 Timer::Lease(key) => self.lease_due(now, key.0, key.1),
                 Timer::Forget(key) => self.outputs.push_back(Output::Forget { cluster: key.0, node: key.1 }),
+                Timer::Return(_) => {}
                 Timer::Announcement(key) => self.announcement_due(now, &key.0, &key.1),
             }
         }

@@ -122,10 +122,15 @@ impl Broker {
     }
 
     /// Tells a departure to the members that list the node or have a path to it.
-    pub(crate) fn unlist(&mut self, peer: ConnId, presence: &Presence, message: &ServerMessage) {
+    pub(crate) fn unlist(
+        &mut self,
+        peer: ConnId,
+        presence: &Presence,
+        involved: BTreeSet<ConnId>,
+        message: &ServerMessage,
+    ) {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
-        let connected = presence.paths.peers().filter_map(|node| cluster.members.get(node));
-        let mut told: BTreeSet<ConnId> = connected.copied().collect();
+        let mut told = involved;
         for conn in cluster.viewers(presence).into_iter().chain(told.clone()) {
             if self.presence_mut(conn).is_some_and(|viewer| viewer.access.listed.remove(&peer)) {
                 told.insert(conn);

@@ -6,12 +6,12 @@
 use std::ops::Bound;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::wire::{ServerMessage, TicketOutcome};
+use meetpoint_proto::wire::TicketOutcome;
 use meetpoint_proto::{ClusterName, NodeId, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, Event, Output, PathView};
-use crate::state::{PathReport, Presence};
+use crate::state::PathReport;
 
 impl Broker {
     /// One side of a ticket says how the two are connected.
@@ -51,17 +51,6 @@ impl Broker {
         other.paths.end(&node);
         let nodes = [node.min(peer), node.max(peer)];
         self.outputs.push_back(Output::Event(Event::PathEnded { cluster, nodes }));
-    }
-
-    /// Sends a message to the members that have a path to this one, and do not get it as a change of the directory.
-    pub(crate) fn notify_connected(&mut self, presence: &Presence, message: &ServerMessage) {
-        let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
-        let conns = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());
-        let conns = conns.filter(|conn| !(presence.announced && cluster.subscribers.contains(conn)));
-        for conn in conns.collect::<Vec<ConnId>>() {
-            self.catch_up(conn, Some(presence.node));
-            self.send(conn, message.clone());
-        }
     }
 
     /// How the present members of a cluster are connected, in the order of both ids, the lower one first: at most `limit`

@@ -140,7 +140,10 @@ impl Broker {
     /// Answers for an absent or forbidden peer. A node that comes from an earlier broker first waits for the others.
     fn conceal(&mut self, now: Instant, conn: ConnId, request: u32, peer: &str) {
         let is_returning = self.presence(conn).is_some_and(|presence| presence.access.is_returning);
-        if is_returning && self.await_return(now, conn, request, self.watched_peer(conn, peer)) {
+        let watched = self.watched_peer(conn, peer);
+        let may_wait = is_returning || self.cut_off_until(conn, watched).is_some();
+
+        if may_wait && self.await_return(now, conn, request, watched) {
             self.park(conn, request, peer);
         } else {
             self.fail(conn, request, self.absence_code(conn, peer));

@@ -3,6 +3,8 @@
 //! After a restart or a change of the leader, nodes come back one by one, and the first ones ask for peers that are not back yet. So for
 //! [`Limits::return_timeout`](crate::Limits::return_timeout) a request for a registered node waits, unless this broker has seen that node leave.
 //!
+//! Requests also wait for a node that was cut off by the failure of a seed, server or proxy.
+//!
 //! The nodes of a lost leader all join at once, and the awaited ones are among them. So the challenges of the others are deferred while awaited
 //! nodes keep coming, and are then sent a few at a time.
 
@@ -15,8 +17,11 @@ use meetpoint_proto::{ClusterName, NodeId, NodeName};
 
 use crate::Broker;
 use crate::api::{ConnId, Output};
-use crate::state::Timer;
+use crate::state::{Presence, Timer};
 
+/// How long requests wait for a node that was cut off. An idle node notices a silent failure at its
+/// next keepalive, which is at most 23 s away, and then needs a few seconds to reconnect.
+const CUT_OFF_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for returns lasts at least this long after each resumption within it.
 const AFTER_RESUMPTION: Duration = Duration::from_secs(5);
 /// The joins that are never deferred. Nodes that want to connect come first, because they skip their backoff.
@@ -67,7 +72,20 @@ impl Broker {
         }
     }
 
-    /// Lets a request wait for a node, whose key may be unknown. False if that is not expected back.
+    /// Records whether requests should wait for a node that has just disconnected.
+    pub(crate) fn expect_return(&mut self, now: Instant, presence: &Presence, is_expected: bool) {
+        let timer = Timer::Return(Box::new((presence.cluster.clone(), presence.node)));
+        self.timers.set(timer, is_expected.then_some(now + CUT_OFF_TIMEOUT));
+    }
+
+    /// Returns the time until which the member at `conn` should wait for a peer that was cut off.
+    pub(crate) fn cut_off_until(&self, conn: ConnId, peer: Option<NodeId>) -> Option<Instant> {
+        let cluster = self.presence(conn)?.cluster.clone();
+        self.timers.get(&Timer::Return(Box::new((cluster, peer?))))
+    }
+
+    /// Lets a request wait for a node, whose key may be unknown. Returns `false` if that node is not
+    /// expected to reconnect.
     pub(crate) fn await_return(
         &mut self,
         now: Instant,
@@ -75,12 +93,16 @@ impl Broker {
         request: u32,
         node: Option<NodeId>,
     ) -> bool {
-        let asker = self.presence(conn).filter(|asker| asker.requests.contains_key(&request));
-        let (Some(asker), Some(Returns { until, left, .. })) = (asker, &self.returns) else { return false };
-        if *until <= now || node.is_some_and(|node| left.contains(&(asker.cluster.clone(), node))) {
+        let Some(asker) = self.presence(conn).filter(|asker| asker.requests.contains_key(&request)) else {
             return false;
-        }
-        self.timers.set(Timer::Request(conn, request), Some(*until));
+        };
+        let after_start = self.returns.as_ref().and_then(|Returns { until, left, .. }| {
+            let has_left = node.is_some_and(|node| left.contains(&(asker.cluster.clone(), node)));
+            (now < *until && !has_left).then_some(*until)
+        });
+        let Some(until) = self.cut_off_until(conn, node).or(after_start) else { return false };
+
+        self.timers.set(Timer::Request(conn, request), Some(until));
         if let Some(node) = node {
             self.prefer_return(now, node);
         }

@@ -163,6 +163,8 @@ pub(crate) enum Timer {
     Lagging(ClusterName),
     /// A lease may be over.
     Lease(Box<(ClusterName, LeaseName)>),
+    /// Connect requests stop waiting for a node that was cut off.
+    Return(Box<(ClusterName, NodeId)>),
     /// An ephemeral node has not come back.
     Forget(Box<(ClusterName, NodeId)>),
     /// An announcement ends, then its time stamp is forgotten.

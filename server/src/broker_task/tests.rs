@@ -318,7 +318,7 @@ async fn ending_a_session_also_ends_a_pending_join() {
 async fn a_node_that_is_present_for_weeks_does_not_count_as_away() {
     let rig = rig().await;
     let (_stays, left) = (join(&rig, 1).await, join(&rig, 2).await);
-    rig.handle.closed(left.id).await.unwrap();
+    rig.handle.closed(left.id, Disconnect::Exited).await.unwrap();
     let day = |number: u64| UnixMs::now().plus(Duration::from_secs(number * 24 * 60 * 60));
     let (noted, cluster) = (day(60), rig.cluster.as_str());
     rig.service.note_present(noted, day(59)).await.unwrap();

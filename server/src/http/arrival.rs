@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 use crate::broker_channel::Via;
+use crate::hop::Hop;
 
 /// A connection that is no socket of its own, such as a TLS stream or a stream of a multiplexed connection.
 pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
@@ -38,10 +39,19 @@ pub(crate) struct Arrival {
     pub(crate) at: Option<SocketAddr>,
     /// The server that has forwarded the connection.
     pub(crate) via: Option<Via>,
+    /// The link of the seed that has forwarded the connection.
+    pub(crate) hop: Option<Hop>,
 }
 
 impl From<(TcpStream, SocketAddr)> for Arrival {
     fn from((stream, source): (TcpStream, SocketAddr)) -> Self {
-        Self { wire: Either::Left(stream), security: Security::Unknown, source, at: None, via: None }
+        Self {
+            wire: Either::Left(stream),
+            security: Security::Unknown,
+            source,
+            at: None,
+            via: None,
+            hop: None,
+        }
     }
 }

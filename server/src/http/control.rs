@@ -16,6 +16,7 @@ pub(super) mod polling;
 mod secret_proof;
 mod socket;
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -26,7 +27,7 @@ use axum::http::header::{CONNECTION, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use hyper::upgrade::OnUpgrade;
-use meetpoint_broker::ConnId;
+use meetpoint_broker::{ConnId, Disconnect};
 use meetpoint_proto::Code;
 use meetpoint_proto::addr;
 use meetpoint_proto::rate::TokenBucket;
@@ -45,6 +46,7 @@ use super::problem::{Problem, ProblemCode};
 use super::turn_socket;
 use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via, queue};
 use crate::clock::millis;
+use crate::hop::Hop;
 
 /// How long one batch of messages may take to reach the kernel.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -63,6 +65,7 @@ pub(super) async fn upgrade(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     binding: Option<Extension<ChannelBinding>>,
     via: Option<Extension<Via>>,
+    hop: Option<Extension<Hop>>,
     headers: HeaderMap,
     upgrade: Upgrade,
 ) -> Result<Response, Response> {
@@ -73,7 +76,7 @@ pub(super) async fn upgrade(
     let opening = opening_headers(&app, source, binding, &headers).await?;
     let (response, pending) = upgrade.accept(opening);
     // Each wrapper around a future may hold it twice, so the long-lived future is boxed.
-    let served = Box::pin(serve(pending, app.clone(), addr::unmap(source), via.map(|Extension(via)| via)));
+    let served = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop)));
     app.lifecycle.tasks.spawn(app.lifecycle.halt.clone().run_until_cancelled_owned(served));
     Ok(response)
 }
@@ -124,18 +127,49 @@ impl IntoResponse for NoUpgrade {
     }
 }
 
-async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, via: Option<Via>) {
+/// What stands between a node and this server.
+struct Route {
+    via: Option<Via>,
+    hop: Option<Hop>,
+}
+
+impl Route {
+    fn new(via: Option<Extension<Via>>, hop: Option<Extension<Hop>>) -> Self {
+        Self { via: via.map(|Extension(via)| via), hop: hop.map(|Extension(hop)| hop) }
+    }
+
+    /// Corrects the apparent cause of a disconnect, because an intermediary may have closed the connection.
+    async fn verify(self, cause: Disconnect) -> Disconnect {
+        match self.hop {
+            _ if cause != Disconnect::Exited => cause,
+            Some(hop) => {
+                if hop.outlives_connection().await {
+                    cause
+                } else {
+                    Disconnect::CutOff
+                }
+            }
+            None if self.via.is_some() => Disconnect::Unknown,
+            None => cause,
+        }
+    }
+}
+
+async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     let Some(socket) = Socket::open(pending).await else { return };
     let permit = match admit(&app, source) {
         Ok(permit) => permit,
         Err(refusal) => return Box::pin(refuse(&socket, refusal)).await,
     };
-    let Ok(connection) = Box::pin(app.broker.open(source, via)).await else { return };
+    let Ok(connection) = Box::pin(app.broker.open(source, route.via.clone())).await else { return };
     let id = connection.id;
-    converse(&socket, Some(permit), connection, &app.broker).await;
+
+    let cause = converse(&socket, Some(permit), connection, &app.broker).await;
     drop(socket);
+
+    let cause = Box::pin(route.verify(cause)).await;
     // This fails only if the broker's task has ended.
-    let _ = Box::pin(app.broker.closed(id)).await;
+    let _ = Box::pin(app.broker.closed(id, cause)).await;
 }
 
 /// Reads and writes messages until the node or the broker ends the connection. The permit is released when the node has joined.
@@ -144,27 +178,29 @@ async fn converse(
     mut permit: Option<ConnectionPermit>,
     connection: Connection,
     inbox: &impl Inbox,
-) {
+) -> Disconnect {
     let Connection { id, outbound, too_slow } = connection;
     let mut write = pin!(write_messages(socket, outbound, &mut permit));
     let mut read = pin!(read_messages(socket, inbox, id));
-    tokio::select! {
+    let end = tokio::select! {
         end = &mut read => {
             if end == ReadEnd::Unreadable {
                 // The refusal is being sent. Nothing after the invalid frame can be read.
                 let _ = Box::pin(timeout(WRITE_TIMEOUT, &mut write)).await;
                 Box::pin(sleep(CLOSE_DELAY)).await;
             }
+            Some(end)
         }
-        () = &mut write => {
-            let _ = Box::pin(timeout(CLOSE_DELAY, &mut read)).await;
-        }
+        () = &mut write => Box::pin(timeout(CLOSE_DELAY, &mut read)).await.ok(),
         () = too_slow.cancelled() => {
             // The node did not read the earlier messages, so it may not read this one either.
             socket.push(&encode(&ServerMessage::Closing(Refusal::new(Code::TooSlow))));
             flush(socket, CLOSE_DELAY).await;
+            None
         }
-    }
+    };
+
+    if end == Some(ReadEnd::Dropped) { Disconnect::Exited } else { Disconnect::Unknown }
 }
 
 /// Takes a permit for a connection that has not joined yet, or returns the refusal. A source with too many failed joins is not refused
@@ -227,7 +263,9 @@ async fn write_messages(
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ReadEnd {
-    /// The node is gone.
+    /// The socket was closed without a close frame, as happens when a process exits.
+    Dropped,
+    /// The node sent a close frame, the network failed, or the broker has stopped.
     Gone,
     /// The node sent an invalid frame, after which nothing can be read.
     Unreadable,
@@ -255,6 +293,14 @@ async fn deliver(
     conn: ConnId,
 ) -> Result<(), ReadEnd> {
     let told = match received {
+        Err(SocketError::Io(error))
+            if matches!(
+                error.kind(),
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
+            ) =>
+        {
+            return Err(ReadEnd::Dropped);
+        }
         Ok(Message::Close(_)) | Err(SocketError::Io(_)) => return Err(ReadEnd::Gone),
         Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => Ok(()),
         Ok(Message::Text(text)) => inbox.text(conn, &text).await,

@@ -34,10 +34,11 @@ pub(crate) struct Links {
 
 /// Passes the clients of seeds to the listener. They have to use TLS, which ends here and not at the seed.
 pub(crate) fn accept_client(handoff: Handoff<Arrival>) -> AcceptClient {
-    Box::new(move |stream, source| {
+    Box::new(move |stream, source, hop| {
         let handoff = handoff.clone();
         let wire = Either::Right(Box::new(stream) as _);
-        let arrival = Arrival { wire, security: Security::Handshake, source, at: None, via: None };
+        let arrival =
+            Arrival { wire, security: Security::Handshake, source, at: None, via: None, hop: Some(hop) };
         // Sending fails only if the server shuts down.
         async move { drop(handoff.listener().await.send(arrival).await) }.boxed()
     })

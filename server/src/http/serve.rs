@@ -176,7 +176,8 @@ impl Listener {
 
 impl Shared {
     async fn serve(self, arrival: Arrival, is_proxy: bool) -> io::Result<()> {
-        let Arrival { mut wire, security, source, at, via } = arrival;
+        let Arrival { mut wire, security, source, at, via, hop } = arrival;
+        let hop = hop.or_else(|| self.proxies.hop(source.ip()));
         let mut arrived_at = ArrivedAt(at.unwrap_or(self.local));
         if let Either::Left(tcp) = &wire {
             // Control messages are small and must not wait for each other.
@@ -209,6 +210,9 @@ impl Shared {
             request.extensions_mut().insert(arrived_at);
             if let Some(via) = &via {
                 request.extensions_mut().insert(via.clone());
+            }
+            if let Some(hop) = &hop {
+                request.extensions_mut().insert(hop.clone());
             }
             if let Security::Terminated(Some(binding)) = security {
                 request.extensions_mut().insert(binding);

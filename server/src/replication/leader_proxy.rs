@@ -272,7 +272,7 @@ pub(super) async fn receive_client(
         visitors::receive(Either::Right(Box::new(stream)), header, ingress).await;
     } else if let Some(ClientHeader { addr, security, arrived_at }) = ClientHeader::from_frame(&head) {
         let wire: Wire = Either::Right(Box::new(stream));
-        let arrival = Arrival { wire, security, source: addr, at: arrived_at, via: Some(via) };
+        let arrival = Arrival { wire, security, source: addr, at: arrived_at, via: Some(via), hop: None };
         if let Ok(listener) = timeout(HEAD_TIMEOUT, handoff.listener()).await {
             // Sending fails only if the listener has ended meanwhile.
             let _ = listener.send(arrival).await;

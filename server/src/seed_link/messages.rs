@@ -21,7 +21,10 @@ pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// Silence after which a seed sends a heartbeat.
 pub(crate) const SEED_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// Silence after which the other side counts as gone.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(12);
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(12);
+/// The same for a seed with frequent heartbeats. It is shorter than a ticket, so a node that is
+/// connecting to a peer behind a dead seed learns the cause before its attempt fails.
+pub(crate) const SEED_IDLE_TIMEOUT: Duration = Duration::from_secs(6);
 /// Messages that wait to be sent: a few for each of 100,000 nodes.
 pub(crate) const MAX_QUEUED: usize = 1 << 19;
 /// Waiting messages are joined into one write up to this size.
@@ -84,10 +87,18 @@ async fn write(stream: &mut (impl AsyncWrite + Unpin), frames: &[u8]) -> io::Res
 
 /// The next message. Heartbeats prolong the wait.
 pub(crate) async fn receive<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+    receive_within(stream, IDLE_TIMEOUT).await
+}
+
+/// Like [`receive`], but fails after the given `silence`.
+pub(crate) async fn receive_within<T: DeserializeOwned>(
+    stream: &mut (impl AsyncRead + Unpin),
+    silence: Duration,
+) -> io::Result<T> {
     loop {
-        let mut frame = vec![0; timeout(IDLE_TIMEOUT, stream.read_u16()).await??.into()];
+        let mut frame = vec![0; timeout(silence, stream.read_u16()).await??.into()];
         if !frame.is_empty() {
-            timeout(IDLE_TIMEOUT, stream.read_exact(&mut frame)).await??;
+            timeout(silence, stream.read_exact(&mut frame)).await??;
             return Ok(serde_json::from_slice(&frame)?);
         }
     }

@@ -26,10 +26,14 @@ use tracing::{info, warn};
 use super::link_table::Link;
 use super::linker::Linker;
 use crate::clock::UnixMs;
+use crate::hop::Hop;
 use crate::mux::{self, Stream};
 use crate::seed_facts::Checked;
 use crate::seed_link::handshake::{HANDSHAKE_TIMEOUT, Secured, SeedHello};
-use crate::seed_link::messages::{HEARTBEAT_INTERVAL, MAX_QUEUED, ToHome, ToSeed, receive, send_all};
+use crate::seed_link::messages::{
+    HEARTBEAT_INTERVAL, IDLE_TIMEOUT, MAX_QUEUED, SEED_IDLE_TIMEOUT, ToHome, ToSeed, receive, receive_within,
+    send_all,
+};
 use crate::seed_link::transport::Transport;
 use crate::seed_link::{LinkError, MAX_CLIENTS, mux_config};
 use crate::service::{LinkRequest, ServiceError};
@@ -58,6 +62,9 @@ struct OpenLink<'a> {
     /// The address of the link's other end.
     ip: IpAddr,
     relay: SeedRelay,
+    hop: Hop,
+    /// The silence after which the link counts as lost.
+    silence_timeout: Duration,
 }
 
 impl Linker {
@@ -97,7 +104,9 @@ impl Linker {
         let relay =
             SeedRelay::join(&self.service, &served, &seed.addr.name, &key, secrets.clone(), joins_fleet);
         self.sites.links.insert(cluster, Link { seed: linked, secrets, queue, forwards });
-        let link = OpenLink { linker: self, cluster, seed, ip, relay };
+        // Seeds that join the fleet also send frequent heartbeats.
+        let silence_timeout = if joins_fleet { SEED_IDLE_TIMEOUT } else { IDLE_TIMEOUT };
+        let link = OpenLink { linker: self, cluster, seed, ip, relay, hop: Hop::default(), silence_timeout };
         let ended = link.run(secured, queued).await;
         link.close(ended).await;
         Ok(())
@@ -142,8 +151,9 @@ impl OpenLink<'_> {
     }
 
     async fn close(self, ended: io::Result<()>) {
-        let Self { linker, cluster, seed, relay, .. } = self;
+        let Self { linker, cluster, seed, relay, hop, .. } = self;
         drop(relay);
+        drop(hop);
         linker.sites.links.prune();
         linker.sites.changed.notify_one();
         if let Err(error) = ended
@@ -171,7 +181,7 @@ impl OpenLink<'_> {
         let mut moves = TokenBucket::new(MOVE_BURST, MOVE_INTERVAL);
         let flood = || io::Error::other("the seed sends too many messages");
         loop {
-            match receive(&mut reader).await? {
+            match receive_within(&mut reader, self.silence_timeout).await? {
                 ToHome::Site { stun, relay, tcp, tls } => {
                     moves.pass(Instant::now()).ok_or_else(flood)?;
                     let site = public_site(stun, RelayAccess { ips: relay, tcp, tls });
@@ -209,7 +219,7 @@ impl OpenLink<'_> {
         // Write a byte to acknowledge the stream: the multiplexer allows the seed only a few unacknowledged
         // ones.
         if client.write_u8(0).await.is_ok() {
-            (self.linker.accept_client)(client, source).await;
+            (self.linker.accept_client)(client, source, self.hop.clone()).await;
         }
     }
 }

@@ -15,6 +15,7 @@ use tracing::{debug, warn};
 use super::sites::Sites;
 use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
+use crate::hop::Hop;
 use crate::mux::Stream;
 use crate::seed_facts::Checked;
 use crate::seed_link::{LinkError, transport};
@@ -28,7 +29,7 @@ const MIN_REDIAL_DELAY: Duration = Duration::from_millis(500);
 const MAX_REDIAL_DELAY: Duration = Duration::from_secs(4);
 
 /// Gives the HTTP listener a connection that a seed has passed on, with the client's address.
-pub(crate) type AcceptClient = Box<dyn Fn(Stream, SocketAddr) -> BoxFuture<'static, ()> + Send + Sync>;
+pub(crate) type AcceptClient = Box<dyn Fn(Stream, SocketAddr, Hop) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Opens and serves the links of a home server.
 pub(crate) struct Linker {

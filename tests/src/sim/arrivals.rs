@@ -56,7 +56,10 @@ impl World {
             }
             Arrival::ToNode { conn, message } => self.tell_node(conn, message),
             Arrival::ClosedAtServer { conn } => {
-                self.broker.handle(at, meetpoint_broker::Input::Closed { conn });
+                self.broker.handle(
+                    at,
+                    meetpoint_broker::Input::Closed { conn, cause: meetpoint_broker::Disconnect::Exited },
+                );
                 self.drain_broker();
             }
             Arrival::ClosedAtNode { conn } => {

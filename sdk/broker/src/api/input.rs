@@ -81,10 +81,12 @@ pub enum Input {
         /// The decoding error.
         error: DecodeError,
     },
-    /// A connection has ended.
+    /// A connection has closed.
     Closed {
         /// The connection.
         conn: ConnId,
+        /// What the shell knows about the cause.
+        cause: Disconnect,
     },
     /// Answers [`Output::Admit`]: the join is stored, durably.
     Admitted {
@@ -444,4 +446,15 @@ impl Stamp {
     pub(crate) fn counted_ms(self) -> u64 {
         self.signed_ms.min(self.arrived_ms)
     }
+}
+
+/// Why a control connection closed without a `leave` message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disconnect {
+    /// The node's operating system closed the socket, which means that the process has exited.
+    Exited,
+    /// A seed, server or proxy that carried the connection has failed.
+    CutOff,
+    /// The node may still be running.
+    Unknown,
 }

@@ -120,7 +120,7 @@ fn the_receiver_of_a_one_way_rule_only_repairs() {
 fn a_peer_has_a_minute_to_be_back_in_its_room() {
     for (joins, enters) in [(false, false), (true, false), (true, true)] {
         let (mut rig, ann, bob) = introduced(with_rule("*", "same-room"));
-        rig.feed(Input::Closed { conn: bob });
+        rig.exit(bob);
         let back = joins.then(|| rig.user(2, "bob"));
         rig.live(Duration::from_secs(59));
         assert!(permits(&rig, ann, 2).is_empty());
@@ -149,8 +149,8 @@ fn a_new_broker_waits_for_peers_and_their_rooms() {
 #[test]
 fn a_lock_out_reaches_absent_nodes_and_watchers() {
     let (mut rig, ann, bob) = introduced(Rig::new(EffectiveNetwork::Private));
-    rig.feed(Input::Closed { conn: ann });
-    rig.feed(Input::Closed { conn: bob });
+    rig.exit(ann);
+    rig.exit(bob);
     rig.feed(Input::LockOut { cluster: cluster(), owner: "bob".into() });
     assert!(rig.log.iter().any(|output| matches!(output, Output::EndAllocations { .. })));
     let ann = rig.user(1, "ann");
@@ -206,7 +206,7 @@ fn a_leaderless_server_keeps_the_permits_of_peers_elsewhere() {
     rig.broker = rig.broker.with_leaderless(true);
     let (mut rig, ann, bob) = introduced(rig);
     rig.say(ann, ClientMessage::WatchPermits { peers: vec![id(3)] });
-    rig.feed(Input::Closed { conn: bob });
+    rig.exit(bob);
     rig.live(Duration::from_secs(99));
     assert!(permits(&rig, ann, 2).is_empty());
     rig.live(Duration::from_secs(2));

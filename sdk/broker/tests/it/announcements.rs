@@ -132,7 +132,7 @@ fn control_connection_overrides_announcements() {
     assert_eq!((census.present, census.regions["eu"]), (1, 1));
     rig.announce(1, 2_000, "us");
     assert_eq!(rig.broker.peer(&cluster(), &id(1)).unwrap().region(), Some("us"));
-    rig.feed(Input::Closed { conn });
+    rig.exit(conn);
     assert!(!rig.is_present(1), "it was killed, whatever it said a moment ago");
     assert_eq!(rig.broker.census(&cluster()).regions.len(), 0);
     assert_eq!(rig.turns(), ["node-1 left silently"]);

@@ -466,7 +466,7 @@ fn introductions_and_ends_name_the_sessions() {
     let of = |rig: &Rig, conn| rig.presences.iter().find(|(c, _)| *c == conn).unwrap().1;
     let expected = [of(&rig, a), of(&rig, b)];
     rig.say(a, connect("node-2", false));
-    rig.feed(Input::Closed { conn: b });
+    rig.exit(b);
     let said: Vec<_> = rig
         .log
         .iter()
@@ -577,7 +577,7 @@ fn the_newer_connection_takes_over() {
     rig.observe(new, "20.0.0.11:7000");
     rig.say(new, ClientMessage::Pong { seq: 1 });
     // The old connection's end forgets nothing of the new one.
-    rig.feed(Input::Closed { conn: old });
+    rig.exit(old);
     rig.pass(Duration::from_secs(30));
     assert_eq!(rig.broker.present(&"default".parse().unwrap()), 1);
 }
@@ -600,7 +600,7 @@ fn members_hear_of_each_other_and_of_farewells() {
     );
     assert!(rig.log.iter().any(|o| matches!(o, Output::Forget { node, .. } if *node == id(2))));
     // A connection that breaks is forgiven for a while.
-    rig.feed(Input::Closed { conn: a });
+    rig.exit(a);
     let forgotten =
         |rig: &Rig| rig.log.iter().any(|o| matches!(o, Output::Forget { node, .. } if *node == id(1)));
     rig.pass(Limits::default().ephemeral_grace - Duration::from_secs(1));
@@ -672,7 +672,7 @@ fn a_member_that_falls_silent_is_told_from_one_that_ends() {
             let outcome = TicketOutcome::Direct { elapsed_ms: 5 };
             rig.say(members[0], ClientMessage::TicketResult { ticket, outcome, rtt_us: None });
         }
-        rig.feed(Input::Closed { conn: members[1] });
+        rig.exit(members[1]);
         assert_eq!(left(&rig, members[0]), [false]);
         for _ in 0..60 {
             rig.pass(Duration::from_secs(1));

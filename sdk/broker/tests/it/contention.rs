@@ -60,7 +60,7 @@ fn a_machine_that_starts_again_gets_in() {
         let second = start(&mut rig, &process(Some(2)));
         assert!(!is_welcome(&rig, second));
         if is_closed {
-            rig.feed(Input::Closed { conn: first });
+            rig.exit(first);
         } else {
             rig.pass(LIVENESS_TIMEOUT);
             assert_eq!(rig.refusal(first), Some(Code::TooSlow));
@@ -114,7 +114,7 @@ fn an_ephemeral_node_has_its_name_while_it_answers() {
             answer(&mut rig, first);
             assert_eq!(rig.refusal(second), Some(Code::NameTaken));
         } else {
-            rig.feed(Input::Closed { conn: first });
+            rig.exit(first);
             let asked = rig.log.iter().filter_map(|output| match output {
                 Output::Admit(request) if request.conn == second => Some(request.name_holder.is_some()),
                 _ => None,

@@ -1,7 +1,7 @@
 //! The reports of the cluster layer's members on each other, and the view merged from them.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use meetpoint_broker::{ConnId, Input};
+use meetpoint_broker::ConnId;
 use meetpoint_proto::wire::{ClientMessage, MAX_OFFERS, MAX_REPORTED_NODES, MemberReport, Offer};
 use meetpoint_proto::{EffectiveNetwork, NodeId};
 
@@ -131,7 +131,7 @@ fn a_report_ends_with_its_member_and_a_lost_member_keeps_its_name() {
     let leaving = join_and_say(&mut rig, (2, &[1], &[], &[3]));
     let lost = join_and_say(&mut rig, (3, &[1], &[], &[]));
     assert_eq!(shown(&rig), ["node-1 suspect 2/2", "node-2 alive 2/2", "node-3 dead 2/2"]);
-    rig.feed(Input::Closed { conn: lost });
+    rig.exit(lost);
     rig.say(leaving, ClientMessage::Leave);
     assert_eq!(shown(&rig), ["node-1 alive 0/0", "node-3 dead 1/1"]);
 }

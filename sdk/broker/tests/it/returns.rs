@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use meetpoint_broker::{ConnId, Input, Limits, Output};
-use meetpoint_proto::wire::ClientMessage;
+use meetpoint_broker::{ConnId, Disconnect, Input, Limits, Output};
+use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use meetpoint_proto::{Code, EffectiveNetwork, NodeId};
 
 use crate::rig::{Rig, addr, connect, key};
@@ -60,6 +60,47 @@ fn a_request_fails_at_once_for_a_peer_that_is_not_expected() {
     check("the broker is not new", |rig| rig.pass(Limits::default().return_timeout));
     check("it has been here", |rig| {
         let conn = join(rig, 2);
-        rig.feed(Input::Closed { conn });
+        rig.exit(conn);
     });
+}
+
+#[test]
+fn the_cause_of_a_disconnect_decides_what_peers_are_told_and_whether_callers_wait() {
+    for (cause, is_silent, waits) in [
+        (Disconnect::Exited, false, false),
+        (Disconnect::Unknown, true, false),
+        (Disconnect::CutOff, true, true),
+    ] {
+        let (rig, asker) = asking(|rig| {
+            rig.pass(Limits::default().return_timeout);
+            let watcher = join(rig, 3);
+            let conn = join(rig, 2);
+            rig.feed(Input::Closed { conn, cause });
+
+            let left = ServerMessage::PeerLeft { id: NodeId::from(&key(2)), silent: is_silent };
+            assert!(rig.sent(watcher).any(|message| *message == left), "{cause:?}");
+        });
+
+        assert_eq!(rig.connect_failure(asker), (!waits).then_some(Code::PeerOffline), "{cause:?}");
+    }
+}
+
+#[test]
+fn a_request_for_a_peer_that_was_cut_off_succeeds_on_its_return_or_fails_in_the_end() {
+    for returns in [true, false] {
+        let (mut rig, asker) = asking(|rig| {
+            rig.pass(Limits::default().return_timeout);
+            let conn = join(rig, 2);
+            rig.feed(Input::Closed { conn, cause: Disconnect::CutOff });
+        });
+
+        rig.live(Duration::from_secs(25));
+        if returns {
+            join(&mut rig, 2);
+        }
+        rig.live(Duration::from_secs(6));
+
+        let expected = if returns { (1, None) } else { (0, Some(Code::PeerOffline)) };
+        assert_eq!((rig.introductions(asker).len(), rig.connect_failure(asker)), expected);
+    }
 }

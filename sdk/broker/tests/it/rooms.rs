@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meetpoint_broker::{ConnId, Input};
+use meetpoint_broker::ConnId;
 use meetpoint_proto::EffectiveNetwork;
 use meetpoint_proto::wire::{ClientMessage, MAX_ROOMS_PER_NODE, RoomUpdate, ServerMessage};
 
@@ -31,7 +31,7 @@ fn members_come_first_and_then_the_changes() {
     for conn in [ann, bob, eve, eve] {
         rig.say(conn, enter("game"));
     }
-    rig.feed(Input::Closed { conn: ann });
+    rig.exit(ann);
     assert_eq!(updates(&rig, bob), ["node-1", "entered", "node-3", "left"]);
     assert_eq!(Vec::from_iter(rig.broker.room_mates(&cluster(), &id(2))), [id(3)]);
     rig.say(bob, ClientMessage::LeaveRoom { room: "game".into() });

@@ -15,7 +15,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use meetpoint_broker::{ConnId, Input};
+use meetpoint_broker::{ConnId, Disconnect, Input};
 use meetpoint_proto::addr;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
@@ -29,8 +29,9 @@ use tokio_util::sync::CancellationToken;
 use utoipa::ToSchema;
 
 use self::delivery::{Delivery, Poll};
-use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, admit, opening_headers};
+use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, Route, admit, opening_headers};
 use crate::broker_channel::{Gone, Via};
+use crate::hop::Hop;
 use crate::http::App;
 use crate::http::extract::Body;
 use crate::http::problem::{Problem, ProblemCode};
@@ -145,6 +146,7 @@ pub(in crate::http) async fn open(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     binding: Option<Extension<ChannelBinding>>,
     via: Option<Extension<Via>>,
+    hop: Option<Extension<Hop>>,
     headers: HeaderMap,
 ) -> Result<(HeaderMap, Json<OpenedChannel>), Response> {
     let opening = opening_headers(&app, source, binding, &headers).await?;
@@ -152,7 +154,7 @@ pub(in crate::http) async fn open(
     let opened = match admit(&app, source) {
         Ok(permit) => {
             // A client that disconnects now must not leave the broker with a connection that has no task.
-            let token = app.finish(start(app.clone(), source, via.map(|Extension(via)| via), permit)).await;
+            let token = app.finish(start(app.clone(), source, Route::new(via, hop), permit)).await;
             OpenedChannel { channel: Some(token.map_err(IntoResponse::into_response)?), rejected: None }
         }
         Err(refusal) => {
@@ -166,11 +168,11 @@ pub(in crate::http) async fn open(
 async fn start(
     app: App,
     source: SocketAddr,
-    via: Option<Via>,
+    route: Route,
     permit: ConnectionPermit,
 ) -> Result<String, Problem> {
     let token = random::text().map_err(|_| Problem::new(ProblemCode::Internal, "no randomness"))?;
-    let connection = app.broker.open(source, via).await?;
+    let connection = app.broker.open(source, route.via.clone()).await?;
     let conn = connection.id;
     app.broker.tell(vec![Input::LongPolling { conn }]).await?;
     let (polls, poll_queue) = mpsc::channel(MAX_REQUESTS_PER_CHANNEL);
@@ -186,10 +188,12 @@ async fn start(
     let key = token.clone();
     app.lifecycle.tasks.clone().spawn(async move {
         let delivery = Delivery::new(source, permit).run(connection, poll_queue, &app.lifecycle.shutdown);
-        closed.run_until_cancelled(delivery).await;
+        let cause = closed.run_until_cancelled(delivery).await.unwrap_or(Disconnect::Unknown);
         app.access.polling.0.lock().remove(&key);
+
+        let cause = route.verify(cause).await;
         // This fails only if the broker's task has ended.
-        let _ = app.broker.closed(conn).await;
+        let _ = app.broker.closed(conn, cause).await;
     });
     Ok(token)
 }

@@ -88,7 +88,7 @@ impl Scan {
 fn code(checked: &Checked) -> Option<Code> {
     match checked {
         Checked::Failed { code, .. } | Checked::NotAsked(code) | Checked::Refused(code) => Some(*code),
-        Checked::Proven { .. } => None,
+        Checked::Proven { .. } | Checked::Arrived => None,
     }
 }
 

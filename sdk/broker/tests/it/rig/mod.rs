@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use ed25519_dalek::SigningKey;
 use meetpoint_broker::{
-    AdmitRequest, Broker, ClusterConfig, ConnId, Event, Input, Limits, Output, RelayAccess, Site,
+    AdmitRequest, Broker, ClusterConfig, ConnId, Disconnect, Event, Input, Limits, Output, RelayAccess, Site,
     StunCredential,
 };
 use meetpoint_proto::id::{DialBackNonce, InstanceId, Nonce, ResumeToken};
@@ -140,6 +140,11 @@ impl Rig {
     pub(crate) fn feed(&mut self, input: Input) {
         self.broker.handle(self.now, input);
         self.drain();
+    }
+
+    /// The member's process exits without a goodbye.
+    pub(crate) fn exit(&mut self, conn: ConnId) {
+        self.feed(Input::Closed { conn, cause: Disconnect::Exited });
     }
 
     pub(crate) fn drain(&mut self) {

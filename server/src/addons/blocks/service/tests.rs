@@ -55,8 +55,8 @@ async fn locations_of_nodes_that_are_gone_are_forgotten() {
     for key in 1..=3 {
         has(&blocks, &rig, key, &["a", "b"]).await;
     }
-    rig.handle.closed(away.id).await.unwrap();
-    rig.handle.closed(removed.id).await.unwrap();
+    rig.handle.closed(away.id, meetpoint_broker::Disconnect::Exited).await.unwrap();
+    rig.handle.closed(removed.id, meetpoint_broker::Disconnect::Exited).await.unwrap();
     assert_eq!(blocks.forget_gone(now).await.unwrap(), 0, "they may come back");
     rig.service.remove_node(now, &Actor::SERVER, rig.cluster.as_str(), id(3)).await.unwrap();
     assert_eq!(blocks.forget_gone(now).await.unwrap(), 2);

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_broker::{ConnId, KeepaliveTiming};
+use meetpoint_broker::{ConnId, Disconnect, KeepaliveTiming};
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::DecodeError;
 use meetpoint_proto::{NodeId, PresenceId};
@@ -314,13 +314,19 @@ impl HeldConnections {
     }
 
     /// Forgets a connection that has ended, and tells the leader.
-    pub(super) async fn closed(&self, ConnId(id): ConnId) {
-        let link = {
+    pub(super) async fn closed(&self, ConnId(id): ConnId, cause: Disconnect) {
+        let held = {
             let mut state = self.state.lock();
             state.needed.remove(&id);
             state.unmute(id);
-            state.held.remove(&id).and_then(|held| held.link)
+            state.held.remove(&id)
         };
+        let Some(Held { link, keepalive, .. }) = held else { return };
+
+        // The leader takes `Closed` alone for an exit. Only one that delegates pings knows `Silent`.
+        if cause != Disconnect::Exited && keepalive.is_some() {
+            send_on(link.clone(), Up::Silent { id }).await;
+        }
         send_on(link, Up::Closed { id }).await;
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use meetpoint_broker::{Broker, ConnId, HolderOrder, HolderReport, Input, KeepaliveTiming, Site};
+use meetpoint_broker::{Broker, ConnId, Disconnect, HolderOrder, HolderReport, Input, KeepaliveTiming, Site};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{DecodeError, ServerMessage, encode};
@@ -100,7 +100,7 @@ async fn serve(
     link.publish_site(&sites, false).await;
     for conn in conns.into_values() {
         // This fails only if the broker's task has ended.
-        let _ = link.app.broker.closed(conn).await;
+        let _ = link.app.broker.closed(conn, Disconnect::CutOff).await;
     }
 }
 
@@ -181,7 +181,7 @@ impl Link {
             Up::Closed { id: TAKES_ORDERS } => self.takes_orders.store(true, Ordering::Relaxed),
             Up::Closed { id } if let Some(conn) = conns.get(&id).copied() => {
                 self.joining.lock().remove(&id);
-                broker.closed(conn).await?;
+                broker.closed(conn, Disconnect::Exited).await?;
                 conns.remove(&id);
             }
             // The connection was refused.

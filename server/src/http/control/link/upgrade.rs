@@ -26,8 +26,9 @@ use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use super::HeldConnections;
+use crate::hop::Hop;
 use crate::http::arrival::{ByteStream, Security};
-use crate::http::control::{Socket, Upgrade, converse, secret_proof};
+use crate::http::control::{Route, Socket, Upgrade, converse, secret_proof};
 use crate::http::problem::{self, Problem, ProblemCode};
 use crate::http::serve::MAX_HEAD_BYTES;
 use crate::http::{forwarded, limit, turn_socket};
@@ -94,10 +95,14 @@ impl ControlUpgrade {
             Security::Terminated(binding) => Transport { binding, is_exposed: false },
             _ => Transport { binding: None, is_exposed: !self.proxies.has(peer.ip()) },
         };
+        let hop = self.proxies.hop(peer.ip());
         let router = self.router.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(ConnectInfo(peer));
             request.extensions_mut().insert(transport);
+            if let Some(hop) = &hop {
+                request.extensions_mut().insert(hop.clone());
+            }
             router.clone().oneshot(request.map(Body::new))
         });
         let mut http = http1::Builder::new();
@@ -118,6 +123,7 @@ async fn upgrade(
     State(Holder { held, tasks, relay }): State<Holder>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Extension(Transport { binding, is_exposed }): Extension<Transport>,
+    hop: Option<Extension<Hop>>,
     headers: HeaderMap,
     upgrade: Upgrade,
 ) -> Result<Response, Response> {
@@ -140,15 +146,21 @@ async fn upgrade(
         None => HeaderMap::new(),
     };
     let (response, pending) = upgrade.accept(proof);
-    tasks.spawn("control connection", Box::pin(hold(pending, held, source, is_exposed)));
+    tasks.spawn(
+        "control connection",
+        Box::pin(hold(pending, held, source, is_exposed, Route::new(None, hop))),
+    );
     Ok(response)
 }
 
-async fn hold(pending: OnUpgrade, held: HeldConnections, source: SocketAddr, is_exposed: bool) {
+async fn hold(pending: OnUpgrade, held: HeldConnections, source: SocketAddr, is_exposed: bool, route: Route) {
     let Some(socket) = Socket::open(pending).await else { return };
     let Ok(connection) = Box::pin(held.open(source, is_exposed)).await else { return };
     let id = connection.id;
-    converse(&socket, None, connection, &held).await;
+
+    let cause = converse(&socket, None, connection, &held).await;
     drop(socket);
-    Box::pin(held.closed(id)).await;
+
+    let cause = Box::pin(route.verify(cause)).await;
+    Box::pin(held.closed(id, cause)).await;
 }

@@ -8,6 +8,7 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use meetpoint_broker::Disconnect;
 use meetpoint_proto::wire::polling::FULL_BATCH_BYTES;
 use meetpoint_proto::wire::{ServerMessage, encode};
 use meetpoint_relay::ConnectionPermit;
@@ -94,7 +95,7 @@ impl Delivery {
         Connection { mut outbound, too_slow, .. }: Connection,
         mut polls: mpsc::Receiver<Poll>,
         shutdown: &CancellationToken,
-    ) {
+    ) -> Disconnect {
         loop {
             let until = self.waiting.as_ref().map(|poll| poll.until);
             tokio::select! {
@@ -104,7 +105,8 @@ impl Delivery {
                     let taken = first.into_iter().chain(std::iter::from_fn(|| outbound.pop()));
                     taken.take(MAX_WAITING_MESSAGES).for_each(|outgoing| self.push(outgoing));
                     if self.unacknowledged.messages.len() > MAX_WAITING_MESSAGES {
-                        return info!(source = %self.source.ip(), "a node does not poll; its channel is closed");
+                        info!(source = %self.source.ip(), "a node does not poll; its channel is closed");
+                        return Disconnect::Unknown;
                     }
                     if has_ended {
                         self.unacknowledged.is_closed = true;
@@ -116,10 +118,10 @@ impl Delivery {
                     self.ends_at.get_or_insert(Instant::now() + REPEAT_TIMEOUT);
                 }
                 () = sleep_until(until) => self.answer(),
-                () = sleep_until(self.ends_at) => return,
-                () = too_slow.cancelled() => return,
+                () = sleep_until(self.ends_at) => return Disconnect::Exited,
+                () = too_slow.cancelled() => return Disconnect::Unknown,
                 // The listener takes no further request, so only a waiting poll can get the broker's goodbye.
-                () = shutdown.cancelled(), if until.is_none() => return,
+                () = shutdown.cancelled(), if until.is_none() => return Disconnect::Unknown,
             }
             if self.unacknowledged.has_news() {
                 self.answer();
