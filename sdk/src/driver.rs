@@ -354,7 +354,12 @@ impl Driver {
     /// Gives up a path, unless it is in use again or the peer is about to use it.
     fn release(&mut self, Idle { peer, since }: Idle) {
         let is_sought = self.parts.agent.last_connect_request(&peer).is_some_and(|sought| sought > since);
-        if self.parts.shared.unused(&peer) && !is_sought {
+        if !self.parts.shared.unused(&peer) {
+            return;
+        }
+
+        self.feed(Input::Stranded { peer, is_stranded: false });
+        if !is_sought {
             self.feed(Input::Release { peer });
         }
     }

@@ -13,6 +13,7 @@
 //! * `rendezvous`: introductions by peers while the server is away.
 //! * `detours`: the choice of carriers.
 //! * `offers`: the node's offers, reported to the server for the operator.
+//! * `recovery`: the return of paths after an outage.
 //! * `power`: idle, dormant and suspended nodes.
 
 mod access;
@@ -21,6 +22,7 @@ mod membership;
 mod offers;
 mod peers;
 mod power;
+mod recovery;
 mod relay_choice;
 mod relays;
 mod rendezvous;
@@ -70,6 +72,7 @@ enum Timer {
     Sockets,
     Request(u32),
     Repair(NodeId),
+    NewAddress,
     Relay,
     Survey,
     Introducers,
@@ -115,6 +118,8 @@ pub struct Agent {
     budget: path::Budget,
     /// Peers whose path was lost while the application used it.
     repairs: BTreeMap<NodeId, Backoff>,
+    /// Peers that have connections but no path, as reported by the shell.
+    stranded: BTreeSet<NodeId>,
     /// The address that the machine sends to the server from.
     source: Option<IpAddr>,
     /// Removed peers, and when the last certificate of each ends, in seconds since 1970.
@@ -174,6 +179,7 @@ impl Agent {
             tickets: Tickets::default(),
             budget: path::Budget::default(),
             repairs: BTreeMap::new(),
+            stranded: BTreeSet::new(),
             source: None,
             revoked: BTreeMap::new(),
             rendezvous: Rendezvous::default(),
@@ -280,6 +286,7 @@ impl Agent {
             Input::Connect { request, peer, wait } => self.connect(now, request, peer, wait),
             Input::CancelConnect { request } => self.cancel_connect(request),
             Input::Busy { peer } => self.feed_path(now, peer, path::Input::Busy),
+            Input::Stranded { peer, is_stranded } => self.set_stranded(now, peer, is_stranded),
             Input::Unheard { peer } => self.feed_path(now, peer, path::Input::Unheard),
             Input::ProbeSize { peer, is_doubted } => {
                 self.feed_path(now, peer, path::Input::ProbeSize { is_doubted });
@@ -320,8 +327,9 @@ impl Agent {
                 Timer::Nat => self.nat.handle_timeout(&mut self.env, &self.network, now),
                 Timer::Path(peer) => self.run_path(now, peer),
                 Timer::Sockets => self.close_sockets(now),
-                Timer::Request(number) => self.send_request(number),
+                Timer::Request(number) => self.send_request(now, number),
                 Timer::Repair(peer) => self.repair(now, peer),
+                Timer::NewAddress => self.review_paths(now),
                 Timer::Relay => self.run_relays(now),
                 Timer::Survey => self.run_survey(now),
                 Timer::Introducers => self.look_for_introducers(now),
@@ -362,6 +370,7 @@ impl Agent {
             return;
         }
         self.review_power(now);
+        self.review_urgency(now);
         self.timers.set(Timer::Control, self.control.poll_timeout());
         self.timers.set(Timer::Nat, self.nat.poll_timeout());
         self.timers.set(Timer::Relay, self.relays.poll_timeout(now));
@@ -435,6 +444,9 @@ impl Agent {
                     peer.is_present = false;
                 }
                 self.env.event(Event::PeerLeft { id, silent });
+                if silent {
+                    self.repeat_requests_for(now, id);
+                }
             }
             ServerMessage::Revoked(revocation) => self.peer_revoked(now, &revocation),
             ServerMessage::Wanted => self.relays.home.wanted(now, &mut self.env),
@@ -519,6 +531,8 @@ impl Agent {
             (Socket::Main, Class::Success | Class::Error) => {
                 if !self.nat.heard(env, network, now, source, &datagram) {
                     self.check_answered(now, pair(Base::Main), &datagram);
+                } else if self.membership.as_ref().is_some_and(|joined| joined.server == source.ip()) {
+                    self.control.machine_responded();
                 }
             }
             (Socket::Carrier(carrier), Class::Request) => {

@@ -317,6 +317,13 @@ pub enum Input<'a> {
         /// The packets seem to be lost, so an earlier result no longer counts.
         is_doubted: bool,
     },
+    /// The application's connections to a peer have begun or stopped waiting for a path.
+    Stranded {
+        /// The peer.
+        peer: NodeId,
+        /// Whether a connection is waiting.
+        is_stranded: bool,
+    },
     /// Data to this peer is lost: the agent takes another path, if this one is at fault.
     DataLost {
         /// The peer.

@@ -27,6 +27,7 @@ mod handshake;
 mod passes;
 mod power;
 mod presence;
+mod recovery;
 mod refusals;
 mod servers;
 mod trials;
@@ -34,7 +35,9 @@ mod trials;
 use handshake::Handshake;
 use passes::Passes;
 use power::DormantPings;
-use presence::{PROBE_TIMEOUT, Presence, RenewalPlan, publish_membership};
+use presence::{Presence, RenewalPlan, publish_membership};
+use recovery::URGENT_TRIAL_INTERVAL;
+pub(crate) use recovery::Urgency;
 use servers::Servers;
 
 /// Timeout for opening the connection: a TCP and a TLS handshake over a bad link.
@@ -125,6 +128,8 @@ enum State {
     Opening {
         give_up: Option<Instant>,
         race_at: Option<Instant>,
+        /// A trial connection to this server has just opened, so further trials to it are ignored.
+        is_confirmed: bool,
     },
     Handshake {
         give_up: Instant,
@@ -135,6 +140,8 @@ enum State {
         until: Instant,
         /// The wait only spreads the nodes of a lost server over time, and other servers are known.
         is_optional: bool,
+        /// The server has rejected the node, so urgency does not shorten the wait.
+        is_ordered: bool,
     },
     Suspended {
         /// The end of the wait that the suspension has interrupted.
@@ -158,6 +165,7 @@ pub(crate) struct Control {
     passes: Passes,
     dormant_pings: DormantPings,
     give_up_after: Option<Duration>,
+    urgency: Urgency,
     /// Something else has answered the newest attempt in the server's place.
     is_intercepted: bool,
     /// Since when the node is no member; from its first input on.
@@ -173,7 +181,7 @@ impl Control {
         let backoff = Backoff::new(env.config.backoff);
         let give_up_after = env.config.backoff.give_up_after;
         let pinned = env.config.membership.as_ref().map(|membership| membership.cluster_key);
-        let state = State::Opening { give_up: None, race_at: None };
+        let state = State::Opening { give_up: None, race_at: None, is_confirmed: false };
         Self {
             state,
             backoff,
@@ -183,6 +191,7 @@ impl Control {
             passes: Passes::new(env.config.backoff),
             dormant_pings: DormantPings::default(),
             give_up_after,
+            urgency: Urgency::default(),
             is_intercepted: false,
             away_since: None,
         }
@@ -218,15 +227,13 @@ impl Control {
 
     fn next_step(&self) -> Option<Instant> {
         match &self.state {
-            State::Opening { give_up, race_at } => race_at.or(*give_up),
+            State::Opening { give_up, race_at, .. } => [*race_at, *give_up].into_iter().flatten().min(),
             State::Handshake { give_up, .. } | State::Leaving { give_up } => Some(*give_up),
             State::Member(presence) => {
                 let next = presence.lost_at().min(presence.next_ping());
                 let renewal = presence.renewal.as_ref().map_or(next, |plan| plan.ask_at.min(plan.rejoin_at));
-                [Some(next.min(renewal)), presence.trial_at, presence.probe_deadline()]
-                    .into_iter()
-                    .flatten()
-                    .min()
+                let overdue_at = presence.outstanding.trial_at(self.urgency, self.servers.others());
+                [Some(next.min(renewal)), presence.trial_at, overdue_at].into_iter().flatten().min()
             }
             State::Waiting { until, .. } => Some(*until),
             State::Suspended { .. } | State::Ended => None,
@@ -235,7 +242,7 @@ impl Control {
 
     /// Starts the timer of the first attempt at the first input, because the agent is created without a time.
     pub(crate) fn start_clock(&mut self, now: Instant) {
-        if let State::Opening { give_up: give_up @ None, race_at } = &mut self.state {
+        if let State::Opening { give_up: give_up @ None, race_at, .. } = &mut self.state {
             (*give_up, *race_at) = (Some(now + OPEN_TIMEOUT), Some(now + CONNECTION_ATTEMPT_DELAY));
             self.away_since = Some(now);
         }
@@ -277,7 +284,7 @@ impl Control {
 
     /// A connect request waits for a server, so this node goes before the idle ones that have lost the same server.
     pub(crate) fn skip_optional_wait(&mut self, now: Instant) {
-        if let State::Waiting { until, is_optional: true } = &mut self.state {
+        if let State::Waiting { until, is_optional: true, .. } = &mut self.state {
             *until = now;
         }
     }
@@ -297,6 +304,7 @@ impl Control {
         self.state = State::Opening {
             give_up: Some(now + OPEN_TIMEOUT),
             race_at: Some(now + CONNECTION_ATTEMPT_DELAY),
+            is_confirmed: false,
         };
         self.is_intercepted = false;
         self.away_since.get_or_insert(now);
@@ -345,7 +353,15 @@ impl Control {
         if self.give_up_at().is_some_and(|at| at <= now) {
             return self.end(env, Ended::NoServer);
         }
+        let is_urgent = self.urgency == Urgency::Urgent;
+        let others = self.servers.others();
         match &mut self.state {
+            State::Opening { race_at, is_confirmed: false, .. }
+                if is_urgent && race_at.is_some_and(|at| at <= now) =>
+            {
+                *race_at = Some(now + URGENT_TRIAL_INTERVAL);
+                self.try_all_servers(env, now);
+            }
             State::Opening { race_at, .. } if race_at.is_some_and(|at| at <= now) => {
                 *race_at = None;
                 for &server in self.servers.left() {
@@ -360,9 +376,10 @@ impl Control {
             State::Member(presence) if presence.lost_at() <= now => {
                 return self.lose(env, now, Some(Refusal::new(Code::TooSlow)));
             }
-            State::Member(presence) if presence.probe_deadline().is_some_and(|at| at <= now) => {
-                presence.probed = None;
-                return self.change_server(env, now, PROBE_TIMEOUT);
+            State::Member(presence)
+                if presence.outstanding.trial_at(self.urgency, others).is_some_and(|at| at <= now) =>
+            {
+                self.look_for_server(env, now);
             }
             State::Member(Presence { renewal: Some(plan), .. }) if plan.rejoin_at <= now => {
                 self.backoff.reset();
@@ -418,7 +435,7 @@ impl Control {
                 self.welcomed(env, now, checked, is_visitor, token)
             }
             (State::Member(presence), ServerMessage::Certificate(renewal)) => {
-                presence.heard = now;
+                presence.hear(now);
                 self.renewed(env, now, *renewal)
             }
             (State::Member(_), ServerMessage::PassRefused(refusal)) => {
@@ -428,7 +445,8 @@ impl Control {
                 self.change_server(env, now, Duration::from_millis(in_ms).min(MAX_RETRY_AFTER))
             }
             (State::Member(presence), ServerMessage::Resumed(resumption)) => {
-                (presence.heard, presence.is_leaderless) = (now, resumption.leaderless);
+                presence.hear(now);
+                presence.is_leaderless = resumption.leaderless;
                 env.send(ClientMessage::Resumed { session: resumption.session });
                 if presence.dormant_interval.take().is_some() {
                     env.send(ClientMessage::Dormant { is_dormant: false });
@@ -437,7 +455,7 @@ impl Control {
                 Step::Resumed(resumption)
             }
             (State::Member(presence), message) => {
-                presence.heard = now;
+                presence.hear(now);
                 presence.message(env, message)
             }
             (State::Handshake { .. }, ServerMessage::Unknown) => Step::Quiet,
@@ -445,7 +463,7 @@ impl Control {
         }
     }
 
-    /// The server is silent or will be gone soon. A node that knows another one goes there now, while its paths are as they were, and
+    /// The server will be gone soon. A node that knows another one goes there now, while its paths are as they were, and
     /// comes back when the server may be there again; a node that knows none stays to the end.
     fn change_server(&mut self, env: &mut Env, now: Instant, pause: Duration) -> Step {
         let Some(server) = self.servers.leave(now, now + pause, &mut env.rng) else { return Step::Quiet };
@@ -484,7 +502,7 @@ impl Control {
             trial_at: None,
             heard: now,
             requested: now,
-            probed: None,
+            outstanding: Box::default(),
             doubted: None,
             dormant_interval: None,
             idle,
@@ -553,11 +571,16 @@ impl Control {
         let is_recent = self.away_since.is_some_and(|since| now < since + PORTAL_TIMEOUT);
         let longest = if self.is_intercepted && is_recent { PORTAL_RETRY_DELAY } else { Duration::MAX };
         let is_optional =
-            was_member && refusal.is_none() && self.servers.are_several() && !self.backoff.has_failed();
-        let retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(longest);
+            was_member && refusal.is_none() && self.servers.others() > 0 && !self.backoff.has_failed();
+        let mut retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(longest);
+        let is_ordered = refusal.is_some();
+        if !is_ordered && let Some(limit) = self.retry_limit(env, now) {
+            retry_in = retry_in.min(limit);
+        }
+
         env.push(Output::CloseControl);
         env.event(Event::Disconnected { refusal, retry_in });
-        self.state = State::Waiting { until: now + retry_in, is_optional };
+        self.state = State::Waiting { until: now + retry_in, is_optional, is_ordered };
         self.away_since.get_or_insert(now);
         if was_member { Step::Lost } else { Step::Quiet }
     }

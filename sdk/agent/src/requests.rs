@@ -130,13 +130,23 @@ impl Requests {
         self.numbers(|request| request.ticket.is_none())
     }
 
-    /// Detaches the answered requests from their tickets, which go on without them, and returns the requests' numbers.
-    pub(crate) fn ask_again(&mut self) -> Vec<u32> {
-        let numbers = self.numbers(|request| request.ticket.is_some());
-        for request in self.open.values_mut() {
-            request.ticket = None;
+    /// Detaches the matching requests from their tickets, and returns their numbers. The tickets
+    /// continue without them.
+    pub(crate) fn detach(&mut self, matches: impl Fn(&Request) -> bool) -> Vec<u32> {
+        let numbers = self.numbers(|request| request.ticket.is_some() && matches(request));
+        for number in &numbers {
+            self.open.entry(*number).and_modify(|request| request.ticket = None);
         }
         numbers
+    }
+
+    /// Returns whether a connect call or a broken path depends on the server now.
+    pub(crate) fn is_any_urgent(&self) -> bool {
+        self.open.values().any(|request| match request.purpose {
+            Purpose::Application(_) => !request.wait,
+            Purpose::Repair(_) | Purpose::Roam(_) => true,
+            Purpose::Upgrade(_) => false,
+        })
     }
 
     pub(crate) fn of_ticket(&self, ticket: TicketId) -> Vec<u32> {

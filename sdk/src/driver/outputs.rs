@@ -68,7 +68,11 @@ impl Driver {
                 Output::OpenStream { stream, to, transport } => self.open_stream(stream, to, transport),
                 Output::CloseStream { stream } => self.parts.mux.streams().close(stream),
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
-                Output::Path { peer, path } => self.path(peer, path),
+                Output::Path { peer, path } => {
+                    self.path(peer, path);
+                    let is_stranded = path.is_none() && !self.parts.shared.unused(&peer);
+                    self.feed(Input::Stranded { peer, is_stranded });
+                }
                 Output::Hear { peer, pair } => self.accept_from(peer, pair),
                 Output::OpenIntroducer { peer } => self.open_introducer(peer),
                 Output::CloseIntroducer { peer } => self.meet.close_introducer(&peer),
@@ -269,7 +273,9 @@ impl Driver {
             }
             AgentEvent::PeerLeft { id, silent } => {
                 self.outdate(id);
-                self.parts.mux.paths().set_departure(id, (!silent).then_some(Departure::Left));
+                if !silent {
+                    self.parts.mux.paths().set_departure(id, Some(Departure::Left));
+                }
             }
             AgentEvent::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),
             _ => {}

@@ -12,6 +12,7 @@ use crate::api::Event;
 use crate::control::Welcomed;
 use crate::env::ServerClock;
 use crate::network::{Network, Reach};
+use crate::requests::Purpose;
 use crate::{nat, path};
 
 /// The node's own addresses, the relayed, and the mapped ones.
@@ -39,8 +40,10 @@ impl Agent {
         for text in &revoked {
             self.peer_revoked(now, text);
         }
+        // The peer may never have received a ticket that was issued to the previous connection.
+        self.requests.detach(|request| matches!(request.purpose, Purpose::Repair(_) | Purpose::Roam(_)));
         for number in self.requests.unanswered() {
-            self.send_request(number);
+            self.send_request(now, number);
         }
         self.replace_relays(now);
         if is_renamed {
@@ -151,7 +154,7 @@ impl Agent {
         if changed {
             self.env.event(Event::ClusterChanged { effective });
             // Pending introductions name the old addresses. Only a new one can tell where the peer is reachable now.
-            again = self.requests.ask_again();
+            again = self.requests.detach(|_| true);
         }
         let is_misplaced = match effective {
             EffectiveNetwork::Public => membership.local.is_loopback(),
@@ -160,7 +163,7 @@ impl Agent {
         self.control.set_misplaced(&mut self.env, now, is_misplaced);
         self.settle_in(now, membership);
         for number in again {
-            self.send_request(number);
+            self.send_request(now, number);
         }
         // A seed that was restarted has forgotten its allocations.
         self.relays.renew();
@@ -199,6 +202,9 @@ impl Agent {
         let (has_lost_some, has_gained_some) =
             (self.network.has_more_than(&network), network.has_come_back(&self.network));
         self.network = network;
+        if has_gained_some {
+            self.review_paths_soon(now);
+        }
         if has_lost_some {
             self.rendezvous.moved();
             // Some pair may have led there.

@@ -171,7 +171,7 @@ impl Agent {
         }
         self.control(now, Control::suspend);
         self.rest(now);
-        self.requests.ask_again();
+        self.requests.detach(|_| true);
         for id in self.peers.keys().copied().collect::<Vec<NodeId>>() {
             let Some(peer) = self.peers.get(&id) else { continue };
             let was_open = peer.path.is_open();

@@ -79,7 +79,10 @@ impl Agent {
     }
 
     fn is_idle(&self) -> bool {
-        self.peers.is_empty() && self.requests.is_empty() && self.repairs.is_empty()
+        self.peers.is_empty()
+            && self.requests.is_empty()
+            && self.repairs.is_empty()
+            && self.stranded.is_empty()
     }
 
     fn peers_with(&self, is_so: impl Fn(&PathAgent) -> bool) -> Vec<NodeId> {
@@ -139,6 +142,7 @@ impl Agent {
     pub(super) fn path_in_doubt(&mut self, now: Instant, peer: NodeId) {
         if self.peers.get(&peer).is_some_and(|peer| peer.path.is_busy(now)) {
             self.want_relay(now);
+            self.control.probe(&mut self.env, now);
         } else if self.nat.is_asking(now) {
             self.relays.home.suspect_udp(now);
         }

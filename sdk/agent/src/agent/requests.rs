@@ -18,6 +18,8 @@ const MAX_DEFERRALS: u32 = 3;
 const MAX_DEFERRAL: Duration = Duration::from_secs(60);
 /// Longest delay before the first attempt to get a lost path back: the application waits.
 const MAX_FIRST_REPAIR_DELAY: Duration = Duration::from_millis(250);
+/// Longest delay before a further attempt. A path that becomes usable is found within this time.
+const MAX_REPAIR_DELAY: Duration = Duration::from_secs(2);
 
 impl Agent {
     pub(super) fn connect(&mut self, now: Instant, request: u32, peer: String, wait: bool) {
@@ -33,7 +35,7 @@ impl Agent {
             self.env.push(Output::ConnectEnded { request, result: Err(refusal) });
         } else {
             let number = self.requests.open(now, Purpose::Application(request), peer, wait);
-            self.send_request(number);
+            self.send_request(now, number);
             self.control.skip_optional_wait(now);
             self.want_relay(now);
         }
@@ -65,11 +67,12 @@ impl Agent {
     }
 
     /// Sends a request to the server; while it is away, to peers that may introduce this node instead.
-    pub(super) fn send_request(&mut self, number: u32) {
+    pub(super) fn send_request(&mut self, now: Instant, number: u32) {
         self.timers.set(Timer::Request(number), None);
         let Some(request) = self.requests.get(number) else { return };
         if self.control.is_member() {
             self.env.send(request.message(number));
+            self.control.expect_response(now);
         } else {
             self.ask_introducers(number);
         }
@@ -142,7 +145,7 @@ impl Agent {
         let is_first = !self.repairs.contains_key(&peer);
         let backoff = self.repairs.entry(peer).or_insert_with(|| Backoff::new(self.env.config.backoff));
         let delay = backoff.next_delay(&mut self.env.rng);
-        let delay = if is_first { delay.min(MAX_FIRST_REPAIR_DELAY) } else { delay };
+        let delay = delay.min(if is_first { MAX_FIRST_REPAIR_DELAY } else { MAX_REPAIR_DELAY });
         self.timers.set(Timer::Repair(peer), Some(now + delay));
     }
 
@@ -155,7 +158,7 @@ impl Agent {
             return self.schedule_repair(now, peer);
         }
         let number = self.requests.open(now, Purpose::Repair(peer), peer.to_string(), true);
-        self.send_request(number);
+        self.send_request(now, number);
         self.want_relay(now);
     }
 
@@ -165,7 +168,7 @@ impl Agent {
             self.feed_path(now, peer, path::Input::NotIntroduced);
         } else if self.requests.of_agent(peer).is_empty() {
             let number = self.requests.open(now, Purpose::Upgrade(peer), peer.to_string(), false);
-            self.send_request(number);
+            self.send_request(now, number);
         }
     }
 
@@ -175,6 +178,6 @@ impl Agent {
             return;
         }
         let number = self.requests.open(now, Purpose::Roam(peer), peer.to_string(), true);
-        self.send_request(number);
+        self.send_request(now, number);
     }
 }

@@ -7,6 +7,7 @@ use meetpoint_proto::wire::{CertificateText, ClientMessage, Renewal, ServerMessa
 use rand_chacha::rand_core::Rng;
 
 use super::handshake::{MAX_CERTIFICATE_LIFETIME_S, own_certificate};
+use super::recovery::Outstanding;
 use super::{Control, State, Step};
 use crate::api::Output;
 use crate::env::Env;
@@ -26,10 +27,6 @@ const REJOIN_AFTER_FRACTION: f64 = 0.9;
 const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest delay before a renewal, however short a membership the server gives.
 const MIN_RENEWAL_DELAY: Duration = Duration::from_secs(60);
-/// A server that was heard within this time is not probed.
-const MIN_PROBE_SILENCE: Duration = Duration::from_secs(1);
-/// The time for the answer to a probe.
-pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for an answer on a connection that a long silence or another network may have ended.
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -47,7 +44,7 @@ pub(super) struct Presence {
     pub(super) trial_at: Option<Instant>,
     pub(super) heard: Instant,
     pub(super) requested: Instant,
-    pub(super) probed: Option<Instant>,
+    pub(super) outstanding: Box<Outstanding>,
     /// Since when the connection has to show that it works.
     pub(super) doubted: Option<Instant>,
     /// The ping interval, while the node is dormant.
@@ -65,18 +62,6 @@ pub(super) struct RenewalPlan {
 }
 
 impl Control {
-    /// Asks for a sign of life, if the node could go to another server.
-    pub(crate) fn probe(&mut self, env: &mut Env, now: Instant) {
-        if let State::Member(presence) = &mut self.state
-            && self.servers.are_several()
-            && presence.heard + MIN_PROBE_SILENCE <= now
-            && presence.probe_deadline().is_none()
-        {
-            presence.probed = Some(now);
-            presence.ping(env, now);
-        }
-    }
-
     /// Asks for a new certificate at once, which also tells the server's time: this machine has slept, its clock was set, or
     /// a peer's certificate is from another time. Only the cluster's home server answers.
     pub(crate) fn check_clock(&mut self, env: &mut Env, now: Instant) {
@@ -108,8 +93,10 @@ impl Control {
 }
 
 impl Presence {
-    pub(super) fn probe_deadline(&self) -> Option<Instant> {
-        self.probed.filter(|at| self.heard < *at).map(|at| at + PROBE_TIMEOUT)
+    /// Records a message from the server.
+    pub(super) fn hear(&mut self, now: Instant) {
+        self.heard = now;
+        *self.outstanding = Outstanding::default();
     }
 
     fn open_doubt(&self) -> Option<Instant> {
@@ -132,14 +119,17 @@ impl Presence {
         }
         self.pings += 1;
         self.requested = now;
+        self.outstanding.pinged(now);
         env.send(ClientMessage::Ping { seq: self.pings });
     }
 
     pub(super) fn next_ping(&self) -> Instant {
-        match self.dormant_interval {
+        let keepalive = match self.dormant_interval {
             Some(interval) => self.requested + interval,
             None => self.heard.max(self.requested) + self.idle / PINGS_PER_IDLE,
-        }
+        };
+
+        self.outstanding.ping_at().map_or(keepalive, |at| at.min(keepalive))
     }
 
     pub(super) fn message(&mut self, env: &mut Env, message: ServerMessage) -> Step {

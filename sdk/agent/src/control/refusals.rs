@@ -68,7 +68,7 @@ impl Control {
             self.servers.forget_session();
         }
         let is_foreign = LOCAL_REFUSALS.contains(&refusal.code);
-        if (is_foreign || ADDRESS_REFUSALS.contains(&refusal.code)) && self.servers.are_several() {
+        if (is_foreign || ADDRESS_REFUSALS.contains(&refusal.code)) && self.servers.others() > 0 {
             self.servers.note_unfit(is_foreign);
             return self.lose(env, now, Some(refusal));
         }

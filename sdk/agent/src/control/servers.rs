@@ -137,8 +137,27 @@ impl Servers {
         self.current
     }
 
-    pub(crate) fn are_several(&self) -> bool {
-        self.present().count() > 1
+    /// Returns the number of servers besides the current one.
+    pub(crate) fn others(&self) -> usize {
+        self.present().filter(|server| *server != self.current).count()
+    }
+
+    /// Returns the servers that have not told the node to wait.
+    pub(crate) fn free(&self, now: Instant) -> impl Iterator<Item = usize> {
+        self.present().filter(move |server| self.known[*server].is_free(now))
+    }
+
+    /// Returns another server than the current one. The servers take turns.
+    pub(crate) fn next_other(&mut self, now: Instant) -> Option<usize> {
+        self.next_in_turn(now, |servers, server| server != servers.current)
+    }
+
+    fn next_in_turn(&mut self, now: Instant, is_eligible: fn(&Self, usize) -> bool) -> Option<usize> {
+        let count = self.known.len();
+        let mut in_turn = (1..=count).map(|step| (self.last_tried + step) % count);
+
+        self.last_tried = in_turn.find(|at| is_eligible(self, *at) && self.known[*at].is_free(now))?;
+        Some(self.last_tried)
     }
 
     /// Begins a round: the first server to try. Without `now` no server can have ordered anything yet.
@@ -280,11 +299,7 @@ impl Servers {
 
     /// The server to try now, and when the answer is overdue. The servers take turns.
     pub(crate) fn next_to_try(&mut self, now: Instant) -> (Option<usize>, Instant) {
-        let count = self.known.len();
-        let in_turn = (1..=count).map(|step| (self.last_tried + step) % count);
-        let at = in_turn.into_iter().find(|at| self.may_be_home(*at) && self.known[*at].is_free(now));
-        self.last_tried = at.unwrap_or(self.last_tried);
-        (at, now + TRIAL_TIMEOUT)
+        (self.next_in_turn(now, Self::may_be_home), now + TRIAL_TIMEOUT)
     }
 
     /// Goes to a server that has opened; the present one is next if that does not take the node. Returns `false` if that server is

@@ -2,12 +2,13 @@
 //!
 //! A node without a server goes to the first one that opens. A visitor looks for its home. A member whose server serves alone looks for
 //! one that has a leader, because its peers are probably there. A member that came by loopback looks for another address when its
-//! cluster becomes PUBLIC, and so does one that came by a public address when it becomes PRIVATE.
+//! cluster becomes PUBLIC, and so does one that came by a public address when it becomes PRIVATE. A member with an overdue ping goes to
+//! the first server that opens (see [`recovery`](super::recovery)).
 
 use std::time::Instant;
 
 use super::presence::Presence;
-use super::{Control, State, Step};
+use super::{Control, State, Step, Urgency};
 use crate::api::Trial;
 use crate::env::Env;
 
@@ -35,10 +36,24 @@ impl Control {
 
     /// Takes the result of a trial connection.
     pub(crate) fn server_tried(&mut self, env: &mut Env, now: Instant, server: usize, trial: Trial) -> Step {
+        let has_opened = trial != Trial::Failed;
+        let is_current = server == self.servers.current();
         match self.state {
+            State::Opening { is_confirmed: false, .. } if is_current && self.urgency == Urgency::Urgent => {
+                if has_opened {
+                    self.open_confirmed(env, now, server);
+                }
+            }
             State::Opening { .. } | State::Waiting { .. } => {
-                if trial != Trial::Failed && self.servers.prefer(now, server) {
-                    self.open(env, now, server);
+                if has_opened && self.servers.prefer(now, server) {
+                    self.open_confirmed(env, now, server);
+                }
+            }
+            State::Member(ref presence) if has_opened && presence.outstanding.is_overdue() => {
+                if is_current || self.servers.prefer(now, server) {
+                    self.backoff.reset();
+                    self.open_confirmed(env, now, server);
+                    return Step::Lost;
                 }
             }
             State::Member(Presence { trial_at: Some(_), is_leaderless, .. }) => {
@@ -56,5 +71,13 @@ impl Control {
             | State::Ended => {}
         }
         Step::Quiet
+    }
+
+    /// Opens the control connection to a server that has just accepted a trial connection.
+    fn open_confirmed(&mut self, env: &mut Env, now: Instant, server: usize) {
+        self.open(env, now, server);
+        if let State::Opening { is_confirmed, .. } = &mut self.state {
+            *is_confirmed = true;
+        }
     }
 }

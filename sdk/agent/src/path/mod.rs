@@ -74,6 +74,8 @@ const UPGRADE_BACKOFF: BackoffConfig =
 /// Time between two attempts where the NATs keep the two apart, as far as both know them. Whichever side's network
 /// changes tries at once.
 const HOPELESS_UPGRADE_INTERVAL: Duration = Duration::from_secs(30 * 60);
+/// The longest time between two attempts while data flows, unless an attempt has to guess ports.
+const BUSY_UPGRADE_INTERVAL: Duration = Duration::from_secs(15);
 /// Delay of an attempt after a change of the network: the new mapping has to be observed first.
 const UPGRADE_DELAY: Duration = Duration::from_secs(1);
 
@@ -255,6 +257,8 @@ pub(crate) struct PathAgent {
     settles_for_relay: bool,
     /// The peer's NAT lets in nothing from an address and port that the peer has not sent to, as far as was known then.
     is_strict: bool,
+    /// The newest ticket needed only plain checks, so another attempt is cheap.
+    is_cheap_to_punch: bool,
     timers: SmallTimers<Timer>,
     outputs: VecDeque<Output>,
 }
@@ -277,6 +281,7 @@ impl PathAgent {
             is_held: false,
             settles_for_relay: false,
             is_strict: false,
+            is_cheap_to_punch: false,
             timers: SmallTimers::default(),
             outputs: VecDeque::new(),
         }
@@ -325,7 +330,7 @@ impl PathAgent {
             Input::Carriers { carriers, after } => self.set_carriers(now, cx, carriers, after),
             Input::RelayChoice(relays) => self.relays_chosen(now, cx, relays),
             Input::NewRelays => self.retry_relays(),
-            Input::Busy => self.pairs.busy(now),
+            Input::Busy => self.busy(now),
             Input::Unheard => {
                 self.leave_detour();
                 self.pairs.unheard(now);
@@ -542,6 +547,16 @@ impl PathAgent {
         let backoff = self.upgrades.get_or_insert_with(|| Backoff::new(UPGRADE_BACKOFF));
         let delay = UPGRADE_DELAY + backoff.next_delay(cx.rng).max(least);
         self.timers.set(Timer::Upgrade, Some(now + delay));
+    }
+
+    /// Records that data flows. A relayed path then tries more often to become direct, because
+    /// neither node is notified when a firewall between them opens.
+    fn busy(&mut self, now: Instant) {
+        self.pairs.busy(now);
+
+        if let Some(due) = self.timers.get(&Timer::Upgrade).filter(|_| self.is_cheap_to_punch) {
+            self.timers.set(Timer::Upgrade, Some(due.min(now + BUSY_UPGRADE_INTERVAL)));
+        }
     }
 
     /// Schedules an early upgrade after a change of this node's network, whichever side has asked for the path.

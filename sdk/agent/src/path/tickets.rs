@@ -46,6 +46,7 @@ impl PathAgent {
             named.iter().for_each(|remote| punch.name(*remote));
         }
         self.settles_for_relay = punch.settles_for_relay;
+        self.is_cheap_to_punch = matches!(punch.plan, Plan::Checks);
         self.is_strict =
             introduced.peer.and_then(|nat| nat.filtering) == Some(Filtering::AddressAndPortDependent);
         self.keys.add(introduced.keys);

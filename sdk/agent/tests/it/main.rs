@@ -12,6 +12,7 @@ mod meet;
 mod membership;
 mod offers;
 mod power;
+mod recovery;
 mod relay;
 mod rig;
 mod roam;

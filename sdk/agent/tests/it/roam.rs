@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::rig::{MS, Rig, addr};
-use meetpoint_agent::{Input, Output, Path, Socket};
+use meetpoint_agent::{Input, Interface, Output, Path, Socket};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::wire::{ClientMessage, Introduction};
 
@@ -223,4 +223,16 @@ fn a_path_that_is_wanted_again_shows_that_it_works() {
     let places = [a.main(), b.main()];
     go_on(&mut a, &mut b, places, 1000 * MS);
     assert_eq!(asked(&mut a), [0; 0]);
+}
+
+#[test]
+fn a_node_that_gains_an_address_asks_for_a_better_path() {
+    let (mut a, mut b) = met();
+    let own = |ip: [u8; 4]| Interface { ip: ip.into(), prefix_len: 24 };
+    let list = vec![own([20, 0, 0, 1]), own([192, 168, 42, 2])];
+    a.input(Input::Interfaces { list, port_v4: Some(4000), port_v6: None });
+
+    let places = [a.main(), b.main()];
+    go_on(&mut a, &mut b, places, 1_100 * MS);
+    assert_eq!(asked(&mut a).len(), 1);
 }

@@ -12,7 +12,7 @@ use meetpoint_proto::{Code, EffectiveNetwork, Nonce, PresenceId, PublicKey};
 
 const S: Duration = Duration::from_secs(1);
 
-fn rig(ranks: &[ServerRank]) -> Rig {
+pub(crate) fn rig(ranks: &[ServerRank]) -> Rig {
     rig_with(1, ranks, BackoffConfig::default())
 }
 
@@ -20,12 +20,12 @@ fn rig_with(n: u8, ranks: &[ServerRank], backoff: BackoffConfig) -> Rig {
     Rig::with_servers(Config { backoff, ..config(n) }, [20, 0, 0, n].into(), ranks)
 }
 
-fn equals(count: usize) -> Vec<ServerRank> {
+pub(crate) fn equals(count: usize) -> Vec<ServerRank> {
     vec![ServerRank::default(); count]
 }
 
 /// The servers that the node has gone to since the last call, and those that it has tried; all else is forgotten.
-fn gone_to(rig: &mut Rig) -> (Vec<usize>, Vec<usize>) {
+pub(crate) fn gone_to(rig: &mut Rig) -> (Vec<usize>, Vec<usize>) {
     let (mut opened, mut tried) = (Vec::new(), Vec::new());
     for output in rig.take() {
         match output {
@@ -50,7 +50,7 @@ fn failing_round(rig: &mut Rig) -> Vec<usize> {
 }
 
 /// Lets time pass until the node goes somewhere.
-fn until_it_goes(rig: &mut Rig) {
+pub(crate) fn until_it_goes(rig: &mut Rig) {
     for _ in 0..60_000 {
         rig.advance(10 * MS);
         if rig.log.iter().any(|output| matches!(output, Output::OpenControl { .. })) {
@@ -473,23 +473,6 @@ fn node_leaves_draining_server_if_another_is_known() {
         // Not back to the one that drains, until that may be there again.
         let round = failing_round(&mut rig);
         assert!(round.len() == 1 && round[0] != next[0] && round[0] != first, "{round:?}");
-    }
-}
-
-#[test]
-fn probed_server_is_left_only_if_it_is_silent_and_another_is_known() {
-    for (servers, answers, moves) in [(2, false, 1), (2, true, 0), (1, false, 0)] {
-        let mut rig = rig(&equals(servers));
-        let first = gone_to(&mut rig).0[0];
-        rig.join();
-        rig.advance(2 * S);
-        rig.input(Input::ProbeServer);
-        if answers {
-            rig.tell(ServerMessage::Pong { seq: 1 });
-        }
-        rig.advance(4 * S);
-        let next = gone_to(&mut rig).0;
-        assert!(next.len() == moves && !next.contains(&first), "{servers}, {answers}: {next:?}");
     }
 }
 

@@ -1,0 +1,69 @@
+//! Restores paths after an outage, and looks for better ones when the node gains an address.
+
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::NodeId;
+
+use super::peers::MAX_PEERS;
+use super::{Agent, Timer};
+use crate::control::Urgency;
+
+/// The delay between gaining an address and checking it, so that its routes are in place.
+const NEW_ADDRESS_DELAY: Duration = Duration::from_secs(1);
+
+impl Agent {
+    /// Records whether a connection to `peer` is waiting for a path.
+    ///
+    /// The side that opened the connection repairs the path. The other side requests one
+    /// introduction too, because it may be the only one that has noticed the loss.
+    pub(super) fn set_stranded(&mut self, now: Instant, peer: NodeId, is_stranded: bool) {
+        if !is_stranded {
+            self.stranded.remove(&peer);
+        } else if self.stranded.len() < MAX_PEERS
+            && self.stranded.insert(peer)
+            && !self.repairs.contains_key(&peer)
+        {
+            self.ask_anew(now, peer);
+        }
+    }
+
+    /// Tells the control machine how much the node needs its server.
+    pub(super) fn review_urgency(&mut self, now: Instant) {
+        let urgency =
+            if !self.stranded.is_empty() || !self.repairs.is_empty() || self.requests.is_any_urgent() {
+                Urgency::Urgent
+            } else if !self.peers.is_empty() || !self.requests.is_empty() {
+                Urgency::Active
+            } else {
+                Urgency::Idle
+            };
+
+        self.control.set_urgency(&mut self.env, now, urgency);
+    }
+
+    /// Repeats the requests for a peer that has lost its control connection during an introduction.
+    /// The peer may never have received the ticket, and may return with other addresses.
+    pub(super) fn repeat_requests_for(&mut self, now: Instant, id: NodeId) {
+        let Some(peer) = self.peers.get(&id) else { return };
+
+        for number in self.requests.detach(|request| request.means(&id, &peer.name)) {
+            self.send_request(now, number);
+        }
+    }
+
+    /// Schedules a search for better paths, such as a cable that now connects two peers.
+    pub(super) fn review_paths_soon(&mut self, now: Instant) {
+        if self.peers.values().any(|peer| peer.is_direct()) {
+            self.timers.set(Timer::NewAddress, Some(now + NEW_ADDRESS_DELAY));
+        }
+    }
+
+    /// Requests new introductions for the direct paths. Relayed paths schedule their own upgrades.
+    pub(super) fn review_paths(&mut self, now: Instant) {
+        for id in self.reached_peers() {
+            if self.peers.get(&id).is_some_and(|peer| peer.is_direct()) {
+                self.ask_anew(now, id);
+            }
+        }
+    }
+}

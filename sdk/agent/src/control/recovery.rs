@@ -1,0 +1,171 @@
+//! Detects a control connection that has failed silently, and decides how fast to reconnect.
+//!
+//! When a ping is overdue, the node opens trial connections. It switches to the first server that
+//! accepts one, unless the pong has arrived in the meantime. A slow line therefore causes no switch,
+//! because a trial takes several times as long as a pong. An outage of the node's own link causes
+//! none either, because the trials fail too.
+//!
+//! An idle node sends no additional pings, so it notices a failure at its next keepalive.
+
+use std::time::{Duration, Instant};
+
+use rand_chacha::rand_core::Rng;
+
+use super::{Control, State};
+use crate::api::Output;
+use crate::backoff::scale;
+use crate::env::Env;
+
+/// How long the server may take to respond to a request before the node pings it.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a pong may take before the node tries another server.
+const PONG_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same while the application is waiting.
+const URGENT_PONG_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time between rounds of trials while the application is waiting. TCP retransmits with growing
+/// delays, so a new connection notices the end of an outage sooner than an old one.
+pub(super) const URGENT_TRIAL_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest delay between attempts to reconnect while the application is waiting.
+const URGENT_RETRY_DELAY: Duration = Duration::from_millis(1_500);
+/// The same for a node that has connections, which may need a new introduction at any time.
+const ACTIVE_RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// How much a node needs its server.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    /// The node has no peers.
+    #[default]
+    Idle,
+    /// The node has working paths, or is waiting for a peer to join.
+    Active,
+    /// A connection or a connect call cannot proceed without an introduction.
+    Urgent,
+}
+
+/// The responses that the server owes. Any message from the server settles all of them.
+#[derive(Debug, Default)]
+pub(super) struct Outstanding {
+    /// When the oldest request was sent.
+    request: Option<Instant>,
+    /// When the oldest ping was sent.
+    ping: Option<Instant>,
+    /// When the last round of trials began.
+    tried_at: Option<Instant>,
+    /// The number of rounds of trials so far.
+    rounds: usize,
+    /// The server's machine responds to STUN, so the server is probably only busy.
+    is_machine_up: bool,
+}
+
+impl Outstanding {
+    pub(super) fn pinged(&mut self, now: Instant) {
+        self.request = None;
+        self.ping.get_or_insert(now);
+    }
+
+    /// Returns whether trials are running because a ping is overdue.
+    pub(super) fn is_overdue(&self) -> bool {
+        self.tried_at.is_some()
+    }
+
+    /// Returns when to ping a server that has not responded to a request.
+    pub(super) fn ping_at(&self) -> Option<Instant> {
+        self.request.map(|sent| sent + RESPONSE_TIMEOUT)
+    }
+
+    /// Returns when the next round of trials is due, for a node that knows `others` other servers.
+    pub(super) fn trial_at(&self, urgency: Urgency, others: usize) -> Option<Instant> {
+        let ping = self.ping?;
+        if urgency == Urgency::Urgent {
+            return Some(self.tried_at.map_or(ping + URGENT_PONG_TIMEOUT, |at| at + URGENT_TRIAL_INTERVAL));
+        }
+
+        // Each other server is tried once, so that idle nodes do not add to the load of a busy service.
+        let has_next = self.rounds < others && !self.is_machine_up;
+        has_next.then(|| self.tried_at.unwrap_or(ping) + PONG_TIMEOUT)
+    }
+}
+
+impl Control {
+    /// Sets how much the node needs its server. Higher urgency shortens a running backoff.
+    pub(crate) fn set_urgency(&mut self, env: &mut Env, now: Instant, urgency: Urgency) {
+        let has_grown = urgency > self.urgency;
+        self.urgency = urgency;
+        if !has_grown {
+            return;
+        }
+
+        let limit = self.retry_limit(env, now);
+        match (&mut self.state, limit) {
+            (State::Waiting { until, is_ordered: false, .. }, Some(limit)) => {
+                *until = (*until).min(now + limit);
+            }
+            (State::Opening { race_at: race_at @ None, give_up: Some(_), .. }, _)
+                if urgency == Urgency::Urgent =>
+            {
+                *race_at = Some(now);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the longest delay before the next attempt to connect, if the urgency limits it.
+    pub(super) fn retry_limit(&self, env: &mut Env, now: Instant) -> Option<Duration> {
+        let limit = match self.urgency {
+            _ if !self.servers.is_any_free(now) => return None,
+            Urgency::Idle => return None,
+            Urgency::Active => ACTIVE_RETRY_DELAY,
+            Urgency::Urgent => URGENT_RETRY_DELAY,
+        };
+
+        let half = limit.max(env.config.backoff.base) / 2;
+        Some(half + scale(half, env.rng.next_u32()))
+    }
+
+    /// Checks the connection soon, unless a message from the server arrives first.
+    pub(crate) fn expect_response(&mut self, now: Instant) {
+        if let State::Member(presence) = &mut self.state
+            && presence.outstanding.ping.is_none()
+        {
+            presence.outstanding.request.get_or_insert(now);
+        }
+    }
+
+    /// Checks the connection immediately, because it or the server may have failed.
+    pub(crate) fn probe(&mut self, env: &mut Env, now: Instant) {
+        let State::Member(presence) = &mut self.state else { return };
+        presence.outstanding.is_machine_up = false;
+
+        let is_quiet = presence.heard + URGENT_PONG_TIMEOUT <= now;
+        if is_quiet && presence.outstanding.ping.is_none() {
+            presence.ping(env, now);
+        }
+    }
+
+    /// Records that the machine to which the control connection leads has responded to STUN.
+    pub(crate) fn machine_responded(&mut self) {
+        if let State::Member(presence) = &mut self.state {
+            presence.outstanding.is_machine_up = presence.outstanding.ping.is_some();
+        }
+    }
+
+    /// Starts a round of trials because a ping is overdue.
+    pub(super) fn look_for_server(&mut self, env: &mut Env, now: Instant) {
+        let State::Member(presence) = &mut self.state else { return };
+        presence.outstanding.tried_at = Some(now);
+        presence.outstanding.rounds += 1;
+
+        if self.urgency == Urgency::Urgent {
+            self.try_all_servers(env, now);
+        } else if let Some(server) = self.servers.next_other(now) {
+            env.push(Output::TryServer { server });
+        }
+    }
+
+    /// Opens a trial connection to each server that has not told the node to wait.
+    pub(super) fn try_all_servers(&self, env: &mut Env, now: Instant) {
+        for server in self.servers.free(now) {
+            env.push(Output::TryServer { server });
+        }
+    }
+}
