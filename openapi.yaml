@@ -13895,6 +13895,11 @@ components:
           type: string
           description: An IP address or a DNS name.
           example: rendezvous.example.org
+        link_error:
+          type:
+          - string
+          - 'null'
+          description: Why the server's latest attempt to link to the seed failed; `null` if the seed has a link or is not dialled.
         name:
           type: string
           description: The name, which is unique in the cluster.

@@ -11,6 +11,7 @@
 //!
 //! [`homes`] is the seed's end, in `meetpoint seed` and in a foreign server. The home server's end is in `seeds`.
 
+pub(crate) mod failures;
 pub(crate) mod handshake;
 pub(crate) mod homes;
 pub(crate) mod invitation;

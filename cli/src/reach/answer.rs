@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::{Connection, Node};
-use meetpoint_io::{dial, local};
+use meetpoint_io::dial::{Dial, DialError};
+use meetpoint_io::local;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -125,9 +126,13 @@ pub(super) async fn connect(address: &Address) -> io::Result<Local> {
     match address {
         Address::Tcp(address) => {
             let (host, port) = split_address(address).ok_or(io::ErrorKind::InvalidInput)?;
-            let stream = dial::connect(host, port).await?;
-            stream.set_nodelay(true)?;
-            Ok(Local::Left(stream))
+            match Dial::new(host, port).direct().await {
+                Ok(stream) => Ok(Local::Left(stream)),
+                // The error is shown to peers, which must not learn the service's port.
+                Err(DialError::Resolve(error) | DialError::Connect(_, error)) => Err(error),
+                Err(DialError::ConnectTimeout(..)) => Err(io::ErrorKind::TimedOut.into()),
+                Err(error) => Err(error.into()),
+            }
         }
         Address::Unix(path) => local::connect(path).await.map(Local::Right),
         Address::Udp(_) => {

@@ -8,8 +8,9 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 use hyper::Uri;
 use meetpoint::{ServerUrl, open_private_stream, open_stream};
+use meetpoint_io::ByteStream;
+use meetpoint_io::dial::Dial;
 use meetpoint_io::http::{self, Method, Request, StatusCode};
-use meetpoint_io::{ByteStream, dial, proxy};
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};
@@ -131,9 +132,9 @@ impl Endpoint {
             open_private_stream(&self.tcp).await
         } else if self.is_tls {
             // The SDK would choose the proxy for plain HTTP.
-            let dial = |host: String, port| async move { dial::connect(&host, port).await };
-            let connected = proxy::connect(&self.host, self.port, true, dial).await;
-            return connected.map_err(|error| format!("no connection to {}: {error}", self.tcp.authority()));
+            let connected = Dial::new(&self.host, self.port).connect(true).await;
+            let failed = |error| format!("{}: {error}", self.tcp.authority());
+            return connected.map(|connection| connection.stream).map_err(failed);
         } else {
             open_stream(&self.tcp, None, true).await
         };

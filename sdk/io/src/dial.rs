@@ -1,115 +1,242 @@
-//! Connects by TCP to whichever address of a host answers first: the essence of Happy Eyeballs
-//! (RFC 8305), so that a broken IPv6 costs a quarter of a second and not a timeout.
+//! The dialer for outbound TCP connections of servers, commands and nodes.
+//!
+//! A [`Dial`] resolves the host, translates its addresses if the machine is behind NAT64, races
+//! them, and tunnels through a proxy if one is configured. It reaches the network only through a
+//! [`Gate`], which lets the SDK apply its egress filter to every step.
 
-use std::collections::VecDeque;
+mod gate;
+mod race;
+#[cfg(test)]
+mod tests;
+
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use tokio::net::{TcpStream, lookup_host};
-use tokio::time::sleep;
+use futures_util::FutureExt as _;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
 
-/// Head start of an address over the next (RFC 8305, section 8).
-const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+use crate::nat64::{self, Nat64, Prefix};
+use crate::proxy::Proxy;
+use crate::{ByteStream, route};
+pub use gate::{Gate, GateFuture};
+pub use race::{first, interleave};
 
-/// Connects to a host. `localhost` is both loopback addresses, whatever the hosts file says (RFC 6761, section 6.3).
-///
-/// # Errors
-/// The failure of the look-up, or as [`first`].
-#[allow(clippy::disallowed_methods, reason = "for programs; the SDK may not call this function")]
-pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    let addresses = if host.eq_ignore_ascii_case("localhost") {
-        vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]
-    } else {
-        interleave(lookup_host((host, port)).await?)
-    };
-    first(&addresses, TcpStream::connect).await
+/// The default timeout for the look-up and the TCP handshake together.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many addresses of one host are tried.
+const MAX_ADDRESSES: usize = 8;
+/// How long a proxy is tried before a direct connection is tried concurrently.
+const PROXY_HEAD_START: Duration = Duration::from_secs(2);
+/// How long the direct attempt may take after the proxy has failed.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout of the look-up that reveals a NAT64 prefix.
+const NAT64_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Why a connection could not be opened. The caller adds the host, unless that is confidential.
+#[derive(Debug, thiserror::Error)]
+pub enum DialError {
+    /// The host name has no usable address.
+    #[error("cannot resolve the host name: {0}; check the name and this machine's DNS")]
+    Resolve(io::Error),
+    /// The look-up did not finish in time.
+    #[error("the DNS look-up did not finish within {0:.0?}; check this machine's DNS")]
+    ResolveTimeout(Duration),
+    /// Connecting to this port failed at every address.
+    #[error("no connection to port {0}: {1}")]
+    Connect(u16, io::Error),
+    /// No TCP handshake with this port finished in time.
+    #[error(
+        "no connection to port {0} within {1:.0?}; check the address and any firewall, and set HTTPS_PROXY if \
+         this network requires a proxy"
+    )]
+    ConnectTimeout(u16, Duration),
+    /// The host has only IPv4, this machine has only IPv6, and no NAT64 translates between them.
+    #[error("this machine has no IPv4, and no NAT64 led to the host; give the host an IPv6 address")]
+    NoIpv4,
+    /// The proxy did not open a tunnel. The error names the proxy.
+    #[error("{0}")]
+    Proxy(io::Error),
 }
 
-/// The addresses, families alternating from that of the first (RFC 8305, section 4), none twice.
-pub fn interleave(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<SocketAddr> {
-    let mut unique: Vec<SocketAddr> = Vec::new();
-    for address in addresses {
-        if !unique.contains(&address) {
-            unique.push(address);
+impl From<DialError> for io::Error {
+    fn from(error: DialError) -> Self {
+        match error {
+            DialError::Resolve(ref cause) | DialError::Connect(_, ref cause) => {
+                Self::new(cause.kind(), error)
+            }
+            DialError::ResolveTimeout(_) | DialError::ConnectTimeout(..) => {
+                Self::new(io::ErrorKind::TimedOut, error)
+            }
+            DialError::NoIpv4 => Self::new(io::ErrorKind::NetworkUnreachable, error),
+            DialError::Proxy(error) => error,
         }
     }
-    let first_is_v6 = unique.first().is_some_and(SocketAddr::is_ipv6);
-    let (same, other): (VecDeque<_>, VecDeque<_>) =
-        unique.into_iter().partition(|address| address.is_ipv6() == first_is_v6);
-    let mut queues = [same, other];
-    let mut ordered = Vec::new();
-    while queues.iter().any(|queue| !queue.is_empty()) {
-        ordered.extend(queues.iter_mut().filter_map(VecDeque::pop_front));
-    }
-    ordered
 }
 
-/// The first connection that is made. When an address fails, the next one is tried at once. The other attempts end with
-/// this call.
-///
-/// # Errors
-/// Once every address has failed: a refusal if there was one, because it says more than a missing route; else the last failure.
-pub async fn first<F>(addresses: &[SocketAddr], connect: impl Fn(SocketAddr) -> F) -> io::Result<TcpStream>
-where
-    F: Future<Output = io::Result<TcpStream>>,
-{
-    // No tasks are spawned, so concurrent calls connect in the order in which they began.
-    let mut attempts = FuturesUnordered::new();
-    let mut waiting = addresses.iter().copied();
-    let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
-    loop {
-        let started = waiting.next().map(|address| attempts.push(connect(address)));
-        tokio::select! {
-            ended = attempts.next() => match ended {
-                Some(Ok(stream)) => return Ok(stream),
-                Some(_) if failure.kind() == io::ErrorKind::ConnectionRefused => {}
-                Some(Err(error)) => failure = error,
-                None => return Err(failure),
+/// An open connection, possibly tunnelled through a proxy.
+pub struct Connection {
+    /// The bytes to and from the host.
+    pub stream: Box<dyn ByteStream>,
+    /// The local address of the socket.
+    pub local: SocketAddr,
+    /// The host's address on the wire, or `None` if a proxy has connected to it.
+    pub remote: Option<SocketAddr>,
+}
+
+/// An outbound connection that has not been opened yet.
+#[derive(Clone, Copy)]
+#[must_use]
+pub struct Dial<'a> {
+    gate: &'a dyn Gate,
+    host: &'a str,
+    port: u16,
+    addresses: Option<&'a [SocketAddr]>,
+    timeout: Duration,
+    always_discovers_nat64: bool,
+}
+
+impl<'a> Dial<'a> {
+    /// Prepares a connection of a server or a command. `host` is a name or an IP address.
+    pub fn new(host: &'a str, port: u16) -> Self {
+        Self::through(&gate::System, host, port)
+    }
+
+    /// Prepares a connection that reaches the network only through `gate`.
+    pub fn through(gate: &'a dyn Gate, host: &'a str, port: u16) -> Self {
+        let host = host.trim_matches(['[', ']']);
+        Self { gate, host, port, addresses: None, timeout: DEFAULT_TIMEOUT, always_discovers_nat64: false }
+    }
+
+    /// Uses these addresses instead of resolving the host. A proxy still receives the host's name.
+    pub fn addresses(self, addresses: &'a [SocketAddr]) -> Self {
+        Self { addresses: Some(addresses), ..self }
+    }
+
+    /// Sets the timeout of a direct connection. A proxy's tunnel has its own timeout.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Discovers the NAT64 prefix even if this connection does not need it.
+    pub fn discovering_nat64(self) -> Self {
+        Self { always_discovers_nat64: true, ..self }
+    }
+
+    /// Connects through the proxy for this host, or directly if there is none. `is_tls` selects
+    /// the proxy variable.
+    ///
+    /// Unless the gate requires the proxy, a direct connection is also tried when the proxy fails
+    /// or is slow: a laptop keeps its variables when it leaves the office, and few `NO_PROXY` lists
+    /// are complete.
+    ///
+    /// # Errors
+    /// See [`DialError`]. If both attempts fail, the proxy's error is returned.
+    pub async fn connect(self, is_tls: bool) -> Result<Connection, DialError> {
+        let direct = async {
+            let tcp = self.direct().await?;
+            let failed = |error| DialError::Connect(self.port, error);
+            let local = tcp.local_addr().map_err(failed)?;
+            let remote = tcp.peer_addr().map_err(failed)?;
+            Ok(Connection { stream: Box::new(tcp), local, remote: Some(remote) })
+        };
+        let Some(proxy) = self.gate.proxy_for(self.host, is_tls).transpose() else {
+            return direct.await;
+        };
+
+        let mut proxied = pin!(async { self.tunnel(&proxy?).await }.boxed());
+        if self.gate.requires_proxy() {
+            return proxied.await.map_err(DialError::Proxy);
+        }
+
+        let outcome = match timeout(PROXY_HEAD_START, &mut proxied).await {
+            Ok(Ok(connection)) => Ok(connection),
+            Ok(Err(error)) => timeout(FALLBACK_TIMEOUT, direct).await.ok().and_then(Result::ok).ok_or(error),
+            Err(_) => tokio::select! {
+                outcome = proxied => outcome,
+                Ok(connection) = direct => Ok(connection),
             },
-            () = sleep(ATTEMPT_DELAY), if started.is_some() => {}
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::net::TcpListener;
-
-    use super::*;
-
-    #[test]
-    fn families_alternate() {
-        let cases = [
-            ("", ""),
-            ("1.1.1.1:1", "1.1.1.1:1"),
-            ("[::1]:1 [::2]:1 1.1.1.1:1", "[::1]:1 1.1.1.1:1 [::2]:1"),
-            ("1.1.1.1:1 1.1.1.2:1 1.1.1.3:1 [::1]:1", "1.1.1.1:1 [::1]:1 1.1.1.2:1 1.1.1.3:1"),
-            ("1.1.1.1:1 1.1.1.1:1 [::1]:1 [::1]:1", "1.1.1.1:1 [::1]:1"),
-        ];
-        for (given, expect) in cases {
-            let given = given.split_whitespace().map(|text| text.parse().unwrap());
-            let ordered: Vec<_> = interleave(given).iter().map(ToString::to_string).collect();
-            assert_eq!(ordered.join(" "), expect);
-        }
+        };
+        outcome.map_err(DialError::Proxy)
     }
 
-    #[tokio::test]
-    #[allow(clippy::disallowed_methods, reason = "no node takes part")]
-    async fn a_dead_address_does_not_hide_a_live_one() {
-        let live = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let dead = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-        let live = live.local_addr().unwrap();
-        for addresses in [vec![live], vec![dead, live], vec![dead, dead, live, dead]] {
-            let stream = first(&addresses, TcpStream::connect).await.unwrap();
-            assert_eq!(stream.peer_addr().unwrap(), live, "{addresses:?}");
+    /// Connects without a proxy.
+    ///
+    /// # Errors
+    /// See [`DialError`].
+    pub fn direct(self) -> impl Future<Output = Result<TcpStream, DialError>> + Send + Sync + 'a {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.timeout;
+            let resolved = timeout_at(deadline, self.resolve()).await;
+            let addresses = resolved.map_err(|_| DialError::ResolveTimeout(self.timeout))??;
+
+            let lacks_route = |to: &SocketAddr| to.is_ipv4() && route::source_towards(*to).is_none();
+            let needs_nat64 = addresses.iter().all(lacks_route);
+            let nat64 = self.gate.nat64();
+            let source = match nat64 {
+                Some(nat64) if needs_nat64 || self.always_discovers_nat64 => self.discover(nat64).await,
+                _ => None,
+            };
+
+            // The network may have NAT64 although this machine's name server has no DNS64.
+            let is_guess = needs_nat64 && source.is_some() && !nat64.is_some_and(Nat64::is_active);
+            let open = |to| match nat64 {
+                Some(_) if is_guess => self.gate.open(Prefix::WELL_KNOWN.translate(to)),
+                Some(nat64) if lacks_route(&to) => self.gate.open(nat64.outgoing(to)),
+                _ => self.gate.open(to),
+            };
+            let failed = |error| DialError::Connect(self.port, error);
+            let tcp = match timeout_at(deadline, first(&addresses, open)).await {
+                Ok(Ok(tcp)) => tcp,
+                _ if is_guess => return Err(DialError::NoIpv4),
+                Ok(Err(error)) => return Err(failed(error)),
+                Err(_) => return Err(DialError::ConnectTimeout(self.port, self.timeout)),
+            };
+
+            if let (Some(nat64), Some(source)) = (nat64, source) {
+                nat64.note_connection(
+                    Instant::now().into_std(),
+                    source,
+                    tcp.peer_addr().map_err(failed)?.ip(),
+                );
+            }
+            // Our messages are small and awaited, so they must not be delayed to be merged.
+            tcp.set_nodelay(true).map_err(failed)?;
+            Ok(tcp)
+        })
+    }
+
+    async fn resolve(self) -> Result<Vec<SocketAddr>, DialError> {
+        let found = match self.addresses {
+            Some(given) => given.to_vec(),
+            None => self.gate.addresses(self.host, self.port).await.map_err(DialError::Resolve)?,
+        };
+        let mut addresses = interleave(found);
+        addresses.truncate(MAX_ADDRESSES);
+        Ok(addresses)
+    }
+
+    /// Looks the NAT64 prefix up if that is due. Returns the machine's address if it has only IPv6.
+    async fn discover(self, nat64: &Nat64) -> Option<IpAddr> {
+        let source = route::ipv6_only_source();
+        if nat64.review(Instant::now().into_std(), source) {
+            let found = timeout(NAT64_DISCOVERY_TIMEOUT, self.gate.addresses(nat64::DISCOVERY_NAME, 0)).await;
+            let prefix = found.into_iter().flatten().flatten().find_map(|addr| Prefix::discovered(addr.ip()));
+            nat64.learn(Instant::now().into_std(), source?, prefix);
         }
-        for (addresses, expect) in [
-            (vec![dead, dead], io::ErrorKind::ConnectionRefused),
-            (Vec::new(), io::ErrorKind::AddrNotAvailable),
-        ] {
-            assert_eq!(first(&addresses, TcpStream::connect).await.unwrap_err().kind(), expect);
-        }
+        source
+    }
+
+    async fn tunnel(self, proxy: &Proxy) -> io::Result<Connection> {
+        let mut local = SocketAddr::from(([0; 4], 0));
+        let connecting = async {
+            let tcp = Dial::through(self.gate, &proxy.host, proxy.port).direct().await?;
+            local = tcp.local_addr()?;
+            Ok(tcp)
+        };
+        let stream = proxy.tunnel(connecting, self.host, self.port).await?;
+        Ok(Connection { stream, local, remote: None })
     }
 }

@@ -1,15 +1,17 @@
 //! Input and output that Meetpoint's SDK, server and command line share: atomic and private files, a small HTTP/1 client, TLS with a
 //! custom check of the server's certificate, tunnels through proxies, and connections between local processes.
 //!
-//! Only [`dial::connect`] opens a socket to another machine. Elsewhere callers pass in a stream, because all traffic of a node has to pass the
-//! SDK's egress filter. This crate is not part of the SDK's API.
+//! Only [`dial`] opens a socket to another machine. Elsewhere callers pass in a stream, because all
+//! traffic of a node has to pass the SDK's egress filter. This crate is not part of the SDK's API.
 
 pub mod dial;
 pub mod file;
 pub mod http;
 #[cfg(feature = "local")]
 pub mod local;
+pub mod nat64;
 pub mod proxy;
+pub mod route;
 pub mod tls;
 
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -8,12 +8,9 @@ use std::{fmt, io};
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 
-mod connect;
 #[cfg(test)]
 mod tests;
 mod tunnel;
-
-pub use connect::{connect, or_direct};
 
 /// `HTTP_PROXY` is missing, as in curl: a CGI program gets it from a request's header.
 const VARIABLES: [&str; 7] =

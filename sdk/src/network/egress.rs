@@ -20,23 +20,19 @@ use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
-use meetpoint_io::dial;
+use meetpoint_io::dial::{Dial, Gate, GateFuture};
+use meetpoint_io::nat64::Nat64;
 use meetpoint_io::proxy::{Proxy, Variables};
 use meetpoint_proto::{AddressClass, addr};
 use socket2::Socket;
 use thiserror::Error;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket, lookup_host};
-use tokio::time::timeout;
 
-use super::interfaces;
 use super::lookups::Lookups;
-use super::nat64::{self, Nat64, Prefix};
+use super::nat64::NodeNat64;
 use crate::tasks::SyncBoxFuture;
 
-/// The limit on the look-up that shows a NAT64 prefix.
-const NAT64_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Segments of this size fit IPv6's minimum MTU of 1,280 bytes, so they pass tunnels that drop longer packets without ICMP.
 #[cfg(target_os = "linux")]
 const PUBLIC_TCP_MSS: u32 = 1_220;
@@ -76,17 +72,6 @@ impl From<Blocked> for io::Error {
     }
 }
 
-/// Why a host has no address that the node may use.
-#[derive(Debug, Error)]
-pub(crate) enum ResolveError {
-    /// The node is sealed.
-    #[error(transparent)]
-    Blocked(#[from] Blocked),
-    /// The host has no address.
-    #[error(transparent)]
-    Failed(#[from] io::Error),
-}
-
 /// A socket on a port that the system chooses. Its datagrams leave by [`Egress::send_to`].
 pub(crate) fn fresh_socket(ipv6: bool) -> io::Result<UdpSocket> {
     let any = if ipv6 { IpAddr::from(Ipv6Addr::UNSPECIFIED) } else { Ipv4Addr::UNSPECIFIED.into() };
@@ -102,7 +87,7 @@ pub(crate) struct Egress {
     blocked: AtomicU64,
     lookups: Lookups,
     pub(crate) proxy: ProxySetting,
-    pub(crate) nat64: Nat64,
+    pub(crate) nat64: NodeNat64,
 }
 
 /// The proxy for a node's TCP connections.
@@ -120,25 +105,9 @@ impl Egress {
         Self { sealed, ..Self::default() }
     }
 
-    /// The proxy for a host. A sealed node has none, because it could not tell where a proxy sends its packets.
-    pub(crate) fn proxy_for(&self, host: &str, is_tls: bool) -> io::Result<Option<Proxy>> {
-        match &self.proxy {
-            _ if self.sealed => Ok(None),
-            ProxySetting::Environment => Variables::of_process().proxy_for(host, is_tls),
-            ProxySetting::Given(proxy) => Ok(Some(proxy.clone())),
-            ProxySetting::None => Ok(None),
-        }
-    }
-
-    /// Learns the prefix of NAT64 by DNS if that is due. Returns the machine's address if it has only IPv6, and no prefix is known.
-    pub(crate) async fn discover_nat64(&self) -> Option<IpAddr> {
-        let source = interfaces::ipv6_only_source().filter(|_| !self.sealed);
-        if self.nat64.review(Instant::now(), source) {
-            let found = timeout(NAT64_DISCOVERY_TIMEOUT, look_up(nat64::DISCOVERY_NAME.to_owned())).await;
-            let prefix = found.into_iter().flatten().flatten().find_map(|addr| Prefix::discovered(addr.ip()));
-            self.nat64.learn(Instant::now(), source?, prefix);
-        }
-        source.filter(|_| !self.nat64.is_active())
+    /// Prepares a TCP connection whose look-ups and sockets all pass this gate.
+    pub(crate) fn dial<'a>(&'a self, host: &'a str, port: u16) -> Dial<'a> {
+        Dial::through(self, host, port)
     }
 
     /// Sends, connections and look-ups that were stopped so far.
@@ -201,40 +170,34 @@ impl Egress {
         send_with_ttl(socket, self.nat64.outgoing(to), bytes, ttl)
     }
 
-    /// Connects by TCP.
+    /// Connects by TCP to an address as it appears on the wire.
     ///
     /// # Errors
     /// The operating system's error; `PermissionDenied` with [`Blocked`] inside if nothing may go there.
     #[allow(clippy::disallowed_methods, reason = "this is the gate")]
     pub(crate) async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
         self.check(to)?;
-        let to = self.nat64.outgoing(to);
         let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         #[cfg(target_os = "linux")]
         if !stays_private(to.ip()) {
             // A sandbox may refuse the option, and most paths do not need it.
             let _ = socket2::SockRef::from(&socket).set_tcp_mss(PUBLIC_TCP_MSS);
         }
+        // Without this option, a message behind bulk data is merely delayed.
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(128 * 1024);
         socket.connect(to).await
-    }
-
-    /// Connects to the address that answers first.
-    pub(crate) fn connect_first<'a>(
-        &'a self,
-        addresses: &'a [SocketAddr],
-    ) -> SyncBoxFuture<'a, io::Result<TcpStream>> {
-        Box::pin(dial::first(addresses, |to| self.connect(to)))
     }
 
     /// The addresses of a host, without those that nothing may go to.
     ///
     /// # Errors
-    /// [`ResolveError`] if there are none.
+    /// The resolver's error, or `PermissionDenied` with [`Blocked`] inside.
     pub(crate) fn resolve<'a>(
         &'a self,
         host: &'a str,
         port: u16,
-    ) -> SyncBoxFuture<'a, Result<Vec<SocketAddr>, ResolveError>> {
+    ) -> SyncBoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         Box::pin(async move {
             if let Ok(ip) = host.parse::<IpAddr>() {
                 return self.passing(&[SocketAddr::new(ip, port)]);
@@ -255,7 +218,7 @@ impl Egress {
         })
     }
 
-    fn passing(&self, found: &[SocketAddr]) -> Result<Vec<SocketAddr>, ResolveError> {
+    fn passing(&self, found: &[SocketAddr]) -> io::Result<Vec<SocketAddr>> {
         let mut blocked = None;
         let mut passes = |to: &SocketAddr| match self.check(*to) {
             Ok(()) => true,
@@ -268,7 +231,7 @@ impl Egress {
         match blocked {
             _ if !passing.is_empty() => Ok(passing),
             Some(why) => Err(why.into()),
-            None => Err(io::Error::from(io::ErrorKind::NotFound).into()),
+            None => Err(io::ErrorKind::NotFound.into()),
         }
     }
 
@@ -284,6 +247,35 @@ impl Egress {
         // On other systems the file may exist without being used by the resolver.
         let files = if cfg!(target_os = "linux") { RESOLVER_FILES.map(read) } else { [None, None] };
         judge(&files).map_err(|what| self.block(what))
+    }
+}
+
+impl Gate for Egress {
+    fn addresses<'a>(&'a self, host: &'a str, port: u16) -> GateFuture<'a, Vec<SocketAddr>> {
+        self.resolve(host, port)
+    }
+
+    fn open(&self, to: SocketAddr) -> GateFuture<'_, TcpStream> {
+        Box::pin(self.connect(to))
+    }
+
+    /// A sealed node uses no proxy, because it could not tell where a proxy sends its packets.
+    fn proxy_for(&self, host: &str, is_tls: bool) -> io::Result<Option<Proxy>> {
+        match &self.proxy {
+            _ if self.sealed => Ok(None),
+            ProxySetting::Environment => Variables::of_process().proxy_for(host, is_tls),
+            ProxySetting::Given(proxy) => Ok(Some(proxy.clone())),
+            ProxySetting::None => Ok(None),
+        }
+    }
+
+    fn requires_proxy(&self) -> bool {
+        self.proxy != ProxySetting::Environment
+    }
+
+    /// A sealed node translates nothing, because it could not tell where the translator is.
+    fn nat64(&self) -> Option<&Nat64> {
+        (!self.sealed).then_some(&*self.nat64)
     }
 }
 
@@ -465,7 +457,7 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert_eq!(sealed.connect(public).await.unwrap_err().kind(), io::ErrorKind::PermissionDenied);
         let error = sealed.resolve("20.0.0.1", 9).await.unwrap_err();
-        assert!(matches!(error, ResolveError::Blocked(Blocked::Address(to)) if to == public), "{error}");
+        assert_eq!(error.downcast::<Blocked>().unwrap(), Blocked::Address(public));
         assert_eq!(sealed.check_port_mapping(), Err(Blocked::PortMapping));
         assert_eq!(Egress::new(false).check_port_mapping(), Ok(()));
         assert_eq!(sealed.blocked(), 4);
@@ -477,6 +469,10 @@ mod tests {
         let passing = sealed.passing(&[public, own]).unwrap();
         assert_eq!(passing, [own]);
         assert_eq!(sealed.blocked(), 5);
+
+        // The dialer cannot bypass the gate with addresses that it did not resolve there.
+        let error = sealed.dial("example.org", 9).addresses(&[public]).connect(true).await.err().unwrap();
+        assert_eq!((io::Error::from(error).kind(), sealed.blocked()), (io::ErrorKind::PermissionDenied, 6));
     }
 
     /// On the loopback interface there is no router that drops it, so it arrives.

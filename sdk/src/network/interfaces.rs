@@ -6,11 +6,13 @@
 //! shows in the default route first or alone; it would also bring some 20 crates.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use if_addrs::IfAddr;
 use meetpoint_agent::Interface;
+use meetpoint_io::route::DEFAULT_ROUTE_ADDRS;
+pub(crate) use meetpoint_io::route::{ipv6_only_source, source_towards};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 #[cfg(target_os = "linux")]
@@ -57,10 +59,6 @@ pub(crate) fn tunnels() -> Vec<IpAddr> {
     all.iter().filter(|interface| interface.is_p2p()).map(if_addrs::Interface::ip).collect()
 }
 
-/// Addresses to which only a default route leads (RFC 5737, RFC 3849).
-const DEFAULT_ROUTE_ADDRS: [IpAddr; 2] =
-    [IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
-
 /// A bridge without a network card. Its addresses lead to containers and virtual machines of this machine only.
 #[cfg(target_os = "linux")]
 fn is_own_bridge(interface: &str) -> bool {
@@ -72,24 +70,6 @@ fn is_own_bridge(interface: &str) -> bool {
 #[cfg(not(target_os = "linux"))]
 fn is_own_bridge(_interface: &str) -> bool {
     false
-}
-
-/// The address by which this machine would send to another one now; `None` if it can't.
-///
-/// Nothing is sent: connecting a datagram socket only looks the route up.
-pub(crate) fn source_towards(remote: SocketAddr) -> Option<IpAddr> {
-    let any: IpAddr =
-        if remote.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect(remote).ok()?;
-    Some(socket.local_addr().ok()?.ip().to_canonical())
-}
-
-/// The machine's address towards the internet, if it has a default route for IPv6 and none for IPv4.
-pub(crate) fn ipv6_only_source() -> Option<IpAddr> {
-    let source = |ip| source_towards(SocketAddr::new(ip, 1));
-    let [v4, v6] = DEFAULT_ROUTE_ADDRS;
-    source(v4).is_none().then(|| source(v6))?
 }
 
 /// Whether it is an address of this machine: what is sent there does not leave it.
@@ -154,6 +134,8 @@ async fn told(kernel: &Option<Changes>) {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::*;
 
     #[test]

@@ -5,6 +5,7 @@
 
 use std::time::Instant;
 
+use meetpoint_io::dial::Gate as _;
 use meetpoint_proto::NatBehavior;
 use meetpoint_proto::explain::{CurrentPath, Evidence, Party, sentence};
 

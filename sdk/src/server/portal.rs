@@ -34,8 +34,7 @@ async fn portal_page(options: &OpenOptions) -> Option<String> {
     if plain.host == "localhost" || plain.host.parse().is_ok_and(|ip| !addr::is_public(ip)) {
         return None;
     }
-    let addresses = options.egress.resolve(&plain.host, plain.port).await.ok()?;
-    let mut stream = options.egress.connect_first(&addresses).await.ok()?;
+    let mut stream = options.egress.dial(&plain.host, plain.port).direct().await.ok()?;
     let answer =
         http::exchange(&mut stream, &Request::get(plain.authority(), PROBE_PATH).close()).await.ok()?;
     if answer.status == NETWORK_AUTHENTICATION_REQUIRED {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use meetpoint_io::dial;
 use tokio::time::{Instant, timeout_at};
 
 use super::pool::Server;
@@ -31,10 +30,7 @@ pub(crate) async fn prefer_nearest(servers: &mut [Server], egress: &Arc<Egress>)
     }
     let connect = |(at, server): (usize, &Server)| {
         let (host, port) = (server.url.host.clone(), server.url.port);
-        async move {
-            let addresses = egress.resolve(&host, port).await.ok()?;
-            egress.connect_first(&dial::interleave(addresses)).await.ok().map(|_| at)
-        }
+        async move { egress.dial(&host, port).direct().await.ok().map(|_| at) }
     };
     let measured = servers.iter().enumerate().filter(|(_, server)| is_best(server));
     let mut connecting: FuturesUnordered<_> = measured.map(connect).collect();

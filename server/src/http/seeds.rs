@@ -63,6 +63,8 @@ pub(super) struct SeedView {
     reason: Option<&'static str>,
     /// Advice on what to do.
     hint: Option<&'static str>,
+    /// Why the server's latest attempt to link to the seed failed; `null` if the seed has a link or is not dialled.
+    link_error: Option<String>,
     /// When the seed was last verified.
     verified_unix_ms: Option<i64>,
     /// When the seed was registered.
@@ -171,6 +173,8 @@ impl SeedView {
     fn new(app: &App, cluster: &str, row: SeedRow) -> Self {
         let sites = &app.links.linker.sites;
         let cluster = app.service.cluster(cluster).ok();
+        let link_error =
+            cluster.as_ref().and_then(|cluster| app.links.linker.failure(&cluster.name, &row.addr.name));
         let relay = cluster.and_then(|cluster| sites.relays.of_seed(&cluster.name, &row));
         let state = relay.as_ref().map(|relay| state_name(relay.state));
         let state = state.or_else(|| (row.approved && sites.is_remote(&row)).then_some(DOWN));
@@ -186,6 +190,7 @@ impl SeedView {
             status: row.status.as_str(),
             reason: row.reason.map(meetpoint_proto::Code::as_str),
             hint: row.reason.map(meetpoint_proto::Code::hint),
+            link_error,
             verified_unix_ms: row.verified_ms,
             created_unix_ms: row.created_ms,
             region: row.placement.region,
@@ -350,7 +355,9 @@ pub(super) async fn register(
         body.read(&cluster, app.keys.seed_identity.public_key()).map_err(IntoResponse::into_response)?;
     let done = app.service.register_seed(UnixMs::now(), &cluster, source.ip(), signed).await;
     let (row, is_new) = done.map_err(|error| Problem::from(error).into_response())?;
-    Ok((created(is_new), Json(SeedView::new(&app, &cluster, row))))
+    // The error can name this network's proxy, which is only for operators to see.
+    let seed = SeedView { link_error: None, ..SeedView::new(&app, &cluster, row) };
+    Ok((created(is_new), Json(seed)))
 }
 
 impl RegistrationBody {

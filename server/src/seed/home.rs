@@ -14,6 +14,7 @@ use tracing::{info, warn};
 
 use crate::mux::StreamOpener;
 use crate::seed_link::LinkError;
+use crate::seed_link::failures::Failures;
 use crate::seed_link::handshake::Enrolment;
 use crate::seed_link::homes::Homes;
 use crate::seed_link::invitation::SeedInvitation;
@@ -30,13 +31,12 @@ pub(super) struct Home {
     port: u16,
     /// There is an `--external-ip`.
     is_external_given: bool,
-    /// Why the last attempt has brought no link.
-    failure: Mutex<Option<String>>,
+    failures: Mutex<Failures>,
 }
 
 impl Home {
     pub(super) fn new(homes: Homes, invitation: SeedInvitation, port: u16, is_external_given: bool) -> Self {
-        Self { homes, invitation, port, is_external_given, failure: Mutex::default() }
+        Self { homes, invitation, port, is_external_given, failures: Mutex::default() }
     }
 
     /// The way to the home server, while there is a link.
@@ -53,7 +53,7 @@ impl Home {
             if is_due && self.opener().is_none() {
                 match dial(home, &path_at_home(self.invitation.cluster.as_str())).await {
                     Ok((transport, _)) => self.serve(transport).await,
-                    Err(error) => self.log_failure(format!("{}:{}: {error}", home.host, home.port)),
+                    Err(error) => self.log_failure(&format!("{}:{}: {error}", home.host, home.port)),
                 }
             }
             is_due = self.opener().is_none();
@@ -67,11 +67,11 @@ impl Home {
         let greeted =
             match self.homes.greet(transport, *cluster_key, |binding| Some(self.enrolment(binding))).await {
                 Ok(greeted) => greeted,
-                Err(error @ LinkError::Refused(_)) => return self.log_failure(error.to_string()),
+                Err(error @ LinkError::Refused(_)) => return self.log_failure(&error.to_string()),
                 // Anybody can cause these.
                 Err(LinkError::Io(_)) => return,
             };
-        self.failure.lock().take();
+        *self.failures.lock() = Failures::default();
         self.learn_address(greeted.seen_at);
         info!(%cluster, %name, address = %greeted.seen_at, "linked to the home server");
         if let Err(error) = self.homes.serve(greeted).await {
@@ -99,11 +99,10 @@ impl Home {
     }
 
     /// Logs a failure once, and not at each attempt.
-    fn log_failure(&self, reason: String) {
-        let mut last = self.failure.lock();
-        if last.as_ref() != Some(&reason) {
-            warn!("no link to the home server: {reason}");
-            *last = Some(reason);
+    fn log_failure(&self, cause: &str) {
+        let mut failures = self.failures.lock();
+        if failures.record(cause) {
+            warn!("no link to the home server: {}", failures.latest());
         }
     }
 }

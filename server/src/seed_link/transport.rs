@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use futures_util::future::BoxFuture;
 use hyper::header::{CONNECTION, HOST, UPGRADE};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use meetpoint_io::ByteStream;
+use meetpoint_io::dial::Dial;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::{SeedAddr, addr};
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::seed_facts::lookup;
@@ -21,8 +23,11 @@ use crate::unverified_tls::unverified_connector;
 
 /// The value of `Upgrade`. It is also offered by ALPN, by which a seed tells a link from the clients that it passes on.
 pub(crate) const PROTOCOL: &str = "meetpoint-seed/1";
-/// Timeout for one address, from the first packet to the upgrade.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a direct TCP connection. A new attempt notices the end of an outage sooner than
+/// TCP's retransmissions do.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for TLS and the upgrade together.
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An upgraded connection. Nothing is known about its other end.
 pub(crate) type Transport = TokioIo<Upgraded>;
@@ -37,30 +42,54 @@ pub(crate) fn path_at_home(cluster: &str) -> String {
     format!("/v1/clusters/{cluster}/seed-link")
 }
 
-/// Tries the public addresses of a host, IPv4 first. Also returns the one that has answered.
+/// Connects to a public address of a host, preferring IPv4. Also returns the host's address.
 pub(crate) async fn dial(to: &SeedAddr, path: &str) -> io::Result<(Transport, IpAddr)> {
     let mut ips = lookup(to).await;
+    if ips.is_empty() {
+        return Err(io::Error::other("cannot resolve the host name; check the name and this machine's DNS"));
+    }
+    ips.retain(|ip| addr::is_public(*ip));
     ips.sort_by_key(IpAddr::is_ipv6);
+
+    let host = to.host.to_string();
     let mut failure = io::Error::other("the host has no public address");
-    for ip in ips.into_iter().filter(|ip| addr::is_public(*ip)) {
-        match timeout(DIAL_TIMEOUT, upgrade(to, ip, path)).await {
-            Ok(Ok(transport)) => return Ok((transport, ip)),
-            Ok(Err(error)) => failure = error,
-            Err(elapsed) => failure = elapsed.into(),
-        }
+    let mut addresses: Vec<SocketAddr> = ips.iter().map(|ip| SocketAddr::new(*ip, to.port)).collect();
+    while let Some(preferred) = addresses.first().copied() {
+        let dial = Dial::new(&host, to.port).addresses(&addresses).timeout(CONNECT_TIMEOUT);
+        let connection = dial.connect(true).await?;
+        // A proxy hides the address, and NAT64 translates it.
+        let reached = connection.remote.filter(|remote| addresses.contains(remote));
+
+        failure = match timeout(UPGRADE_TIMEOUT, boxed_upgrade(to, connection.stream, path)).await {
+            Ok(Ok(transport)) => return Ok((transport, reached.unwrap_or(preferred).ip())),
+            Ok(Err(error)) => error,
+            Err(_) => io::Error::other(format!(
+                "the connection was accepted, but TLS and the upgrade did not finish within {UPGRADE_TIMEOUT:?}"
+            )),
+        };
+        // Another address of the host may lead to the right server.
+        addresses.retain(|address| reached.is_some_and(|reached| reached != *address));
     }
     Err(failure)
 }
 
-async fn upgrade(to: &SeedAddr, ip: IpAddr, path: &str) -> io::Result<Transport> {
-    let tcp = TcpStream::connect(SocketAddr::new(ip, to.port)).await?;
-    tcp.set_nodelay(true)?;
+/// The compiler can prove that this future is `Send` only while the stream's type is generic.
+fn boxed_upgrade<'a>(
+    to: &'a SeedAddr,
+    tcp: impl ByteStream + 'static,
+    path: &'a str,
+) -> BoxFuture<'a, io::Result<Transport>> {
+    Box::pin(upgrade(to, tcp, path))
+}
+
+async fn upgrade(to: &SeedAddr, tcp: impl ByteStream + 'static, path: &str) -> io::Result<Transport> {
     let name = match &to.host {
         Host::Dns(name) => ServerName::try_from(name.clone()).map_err(io::Error::other)?,
         Host::Ip(ip) => ServerName::from(*ip),
     };
     let protocols = vec![PROTOCOL.into(), "http/1.1".into()];
-    let tls = unverified_connector()?.with_alpn(protocols).connect(name, tcp).await?;
+    let tls = unverified_connector()?.with_alpn(protocols).connect(name, tcp).await;
+    let tls = tls.map_err(|error| io::Error::other(format!("the TLS handshake failed: {error}")))?;
     let request = Request::get(path).header(HOST, format!("{}:{}", to.host, to.port));
     let request = request.header(CONNECTION, "upgrade").header(UPGRADE, PROTOCOL);
     let request = request.body(Body::empty()).map_err(io::Error::other)?;

@@ -7,10 +7,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use meetpoint_io::dial::Dial;
 use meetpoint_io::http::{self, Method, StatusCode};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::unverified_tls;
@@ -37,11 +37,15 @@ impl Request {
 
 /// Sends a request, and returns status and body. If the TLS handshake fails, a second connection carries it in plain HTTP.
 pub(super) async fn fetch(at: SocketAddr, request: Request) -> io::Result<(StatusCode, Vec<u8>)> {
-    let stream = TcpStream::connect(at).await?;
+    // Both attempts go to the same port, so both use the proxy for HTTPS.
+    let host = at.ip().to_string();
+    let dial = Dial::new(&host, at.port());
+
+    let stream = dial.connect(true).await?.stream;
     let opening = unverified_tls::unverified_connector()?.connect(ServerName::from(at.ip()), stream);
     match timeout(TLS_HANDSHAKE_TIMEOUT, opening).await {
         Ok(Ok(stream)) => exchange(stream, at, request).await,
-        Ok(Err(_)) | Err(_) => exchange(TcpStream::connect(at).await?, at, request).await,
+        Ok(Err(_)) | Err(_) => exchange(dial.connect(true).await?.stream, at, request).await,
     }
 }
 

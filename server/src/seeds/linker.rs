@@ -1,6 +1,6 @@
 //! The task that dials the public seeds which are other machines, again and again while one has no link.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use meetpoint_proto::{ClusterName, ClusterNetwork, Code, SeedName};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tracing::{debug, warn};
+use tracing::warn;
 
 use super::sites::Sites;
 use crate::broker_channel::BrokerHandle;
@@ -18,6 +18,7 @@ use crate::clock::UnixMs;
 use crate::hop::Hop;
 use crate::mux::Stream;
 use crate::seed_facts::Checked;
+use crate::seed_link::failures::Failures;
 use crate::seed_link::{LinkError, transport};
 use crate::service::Service;
 use crate::store::seeds::SeedRow;
@@ -38,14 +39,32 @@ pub(crate) struct Linker {
     pub(crate) sites: Arc<Sites>,
     pub(crate) proxies: Arc<TrustedProxies>,
     pub(crate) accept_client: AcceptClient,
-    /// The seeds whose last handshake has ended with a refusal.
-    pub(crate) refused: Mutex<BTreeSet<(ClusterName, SeedName)>>,
+    /// The seeds that are being dialled without success.
+    pub(crate) outages: Mutex<BTreeMap<(ClusterName, SeedName), Outage>>,
+}
+
+/// Why a seed has no link.
+#[derive(Default)]
+pub(crate) struct Outage {
+    failures: Failures,
+    /// Whether the latest attempt was rejected in the handshake.
+    is_rejected: bool,
 }
 
 impl Linker {
     /// Whether a link or its handshake shows a seed's status, so that the seed needs no other verification.
     pub(super) fn knows(&self, key: &(ClusterName, SeedName)) -> bool {
-        self.sites.links.has(&key.0, &key.1) || self.refused.lock().contains(key)
+        self.sites.links.has(&key.0, &key.1)
+            || self.outages.lock().get(key).is_some_and(|outage| outage.is_rejected)
+    }
+
+    /// Returns why the latest attempt to link to a seed failed, unless the seed has a link.
+    pub(crate) fn failure(&self, cluster: &ClusterName, seed: &SeedName) -> Option<String> {
+        if self.sites.links.has(cluster, seed) {
+            return None;
+        }
+        let outages = self.outages.lock();
+        Some(outages.get(&(cluster.clone(), seed.clone()))?.failures.latest().to_owned())
     }
 
     /// Dials each seed, `settle` after it has appeared. Returns only if the task of a seed panics.
@@ -71,7 +90,7 @@ impl Linker {
                 _ = changes.changed() => {}
                 Some(ended) = tasks.join_next() => {
                     let Ok(key) = ended else { return };
-                    self.refused.lock().remove(&key);
+                    self.outages.lock().remove(&key);
                     dialled.remove(&key);
                 }
             }
@@ -104,17 +123,28 @@ impl Linker {
         self.serve(cluster, transport, ip, Some(seed.addr.clone())).await
     }
 
-    /// Logs and stores a refusal. Other failures are left to the verifier, which tells nothing about the ports of other machines.
+    /// Logs each cause of failure once, and stores a rejection.
     async fn report(&self, cluster: &ClusterName, seed: SeedRow, outcome: Result<(), LinkError>) {
         let key = (cluster.clone(), seed.addr.name.clone());
-        let Err(error @ LinkError::Refused(refusal)) = &outcome else {
-            self.refused.lock().remove(&key);
-            return outcome
-                .unwrap_or_else(|error| debug!(%cluster, seed = %seed.addr, %error, "no link to a seed"));
+        let error = match outcome {
+            // The seed may have dialled during a failed attempt.
+            Err(error) if !self.sites.links.has(cluster, &seed.addr.name) => error,
+            _ => {
+                self.outages.lock().remove(&key);
+                return;
+            }
         };
-        if self.refused.lock().insert(key) {
-            warn!(%cluster, seed = %seed.addr, %error, "no link to a seed");
+
+        {
+            let mut outages = self.outages.lock();
+            let outage = outages.entry(key).or_default();
+            outage.is_rejected = matches!(error, LinkError::Refused(_));
+            if outage.failures.record(&error.to_string()) {
+                warn!(%cluster, seed = %seed.addr, error = %outage.failures.latest(), "no link to a seed");
+            }
         }
+
+        let LinkError::Refused(refusal) = error else { return };
         let is_about_seed = matches!(refusal.code, Code::SeedWrongKey | Code::SeedOtherCluster);
         if is_about_seed && !seed.is_invited() && seed.reason != Some(refusal.code) {
             self.note(cluster, seed, Checked::Refused(refusal.code)).await;

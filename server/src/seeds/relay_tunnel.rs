@@ -8,7 +8,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_io::{ByteStream, dial, proxy};
+use meetpoint_io::ByteStream;
+use meetpoint_io::dial::Dial;
 use meetpoint_proto::{SeedAddr, addr};
 use meetpoint_relay::TURN_ALPN;
 use rustls::pki_types::ServerName;
@@ -74,12 +75,10 @@ impl Linker {
 async fn connect(seed: &SeedAddr) -> io::Result<Box<dyn ByteStream>> {
     let ips = lookup(seed).await.into_iter().filter(|ip| addr::is_public(*ip));
     let ip = ips.min_by_key(std::net::IpAddr::is_ipv6).ok_or(io::ErrorKind::AddrNotAvailable)?;
-    let tcp = proxy::connect(&ip.to_string(), seed.port, true, |host: String, port| async move {
-        let tcp = dial::connect(&host, port).await?;
-        tcp.set_nodelay(true).map(|()| tcp)
-    })
-    .await?;
+    let host = seed.host.to_string();
+    let address = [(ip, seed.port).into()];
+    let tcp = Dial::new(&host, seed.port).addresses(&address).connect(true).await?.stream;
 
-    let name = ServerName::try_from(seed.host.to_string()).unwrap_or_else(|_| ip.into());
+    let name = ServerName::try_from(host).unwrap_or_else(|_| ip.into());
     Ok(Box::new(unverified_connector()?.with_alpn(vec![TURN_ALPN.into()]).connect(name, tcp).await?))
 }

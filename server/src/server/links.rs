@@ -32,7 +32,7 @@ pub(super) fn linker(
         sites: Arc::new(Sites::new(Arc::clone(&keys.seed_identity), listen_addrs.clone())),
         proxies: Arc::clone(&access.proxies),
         accept_client: accept_client(raft_group.handoff.clone()),
-        refused: Mutex::default(),
+        outages: Mutex::default(),
     }
 }
 

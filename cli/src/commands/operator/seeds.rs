@@ -26,6 +26,8 @@ pub(super) struct Seed {
     origin: String,
     status: String,
     reason: Option<String>,
+    hint: Option<String>,
+    link_error: Option<String>,
     region: Option<String>,
     capacity: Option<u32>,
     #[serde(default)]
@@ -178,6 +180,7 @@ fn table(seeds: Vec<Seed>) -> String {
     let mut table = Table::new(&[
         "NAME", "HOST", "PORT", "PUBLIC", "APPROVED", "ORIGIN", "STATUS", "REASON", "REGION", "RELAY", "LOAD",
     ]);
+    let notes: Vec<String> = seeds.iter().flat_map(notes).collect();
     for seed in seeds {
         let capacity = seed.capacity.map(|capacity| format!("/{capacity}")).unwrap_or_default();
         table.row([
@@ -194,5 +197,12 @@ fn table(seeds: Vec<Seed>) -> String {
             format!("{}{capacity}", or_dash(seed.allocations)),
         ]);
     }
-    table.to_string()
+    if notes.is_empty() { table.to_string() } else { format!("{table}\n{}", notes.join("\n")) }
+}
+
+/// The lines below the table that say why a seed is not up, and what to do.
+fn notes(seed: &Seed) -> impl Iterator<Item = String> {
+    let cause = seed.link_error.iter().map(|error| format!("seed {} has no link: {error}", seed.name));
+    let hint = seed.hint.iter().map(|hint| format!("seed {}: {hint}", seed.name));
+    cause.chain(hint).map(|line| line.replace(char::is_control, " "))
 }

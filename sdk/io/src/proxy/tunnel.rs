@@ -34,7 +34,7 @@ impl Proxy {
     ///
     /// # Errors
     /// The text names the proxy, the cause and the remedy.
-    pub async fn tunnel<S: ByteStream + 'static>(
+    pub(crate) async fn tunnel<S: ByteStream + 'static>(
         &self,
         connecting: impl Future<Output = io::Result<S>>,
         host: &str,
@@ -54,8 +54,11 @@ impl Proxy {
             }
             Ok(stream)
         };
-        let silent =
-            |_| Err(io::Error::other("no answer; check the proxy's address, and that it reaches the server"));
+        let silent = |_| {
+            Err(io::Error::other(format!(
+                "no answer within {TUNNEL_TIMEOUT:?}; check the proxy's address, and that it reaches the server"
+            )))
+        };
         let opened = timeout(TUNNEL_TIMEOUT, opening).await.unwrap_or_else(silent);
         opened.map_err(|error| io::Error::other(format!("proxy {self}: {error}")))
     }

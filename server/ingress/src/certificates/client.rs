@@ -10,7 +10,8 @@ use hyper::body::Bytes;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Method, Request, Response, StatusCode};
 use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
-use meetpoint_io::{dial, http, proxy};
+use meetpoint_io::dial::Dial;
+use meetpoint_io::http;
 use parking_lot::Mutex;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
@@ -98,10 +99,7 @@ async fn exchange(tls: &TlsConnector, request: Request<BodyWrapper<Bytes>>) -> i
         request = request.body(body.to_bytes());
     }
     let host = authority.host().trim_matches(['[', ']']);
-    let tcp = proxy::connect(host, authority.port_u16().unwrap_or(443), true, |host, port| async move {
-        dial::connect(&host, port).await
-    })
-    .await?;
+    let tcp = Dial::new(host, authority.port_u16().unwrap_or(443)).connect(true).await?.stream;
     let stream = tls.connect(ServerName::try_from(host.to_owned()).map_err(io::Error::other)?, tcp).await?;
     let answer = http::exchange(stream, &request, MAX_RESPONSE_BYTES).await.map_err(io::Error::other)?;
     let mut response = Response::new(Bytes::from(answer.body));

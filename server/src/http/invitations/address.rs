@@ -7,12 +7,13 @@ use axum::http::HeaderMap;
 use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use futures_util::future::join_all;
+use meetpoint_io::dial::Dial;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_relay::machine_ips;
 use rustls::pki_types::ServerName;
 use rustls::server::ParsedCertificate;
 use sha2::{Digest as _, Sha256};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use crate::http::App;
@@ -64,9 +65,10 @@ impl Endpoint {
         self.host.parse().is_ok_and(is_local_ip) || last_label.eq_ignore_ascii_case("localhost")
     }
 
-    /// The fingerprint of the certificate that is shown here.
+    /// The fingerprint of the certificate that is shown here. No proxy is used: one that inspects
+    /// TLS would show its own certificate, and the invitation would lose its pin.
     async fn fingerprint(&self) -> Option<Fingerprint> {
-        let stream = TcpStream::connect((self.host.as_str(), self.port)).await.ok()?;
+        let stream = Dial::new(&self.host, self.port).direct().await.ok()?;
         let name = ServerName::try_from(self.host.clone()).ok()?;
         let stream = unverified_connector().ok()?.connect(name, stream).await.ok()?;
         let certificate =

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use meetpoint_io::dial::Dial;
 use meetpoint_io::http::{self, Method, Request};
 use meetpoint_io::tls::client_config_trusting;
-use meetpoint_io::{dial, proxy};
 use rustls::pki_types::ServerName;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -150,14 +150,11 @@ async fn fetch(url: &str) -> Result<Vec<IssuerKey>, Box<dyn Error + Send + Sync>
     let response = if url.scheme() == "https" {
         let config = tokio::task::spawn_blocking(|| client_config_trusting(Vec::new())).await??;
         let name = ServerName::try_from(host.to_owned())?;
-        let tcp = proxy::connect(host, port, true, |host: String, port: u16| async move {
-            dial::connect(&host, port).await
-        })
-        .await?;
+        let tcp = Dial::new(host, port).connect(true).await?.stream;
         let tls = TlsConnector::from(Arc::new(config)).connect(name, tcp).await?;
         http::exchange(tls, &request, MAX_BODY_BYTES).await?
     } else {
-        let tcp = dial::connect(host, port).await?;
+        let tcp = Dial::new(host, port).direct().await?;
         http::exchange(tcp, &request, MAX_BODY_BYTES).await?
     };
     if !response.status.is_success() {

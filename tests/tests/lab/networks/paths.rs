@@ -1,7 +1,7 @@
 //! Networks that decide which path is the best one.
 
 use meetpoint_lab::NatKind;
-use meetpoint_tests::binary::STEP_TIMEOUT;
+use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::command::{fails, shell};
 use meetpoint_tests::lab::EtcFiles;
 use meetpoint_tests::networks::link_privately;
@@ -36,6 +36,23 @@ fn the_prefix_of_nat64_is_looked_up() {
     fails(&mut rig.command(&url(8080), &["ping", "home", "--timeout", "12s"]), "no NAT64 led there");
     let _names = EtcFiles::of(&rig.site.host, &[("hosts", "2a0f:64::192.0.0.170 ipv4only.arpa.\n")]);
     prints(&mut rig.ping(&url(8080)), "direct;");
+}
+
+#[test]
+fn a_network_specific_prefix_leads_to_private_servers_and_peers() {
+    const TEST: &str = "a_network_specific_prefix_leads_to_private_servers_and_peers";
+    let Some(mut rig) = Rig::new(TEST, &["tayga"], &[]).filter(|_| has_tun(TEST)) else { return };
+    let office = rig.site.second_vlan(&mut rig.lab);
+    let server = Server::start(office.command(meetpoint()), &rig.site.folder.path().join("private"), &[]);
+    let url = "https://172.20.0.2:8080";
+    let token = server.join_token();
+    let mut printer = Node::start(office.command(meetpoint()), url, "printer", Some(&token), &["--echo"]);
+    printer.event("joined");
+
+    let _tayga = rig.site.nat64("fd64:1::");
+    let _names = EtcFiles::of(&rig.site.host, &[("hosts", "fd64:1::192.0.0.170 ipv4only.arpa.\n")]);
+    let mut ping = rig.command(url, &["ping", "printer", "--count", "1", "--timeout", "20s"]);
+    prints(ping.env("MEETPOINT_JOIN_TOKEN", token), "1 answered");
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! A server in an office, without an open port, and a seed on a public machine.
 
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
-use meetpoint_tests::binary::meetpoint;
+use meetpoint_tests::binary::{Server, meetpoint};
 use meetpoint_tests::command::{shell, succeeds};
-use meetpoint_tests::lab::lab_or_skip;
+use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
+use meetpoint_tests::networks::{Site, without_proxy};
 
 use super::{CLUSTER, Home, connects, event, forward_ports, is_disconnected, is_seen_at};
 
@@ -33,6 +34,40 @@ fn an_invited_seed_upgrades_the_office_and_lets_outsiders_in() {
     event(&mut desk, "cluster_changed", "effective", "PRIVATE");
     is_disconnected(&laptop);
     assert!(desk.take_passed("joined").is_none(), "the office has stayed connected");
+}
+
+#[test]
+fn a_server_links_through_its_proxy_and_reports_why_it_cannot() {
+    const TEST: &str = "a_server_links_through_its_proxy_and_reports_why_it_cannot";
+    if !is_installed("tinyproxy") {
+        return skip(TEST, "tinyproxy is not installed");
+    }
+    let Some(mut lab) = lab_or_skip(TEST) else { return };
+    let site = Site::new(&mut lab);
+    site.filter("drop");
+
+    let folder = tempfile::tempdir().expect("a directory");
+    let mut command = without_proxy(site.host.command(meetpoint()));
+    command.env("HTTPS_PROXY", site.proxy("http://"));
+    let server = Server::start(command, &folder.path().join("meetpoint-data"), &[]);
+    let home = Home { server, host: site.host.clone(), folder };
+
+    let strict_proxy = site.tinyproxy("ConnectPort 443");
+    let _seed = home.start_seed(lab.server(), "cloud", &[&home.invite("cloud@20.0.0.1:8080")]);
+    let seed = format!("{CLUSTER}/seeds/cloud");
+    home.wait_for(&seed, |seed| seed["link_error"].to_string().contains("HTTP 403"));
+    let list = home.run("seeds list");
+    assert!(list.contains(&format!("proxy {}: HTTP 403", site.proxy("http://"))), "{list}");
+
+    drop(strict_proxy);
+    let _proxy = site.tinyproxy("ConnectPort 8080");
+    home.wait_for(&seed, |seed| seed["status"] == "up" && seed["link_error"].is_null());
+    let log = home.server.process.output().to_string();
+    assert_eq!(
+        log.lines().filter(|line| line.contains("WARN") && line.contains("HTTP 403")).count(),
+        1,
+        "{log}"
+    );
 }
 
 /// The office lets out no UDP and no plain TURN, and the seed is behind a cloud's NAT.

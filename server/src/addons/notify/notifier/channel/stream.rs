@@ -3,8 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
+use meetpoint_io::ByteStream;
+use meetpoint_io::dial::Dial;
 use meetpoint_io::tls::client_config_trusting;
-use meetpoint_io::{ByteStream, proxy};
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -14,19 +15,13 @@ use crate::addons::notify::notifier::outbox::Failure;
 
 /// Connects to a host as a URL has it.
 pub(super) async fn tcp(host: &str, port: u16) -> Result<TcpStream, Failure> {
-    dial(without_brackets(host).to_owned(), port).await.map_err(|error| Failure::new(error.to_string()))
+    Dial::new(host, port).direct().await.map_err(|error| Failure::new(error.to_string()))
 }
 
 /// Connects to a web server, through the environment's proxy if there is one.
 pub(super) async fn web(host: &str, port: u16, is_tls: bool) -> Result<Box<dyn ByteStream>, Failure> {
-    proxy::connect(without_brackets(host), port, is_tls, dial)
-        .await
-        .map_err(|error| Failure::new(error.to_string()))
-}
-
-async fn dial(host: String, port: u16) -> io::Result<TcpStream> {
-    let connected = meetpoint_io::dial::connect(&host, port).await;
-    connected.map_err(|error| io::Error::other(format!("no connection to port {port}: {error}")))
+    let connected = Dial::new(host, port).connect(is_tls).await;
+    connected.map(|connection| connection.stream).map_err(|error| Failure::new(error.to_string()))
 }
 
 /// Begins TLS. `roots` are trusted besides the authorities of this machine.
