@@ -1,6 +1,7 @@
 //! Joining a cluster: the temporary nodes of commands. Submodules store the login, call the home server and log its outages.
 
 pub(crate) mod home_server;
+mod loopback;
 pub(crate) mod outage;
 pub(crate) mod own_token;
 pub(crate) mod stored_login;
@@ -46,6 +47,10 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
         builder = builder.cluster(cluster);
     }
     builder = rendezvous.iter().fold(builder, Builder::server);
+    builder = rendezvous
+        .iter()
+        .filter_map(|url| loopback::alternative(url))
+        .fold(builder, Builder::fallback_server);
     builder = fingerprints.into_iter().fold(builder, Builder::fingerprint);
     let token = match join_token {
         Some(token) => Some(token),
@@ -125,7 +130,11 @@ pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
         .peers()
         .iter()
         .any(|known| known.name.eq_ignore_ascii_case(peer) || known.id.to_string() == peer);
-    let why = if is_there { node.explain(peer) } else { "it is not there".to_owned() };
+    let why = match node.server_error() {
+        Some(error) => format!("this node is disconnected from its server: {error}"),
+        None if is_there => node.explain(peer),
+        None => "the server has not listed it as online".to_owned(),
+    };
     format!("no path to {peer} in {after:?}: {why}")
 }
 

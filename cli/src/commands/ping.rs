@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use meetpoint::{Connection, Node, PathKind};
+use meetpoint::{Connection, Node, PathKind, StartError};
 use serde_json::json;
 
 use crate::args::PingArgs;
@@ -14,6 +14,8 @@ use crate::output;
 /// A ping fills two datagrams: a receiver acknowledges every second packet at once, but may delay the acknowledgement
 /// of a single one (RFC 9000, section 13.2.1).
 const PING_BYTES: usize = 2000;
+/// Follows each error that the command's own timeout has caused.
+const TIMEOUT_HINT: &str = "(--timeout sets how long this command waits)";
 
 /// Joins, pings and leaves.
 pub(crate) async fn run(args: PingArgs) -> Result<(), Failure> {
@@ -25,7 +27,14 @@ pub(crate) async fn run(args: PingArgs) -> Result<(), Failure> {
 }
 
 async fn ping(args: &PingArgs) -> Result<(), Failure> {
-    let node = join::temporary(&args.join, "ping", args.timeout)?.start().await.map_err(join::refused)?;
+    let started = Instant::now();
+    let node = match join::temporary(&args.join, "ping", args.timeout)?.start().await {
+        Ok(node) => node,
+        Err(error @ StartError::NoServer { .. }) if started.elapsed() >= args.timeout => {
+            return Err(Failure::no_server(format!("{error} {TIMEOUT_HINT}")));
+        }
+        Err(error) => return Err(join::refused(error)),
+    };
     let outcome = meet(args, &node).await;
     node.leave().await;
     let met = outcome?;
@@ -38,6 +47,8 @@ struct PingResults {
     path: PathKind,
     /// The reason why the path is not direct, in the words of `meetpoint explain`.
     why: Option<String>,
+    /// Why the connection was closed, if it was.
+    closed: Option<String>,
     /// The round trip of each ping.
     times: Vec<Option<Duration>>,
 }
@@ -46,7 +57,8 @@ struct PingResults {
 async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
     let pinging = async {
         let connecting = tokio::time::timeout(args.timeout, node.connect(args.peer.as_str())).await;
-        let late = |_| Failure::failed(join::late(node, &args.peer, args.timeout));
+        let late =
+            |_| Failure::failed(format!("{} {TIMEOUT_HINT}", join::late(node, &args.peer, args.timeout)));
         let failed = |error| Failure::failed(join::no_path(node, &args.peer, &error));
         let connection = connecting.map_err(late)?.map_err(failed)?;
         let mut times = Vec::new();
@@ -61,7 +73,8 @@ async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
         }
         let path = connection.path().borrow().kind;
         let why = (path == PathKind::Relayed).then(|| node.explain(args.peer.as_str()));
-        Ok(PingResults { path, why, times })
+        let closed = connection.close_reason().map(|reason| reason.to_string());
+        Ok(PingResults { path, why, closed, times })
     };
     tokio::select! {
         outcome = pinging => outcome,
@@ -102,7 +115,7 @@ fn show(
     })
 }
 
-fn conclude(args: &PingArgs, PingResults { path, why, times }: &PingResults) -> Result<(), Failure> {
+fn conclude(args: &PingArgs, PingResults { path, why, closed, times }: &PingResults) -> Result<(), Failure> {
     let path = path.as_str();
     let answered: Vec<f64> = times.iter().flatten().map(|took| took.as_secs_f64() * 1e3).collect();
     let (sent, received) = (times.len(), answered.len());
@@ -123,5 +136,12 @@ fn conclude(args: &PingArgs, PingResults { path, why, times }: &PingResults) -> 
     } else {
         Ok(())
     };
-    if received == 0 { Err(Failure::failed(format!("{} did not answer", args.peer))) } else { printed }
+    if received > 0 {
+        return printed;
+    }
+
+    Err(Failure::failed(match closed {
+        Some(reason) => format!("the connection to {} was closed: {reason}", args.peer),
+        None => format!("no response from {} within {:?} {TIMEOUT_HINT}", args.peer, args.timeout),
+    }))
 }

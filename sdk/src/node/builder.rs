@@ -187,6 +187,13 @@ impl Builder {
         self
     }
 
+    /// Adds a server that is tried after the others. Unlike a known server, it is never dropped.
+    #[doc(hidden)]
+    pub fn fallback_server(mut self, url: crate::ServerUrl) -> Self {
+        self.servers.push(ConfiguredServer::Fallback(url));
+        self
+    }
+
     /// The servers that the SRV records `_meetpoint._tcp.DOMAIN` name, by priority and weight (RFC 2782). They are looked up by
     /// [`Builder::start`] and again every five minutes; servers that are no longer named are not tried again. Their
     /// certificates have to be for the domain, or of a known fingerprint.
@@ -466,7 +473,8 @@ impl Builder {
     }
 
     async fn join(self) -> Result<Node, StartError> {
-        let deadline = Instant::now() + self.backoff.give_up_after.unwrap_or(self.start_timeout);
+        let timeout = self.backoff.give_up_after.unwrap_or(self.start_timeout);
+        let deadline = Instant::now() + timeout;
         let after_approval = self.backoff.give_up_after.is_none().then_some(self.start_timeout);
         let egress = Arc::new(self.egress()?);
         let waits_for_portal = self.waits_for_portal;
@@ -510,6 +518,9 @@ impl Builder {
                     return Err(StartError::Io(failure.to_string()));
                 }
                 let last = match &*stage.borrow() {
+                    Stage::Starting(failures) | Stage::GivenUp(failures) if failures.is_pending() => {
+                        format!("{failures}, and this node's timeout of {timeout:?} has expired")
+                    }
                     Stage::Starting(failures) | Stage::GivenUp(failures) => failures.to_string(),
                     Stage::Joined | Stage::Ended(_) => "the node ended".to_owned(),
                 };

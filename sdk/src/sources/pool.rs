@@ -23,6 +23,8 @@ use crate::server::url::{MAX_SERVERS, ServerUrl};
 pub(crate) enum ConfiguredServer {
     /// A URL.
     Url(String),
+    /// A server that is tried after the others.
+    Fallback(ServerUrl),
     /// `name@host:port`.
     Seed(String),
     /// A domain whose SRV records name them.
@@ -73,6 +75,10 @@ pub(crate) async fn all(
             ConfiguredServer::Url(text) => {
                 let url = text.parse().map_err(|source| ServerError::Url { given: text.clone(), source })?;
                 known.servers.push(Server::of_user(url, None));
+            }
+            ConfiguredServer::Fallback(url) => {
+                let rank = ServerRank { priority: 1, ..ServerRank::default() };
+                known.servers.push(Server { rank, ..Server::of_user(url.clone(), None) });
             }
             ConfiguredServer::Seed(text) => {
                 let seed: SeedAddr =
@@ -360,6 +366,11 @@ impl ConnectFailures {
         !self.may_grow && self.servers.iter().all(is_refusal)
     }
 
+    /// Whether some server has neither admitted the node nor failed.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.servers.iter().any(|(_, failure)| failure.is_none())
+    }
+
     /// A server's refusal with this code.
     pub(crate) fn refusal_with(&self, code: Code) -> Option<&Refusal> {
         self.servers.iter().find_map(|(_, failure)| match failure {
@@ -396,7 +407,7 @@ impl fmt::Display for ConnectFailures {
             f.write_str(if at > 0 { "; " } else { "" })?;
             match failure {
                 Some(failure) => write!(f, "{label}: {failure}")?,
-                None => write!(f, "{label}: the server did not answer")?,
+                None => write!(f, "{label}: no attempt to join has finished yet")?,
             }
         }
         Ok(())
