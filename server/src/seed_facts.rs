@@ -31,6 +31,8 @@ pub(crate) enum Checked {
         /// The addresses behind the host.
         ips: Vec<IpAddr>,
     },
+    /// A node from the internet has reached this server at the seed's address.
+    Arrived,
     /// There was no proof.
     Failed {
         code: Code,

@@ -6,6 +6,7 @@
 //! addresses that nodes are told. [`relays`] decides which relays take new clients, and [`relay_tunnel`]
 //! forwards TURN streams to seeds.
 
+mod arrival;
 mod http_client;
 mod link;
 pub(crate) mod link_table;

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use axum::Extension;
 use axum::extract::{ConnectInfo, State};
-use axum::http::header::{CONNECTION, UPGRADE};
+use axum::http::header::{CONNECTION, HOST, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use hyper::upgrade::OnUpgrade;
@@ -89,6 +89,9 @@ async fn opening_headers(
     request: &HeaderMap,
 ) -> Result<HeaderMap, Response> {
     let mut headers = secret_proof::answer(app, source, binding, request).await?;
+    if let Some(host) = request.get(HOST).and_then(|host| host.to_str().ok()) {
+        Box::pin(app.links.linker.note_arrival(source.ip(), host)).await;
+    }
     if app.raft_group.leaderless_since.is_some() {
         headers.insert(LEADERLESS_HEADER, HeaderValue::from_static("true"));
     }

@@ -270,13 +270,11 @@ pub(super) async fn put(
     let baseline = Baseline::read(&app, &cluster).await?;
     if dry_run {
         let (row, effective) = app.service.preview_put_seed(UnixMs::now(), &cluster, new).await?;
-        return Ok((
-            StatusCode::OK,
-            Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)),
-        ));
+        let effect = baseline.effect(effective).with_advice_for(&app, &row);
+        return Ok((StatusCode::OK, Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))));
     }
     let (row, is_new) = app.service.put_seed(UnixMs::now(), &actor, &cluster, new).await?;
-    let effect = baseline.effect(app.service.cluster(&cluster)?.effective);
+    let effect = baseline.effect(app.service.cluster(&cluster)?.effective).with_advice_for(&app, &row);
     Ok((created(is_new), Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))))
 }
 

@@ -184,9 +184,9 @@ impl Sites {
         })
     }
 
-    /// Whether a seed has proven this server's own key.
+    /// Whether a seed has proven this server's own key, or nodes have arrived here using its address.
     pub(crate) fn is_own(&self, seed: &SeedRow) -> bool {
-        seed.public_key == Some(self.identity.public_key())
+        seed.public_key == Some(self.identity.public_key()) || seed.is_presumed_own()
     }
 
     /// Whether a seed is at an address that this server knows as its own.

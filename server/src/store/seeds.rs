@@ -54,6 +54,17 @@ impl SeedRow {
     pub(crate) fn is_invited(&self) -> bool {
         !self.approved && self.reason == Some(Code::SeedInvited)
     }
+
+    /// Whether nothing has shown yet which server is at this public seed's address.
+    pub(crate) fn awaits_arrival(&self) -> bool {
+        let is_undecided = matches!(self.status, SeedStatus::Unverified | SeedStatus::Down);
+        self.approved && self.is_public && self.public_key.is_none() && is_undecided
+    }
+
+    /// Whether only the arrival of a node has shown that this seed's address leads to this server.
+    pub(crate) fn is_presumed_own(&self) -> bool {
+        self.status == SeedStatus::Up && self.public_key.is_none()
+    }
 }
 
 #[derive(FromRow)]

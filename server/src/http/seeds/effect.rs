@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use crate::http::App;
 use crate::http::missing_relay::has_relay;
 use crate::http::problem::Problem;
+use crate::store::seeds::SeedRow;
 
 /// Nodes that are named for each reason of rejection, in the data and in the sentence.
 const MAX_LISTED_NODES: usize = 1000;
@@ -106,6 +107,20 @@ impl Baseline {
             relay: self.has_relay,
             summary,
         }
+    }
+}
+
+impl SeedEffect {
+    /// Adds advice for a new seed whose address may lead to this server through a router.
+    pub(super) fn with_advice_for(mut self, app: &App, seed: &SeedRow) -> Self {
+        if seed.awaits_arrival() && !app.links.linker.sites.is_here(seed) {
+            let host = &seed.addr.host;
+            self.summary.push(format!(
+                "If {host} leads to this server through a router without hairpinning, the seed is up only after the \
+                 first node has connected from outside. Start the server with --external-ip {host} to avoid that wait."
+            ));
+        }
+        self
     }
 }
 

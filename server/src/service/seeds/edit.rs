@@ -257,6 +257,10 @@ pub(super) fn noted(
             }
             Err(code) => (SeedStatus::Refused, Some(code)),
         },
+        Checked::Arrived if seed.awaits_arrival() => (SeedStatus::Up, None),
+        Checked::Arrived => (seed.status, seed.reason),
+        // Behind a router without hairpinning, the server never reaches its own address.
+        Checked::Failed { code: Code::SeedUnreachable, .. } if seed.is_presumed_own() => (seed.status, None),
         Checked::Failed { code, is_down: true } => (SeedStatus::Down, Some(code)),
         // A single lost packet does not change the status.
         Checked::Failed { code, is_down: false } => {

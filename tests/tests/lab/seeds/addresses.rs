@@ -1,7 +1,7 @@
 //! One server has several addresses, and its nodes come by any of them.
 
 use meetpoint_lab::{NatKind, SERVER_ADDRS, SERVER_ADDRS_V6};
-use meetpoint_tests::command::shell;
+use meetpoint_tests::command::{shell, started};
 use meetpoint_tests::lab::lab_or_skip;
 
 use super::{CLUSTER, Home, connects, event, forward_ports, is_seen_at};
@@ -69,6 +69,45 @@ fn a_node_on_loopback_moves_to_the_seeds_address_and_back() {
     home.run("seeds delete main");
     event(&mut local, "classified", "class", "Loopback");
     assert_eq!(home.get(CLUSTER)["effective"], "PRIVATE");
+}
+
+#[test]
+fn commands_work_on_the_machine_of_a_public_server() {
+    let Some(mut lab) = lab_or_skip("commands_work_on_the_machine_of_a_public_server") else { return };
+    let mut cloud = lab.gateway(NatKind::PortRestricted).expect("a gateway");
+    let behind_nat = lab.host_behind(&mut cloud).expect("a host");
+    forward_ports(&lab, &cloud, &behind_nat);
+
+    for (host, public) in [(lab.server(), SERVER_ADDRS[0]), (&behind_nat, cloud.addr())] {
+        let home = Home::start(host, &["--public", &public.to_string(), "--relay-ports", "61000-61999"]);
+        let _up = started(&mut home.command("up --name here --offer echo=9001"), "here offers");
+        for flags in ["", " --rendezvous https://localhost:8080"] {
+            let printed = home.run(&format!("ping here --count 1 --timeout 20s{flags}"));
+            assert!(printed.contains("1 answered"), "{printed}");
+        }
+    }
+}
+
+#[test]
+fn the_servers_own_address_works_as_a_seed_without_hairpinning() {
+    let Some(mut lab) = lab_or_skip("the_servers_own_address_works_as_a_seed") else { return };
+    let (home, mut router) = Home::in_office(&mut lab, &[]);
+    let desk = lab.host_behind(&mut router).expect("a host");
+    let laptop = lab.node(NatKind::PortRestricted).expect("a host");
+    forward_ports(&lab, &router, &home.host);
+    let mut desk = home.node(&desk, home.host.addr(), "desk", &["--echo"]);
+    desk.event("classified");
+
+    assert!(home.run(&format!("seeds put main@{}:8080", router.addr())).contains("--external-ip"));
+    home.wait_for("/v1/status", |status| status["warnings"].to_string().contains("hairpinning"));
+    home.wait_for_seed("main", "reason", "seed_unreachable");
+    assert!(home.run("seeds list").contains("hairpinning"));
+
+    connects(&mut home.node(&laptop, router.addr(), "laptop", &["--connect", "desk"]), "direct");
+    home.wait_for("/v1/status", |status| !status["warnings"].to_string().contains("seed_down"));
+    // A `Host` header can be forged, so it must not pin a key.
+    let seed = home.get(&format!("{CLUSTER}/seeds/main"));
+    assert!(seed["status"] == "up" && seed["public_key"].is_null(), "{seed}");
 }
 
 /// The server has no flag that names its public address, as in a cloud. A branch reaches it through a tunnel.
