@@ -102,7 +102,9 @@ impl Node {
         let protocol = protocol_of(service)?;
         let Ok(connected) = timeout(DIAL_TIMEOUT, self.dialer().connect(&protocol, peer.into(), false)).await
         else {
-            let cause = self.server_error().unwrap_or_else(|| "the server does not answer".to_owned());
+            let cause = self
+                .server_error()
+                .unwrap_or_else(|| "the connection to the server is not open yet".to_owned());
             let text = format!("no connection within {} s: {cause}", DIAL_TIMEOUT.as_secs());
             return Err(io::Error::new(io::ErrorKind::TimedOut, text));
         };

@@ -7,7 +7,7 @@ mod trouble;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_proto::{ClusterName, SeedAddr, SeedName};
+use meetpoint_proto::{ClusterName, Code, SeedAddr, SeedName};
 
 pub use capacity::CapacityWarning;
 pub use certificate::CertificateWarning;
@@ -85,6 +85,15 @@ pub enum Warning {
     RelayIpMissing(IpAddr),
     /// This cluster admits nodes that can only be relayed, but has no relay.
     NoRelay(ClusterName),
+    /// The server has no link to this seed of a cluster.
+    SeedDown {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The seed.
+        seed: SeedName,
+        /// The seed has never been reached, so its address may lead to this server.
+        is_unverified: bool,
+    },
     /// This cluster admits nodes by passes, but has no access rules.
     IssuerWithoutRules(ClusterName),
     /// The name of the seed that is this server leads to other addresses than this server's.
@@ -123,6 +132,7 @@ impl Warning {
             Self::ExternalIpUnresolved { .. } => "external_ip_unresolved",
             Self::RelayIpMissing(_) => "relay_ip_missing",
             Self::NoRelay(_) => "no_relay",
+            Self::SeedDown { .. } => "seed_down",
             Self::IssuerWithoutRules(_) => "issuer_without_rules",
             Self::SeedElsewhere { .. } => "seed_elsewhere",
         }
@@ -202,6 +212,7 @@ impl fmt::Display for Warning {
                 f,
                 "the cluster {cluster} has an issuer but no access rules, so EVERY USER REACHES EVERY NODE; run `meetpoint rules set FILE`",
             ),
+            Self::SeedDown { cluster, seed, is_unverified } => seed_down(f, cluster, seed, *is_unverified),
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
         }
     }
@@ -222,6 +233,22 @@ fn external_ip_unresolved(
     match used {
         Some(ip) => write!(f, "nodes are still sent to {ip}"),
         None => f.write_str("nodes outside are told no public address until it does"),
+    }
+}
+
+fn seed_down(
+    f: &mut fmt::Formatter<'_>,
+    cluster: &ClusterName,
+    seed: &SeedName,
+    is_unverified: bool,
+) -> fmt::Result {
+    write!(f, "the server has no link to the seed {seed} of the cluster {cluster}")?;
+    if is_unverified {
+        write!(f, ": {}", Code::SeedUnreachable.hint())
+    } else {
+        f.write_str(
+            ", so nodes cannot use its STUN server or its relay; `meetpoint seeds list` shows the cause",
+        )
     }
 }
 

@@ -132,7 +132,7 @@ codes! {
     /// The server contacts no seed of this cluster at such an address.
     SeedAddressRefused = "seed_address_refused", "the server does not contact this seed's address: an effectively PUBLIC cluster has seeds at public addresses, a PRIVATE one at private ones; correct the address";
     /// No proof came from a seed's address.
-    SeedUnreachable = "seed_unreachable", "nothing at the seed's address proved the seed's key; start the seed's server, and let TCP pass to its HTTP port";
+    SeedUnreachable = "seed_unreachable", "this server cannot reach the seed at its address. If the seed is another machine, start it and allow inbound TCP to its HTTP port. If the address leads to this server through a router without hairpinning, connect a node from outside once, or start the server with that address as `external-ip`";
     /// A server with another key than the pinned one answered at a seed's address.
     SeedWrongKey = "seed_wrong_key", "a server with another key answered at the seed's address; compare the key with `seed_key` in that server's /v1/status, and put the seed again if its key has changed";
     /// The server at a seed's address says that the address is not its own.
@@ -164,7 +164,7 @@ codes! {
     /// A certificate is not the wanted member's, or not signed by the cluster's key.
     BadCertificate = "bad_certificate", "the certificate is not the wanted member's, or not signed by the cluster's key; check that both nodes are in the same cluster, and their clocks";
     /// The ticket ended without a direct path.
-    NoPath = "no_path", "the NATs between the two nodes allow no direct path, and no relay was available; have the operator start the relay (`relay-ip`), or check its ports and quotas";
+    NoPath = "no_path", "no direct path between the two nodes was found, and no relay was available; `meetpoint status` shows the operator whether a seed is down or the server has no relay (`relay-ip`). Otherwise check the relay's ports and quotas";
     /// The pass is not valid for this node and cluster.
     BadPass = "bad_pass", "the pass is not valid for this node and cluster; check its claims, and that its issuer and key are registered (`meetpoint issuers list`)";
     /// The pass has ended. The node may come back with a new one.

@@ -9,6 +9,9 @@ use thiserror::Error;
 
 use crate::name::{NameError, SeedName};
 
+/// The `code` in the response of a seed's `/readyz` while the seed has no link to its home server.
+pub const HOME_OFFLINE: &str = "home_offline";
+
 /// Longest host name (RFC 1035, section 2.3.4).
 const MAX_HOST_LEN: usize = 253;
 

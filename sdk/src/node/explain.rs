@@ -64,6 +64,11 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
 /// The facts about this node's own network that bear on its paths.
 fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
     let mut found = Vec::new();
+    if let Some(error) = shared.server_error() {
+        found.push(format!(
+            "{name} is disconnected from its server, so it cannot tell who is online: {error}"
+        ));
+    }
     if let Some(OpenOptions { server, egress, .. }) = &*shared.server().borrow() {
         if let Ok(Some(proxy)) = egress.proxy_for(&server.host, true) {
             found.push(format!("{name} has the proxy {proxy}"));

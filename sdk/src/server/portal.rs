@@ -19,7 +19,8 @@ const NETWORK_AUTHENTICATION_REQUIRED: u16 = 511;
 
 /// Replaces an error by [`OpenError::CaptivePortal`] if that is its cause.
 pub(super) async fn diagnose(options: &OpenOptions, error: OpenError) -> OpenError {
-    if !error.is_foreign() && !matches!(error, OpenError::TimedOut { .. }) {
+    let may_be_portal = error.is_foreign() || matches!(error, OpenError::TimedOut { .. });
+    if !may_be_portal || matches!(error, OpenError::HomeOffline { .. }) {
         return error;
     }
     match timeout(PROBE_TIMEOUT, portal_page(options)).await {

@@ -27,6 +27,7 @@ use crate::network::egress::Egress;
 use crate::network::interfaces;
 
 mod error;
+mod seed;
 mod tcp;
 
 pub(crate) use error::CONTROL_PATH;
@@ -187,7 +188,10 @@ pub(crate) fn connect_by(options: &OpenOptions, deadline: Instant) -> BoxFuture<
             tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
         let (stream, unproven): (Box<dyn ByteStream>, _) = if secure {
             let opened =
-                timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))??;
+                match timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))? {
+                    Ok(opened) => opened,
+                    Err(error) => return Err(seed::diagnose(options, error, deadline).await),
+                };
             (Box::new(opened.0), opened.1)
         } else {
             (tcp, None)

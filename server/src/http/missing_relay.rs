@@ -1,9 +1,10 @@
-//! Finds the clusters that admit nodes which can only be relayed, but have no relay.
+//! Finds the clusters that lack a relay, either because none is configured or because a seed is down.
 
 use meetpoint_proto::ClusterName;
 use tracing::warn;
 
 use super::App;
+use crate::service::Cluster;
 use crate::warning::Warning;
 
 /// Whether a cluster's nodes can be relayed, by this server or by a linked seed.
@@ -12,12 +13,36 @@ pub(super) fn has_relay(app: &App, cluster: &ClusterName) -> bool {
     app.stun.is_relaying || seeds.iter().any(|seed| !seed.site.relay.ips.is_empty())
 }
 
-/// Returns a warning for each cluster that admits relayed nodes but has no relay.
+/// Returns a warning for each seed that is down, and for each cluster that needs a relay and has none.
 pub(super) fn warnings(app: &App) -> Vec<Warning> {
     let clusters = app.service.cache().clusters();
-    let lacking =
-        clusters.values().filter(|cluster| cluster.limits.admit_relayed && !has_relay(app, &cluster.name));
-    lacking.map(|cluster| Warning::NoRelay(cluster.name.clone())).collect()
+    clusters.values().flat_map(|cluster| of_cluster(app, cluster)).collect()
+}
+
+fn of_cluster(app: &App, cluster: &Cluster) -> Vec<Warning> {
+    let linker = &app.links.linker;
+    let linked = linker.sites.links.seeds(&cluster.name);
+    let mut warnings = Vec::new();
+    let mut awaits_seed = false;
+
+    for seed in cluster.seeds.iter().filter(|seed| seed.approved && linker.sites.is_remote(seed)) {
+        let name = &seed.addr.name;
+        let is_unverified = seed.public_key.is_none();
+        // A seed that has been reached before may bring its relay back.
+        awaits_seed |= !is_unverified && linked.iter().all(|linked| linked.name != *name);
+        if linker.failure(&cluster.name, name).is_some() {
+            warnings.push(Warning::SeedDown {
+                cluster: cluster.name.clone(),
+                seed: name.clone(),
+                is_unverified,
+            });
+        }
+    }
+
+    if cluster.limits.admit_relayed && !awaits_seed && !has_relay(app, &cluster.name) {
+        warnings.push(Warning::NoRelay(cluster.name.clone()));
+    }
+    warnings
 }
 
 /// Logs the warnings.

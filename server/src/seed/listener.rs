@@ -16,6 +16,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use meetpoint_proto::seed::HOME_OFFLINE;
 use meetpoint_relay::{ConnectionLimiter, RelayHandle, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
 use parking_lot::Mutex;
 use rustls::server::Acceptor;
@@ -41,6 +42,9 @@ use crate::trusted_proxies::TrustedProxies;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections from one address: a large office behind one NAT.
 const MAX_CLIENTS_PER_SOURCE: usize = MAX_CLIENTS / 4;
+/// A TLS record with the fatal alert `internal_error` (RFC 8446, section 6). A node that receives it
+/// requests `/readyz` to learn that the home server is offline.
+const NO_LINK_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 80];
 
 pub(super) struct Listener {
     socket: TcpListener,
@@ -124,7 +128,11 @@ impl Shared {
             "/readyz" if self.home.opener().is_some() => {
                 (StatusCode::OK, "the seed has a link to its home server")
             }
-            "/readyz" => (StatusCode::SERVICE_UNAVAILABLE, "the seed has no link to its home server"),
+            "/readyz" => {
+                let body =
+                    json!({ "code": HOME_OFFLINE, "detail": "the seed has no link to its home server" });
+                return (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response();
+            }
             _ => (
                 StatusCode::BAD_REQUEST,
                 "this is a seed, which passes only TLS on: use https://, and let a proxy in front of it pass TCP on unchanged",
@@ -153,9 +161,9 @@ impl Shared {
         &self,
         source: SocketAddr,
         mut reader: impl AsyncRead + Unpin,
-        writer: impl AsyncWrite + Unpin,
+        mut writer: impl AsyncWrite + Unpin,
     ) -> io::Result<()> {
-        let opener = self.home.opener().ok_or(io::ErrorKind::NotConnected)?;
+        let Some(opener) = self.home.opener() else { return writer.write_all(&NO_LINK_ALERT).await };
         let (mut from_home, mut to_home) = tokio::io::split(timeout(OPEN_TIMEOUT, opener.open()).await??);
         let upstream = async {
             send(&mut to_home, &source).await?;
@@ -165,7 +173,9 @@ impl Shared {
         };
         let downstream = async {
             // The home server's first byte only accepts the stream.
-            from_home.read_u8().await?;
+            if from_home.read_u8().await.is_err() {
+                return writer.write_all(&NO_LINK_ALERT).await;
+            }
             tokio::io::copy(&mut from_home, &mut TimeoutWriter::new(writer)).await.map(drop)
         };
         tokio::select! {

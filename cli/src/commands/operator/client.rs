@@ -237,7 +237,10 @@ impl Client {
     }
 
     fn late(&self) -> Failure {
-        Failure::no_server(format!("{} did not answer in time", self.server))
+        Failure::no_server(format!(
+            "stopped waiting for a response from {} after {CALL_TIMEOUT:?}",
+            self.server
+        ))
     }
 
     fn lost(&self, error: impl Display) -> Failure {

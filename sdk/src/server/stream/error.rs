@@ -32,10 +32,10 @@ pub enum OpenStage {
 impl std::fmt::Display for OpenStage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Resolve => "the name server did not answer; check the host name and this machine's DNS",
-            Self::Connect => "the server did not answer; check address, port and firewall, and set HTTPS_PROXY if this network has a proxy",
-            Self::Tls => "it accepted the connection but not TLS; check the port",
-            Self::Upgrade => "it accepted the connection but no WebSocket; check the port, and any proxy",
+            Self::Resolve => "the DNS look-up had not finished; check the host name and this machine's DNS",
+            Self::Connect => "no TCP connection had been established; check address, port and firewall, and set HTTPS_PROXY if this network has a proxy",
+            Self::Tls => "it had accepted the connection, but the TLS handshake had not finished; check the port, and for a seed its home server",
+            Self::Upgrade => "it had accepted the connection, but no WebSocket had opened; check the port, and any proxy",
         })
     }
 }
@@ -104,8 +104,17 @@ pub enum OpenError {
         /// The portal's page, as the network names it.
         page: String,
     },
+    /// The address is that of a seed, which cannot forward the connection to its home server.
+    #[error(
+        "the seed {server} is running, but has no link to its home server: that server is offline or cannot reach the \
+         seed. Run `meetpoint seeds list` there"
+    )]
+    HomeOffline {
+        /// The seed.
+        server: ServerUrl,
+    },
     /// Nothing happened for too long.
-    #[error("{server} took longer than {} s: {stage}", OPEN_TIMEOUT.as_secs())]
+    #[error("stopped waiting for {server} after {} s: {stage}", OPEN_TIMEOUT.as_secs())]
     TimedOut {
         /// The server.
         server: ServerUrl,
@@ -156,7 +165,7 @@ pub enum OpenError {
         server: ServerUrl,
     },
     /// TLS failed in another way.
-    #[error("no TLS with {server}: {source}; check that this port answers TLS")]
+    #[error("no TLS with {server}: {source}; {}", tls_hint(.source))]
     Tls {
         /// The server.
         server: ServerUrl,
@@ -204,6 +213,7 @@ impl OpenError {
             | Self::SecretDiffers { .. }
             | Self::SecretUnproven { .. }
             | Self::CaptivePortal { .. }
+            | Self::HomeOffline { .. }
             | Self::Tls { .. }
             | Self::Upgrade { .. } => true,
             _ => false,
@@ -217,6 +227,7 @@ impl OpenError {
             Self::Resolve { .. }
             | Self::Proxy { .. }
             | Self::NoIpv4 { .. }
+            | Self::HomeOffline { .. }
             | Self::CaptivePortal { .. }
             | Self::Connect { .. }
             | Self::Tls { .. }
@@ -239,6 +250,18 @@ fn certificate_fault(error: &rustls::Error) -> String {
     match error {
         rustls::Error::InvalidCertificate(rustls::CertificateError::Other(fault)) => fault.to_string(),
         _ => error.to_string(),
+    }
+}
+
+fn tls_hint(error: &io::Error) -> &'static str {
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::InvalidMessage(_)) => {
+            "the response is not TLS, so check that this port answers TLS"
+        }
+        Some(_) => "the handshake was rejected, so check the log of the server or of a proxy in front of it",
+        None => {
+            "the connection was closed during the handshake, so check the server and any proxy or seed in front of it"
+        }
     }
 }
 

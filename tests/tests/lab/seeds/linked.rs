@@ -2,7 +2,7 @@
 
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Server, meetpoint};
-use meetpoint_tests::command::{shell, succeeds};
+use meetpoint_tests::command::{fails, shell, succeeds};
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 use meetpoint_tests::networks::{Site, without_proxy};
 
@@ -68,6 +68,31 @@ fn a_server_links_through_its_proxy_and_reports_why_it_cannot() {
         1,
         "{log}"
     );
+}
+
+#[test]
+fn errors_name_the_end_of_the_link_that_is_down() {
+    let Some(mut lab) = lab_or_skip("errors_name_the_end_of_the_link_that_is_down") else { return };
+    let (mut home, _office) = Home::in_office(&mut lab, &[]);
+    let laptop = lab.node(NatKind::PortRestricted).expect("a host");
+
+    drop(home.add_seed("cloud", lab.server()));
+    home.wait_for("/v1/status", |status| status["warnings"].to_string().contains("seed_down"));
+    let status = home.run("status");
+    assert!(status.contains("no link to the seed cloud") && !status.contains("NO RELAY"), "{status}");
+
+    home.server.process.kill().expect("it exits");
+    let _seed = home.start_seed(lab.server(), "cloud", &[]);
+    let mut ping = laptop.command(meetpoint());
+    ping.args([
+        "ping",
+        "desk",
+        "--rendezvous",
+        "https://20.0.0.1:8080",
+        "--join-token",
+        &home.server.join_token(),
+    ]);
+    fails(&mut ping, "has no link to its home server");
 }
 
 /// The office lets out no UDP and no plain TURN, and the seed is behind a cloud's NAT.
