@@ -5,6 +5,7 @@ pub(crate) mod ca;
 pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod demo;
+mod lifecycle;
 pub(crate) mod login;
 pub(crate) mod netcheck;
 pub(crate) mod node;

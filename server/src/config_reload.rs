@@ -4,19 +4,21 @@
 //! The flags and the environment of a process can't change, but the files that they name can: the certificate and its key, the tokens, and
 //! the configuration file. A reload reads and checks all of them before it uses any, so a refused reload changes nothing. A reload revokes
 //! nothing: no allocation and no connection ends because of it.
+//!
+//! The reloader belongs to the process. A replicated server starts and stops its service whenever
+//! the leader changes, and a seed has none, so the service is attached only while it runs.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use meetpoint_proto::seed::Host;
 use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use meetpoint_turn::RelayPolicy;
 use parking_lot::Mutex;
 use serde_json::json;
 use thiserror::Error;
-use tracing::error;
+use tracing::{error, info, warn};
 
-use crate::addons::{self, Addons};
+use crate::addons;
 use crate::addresses::AddressWatch;
 use crate::api_tokens::{ApiTokens, RereadError};
 use crate::broker_channel::BrokerHandle;
@@ -104,85 +106,127 @@ pub(crate) enum ConfigReloadError {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
     /// The certificate: `same`, `renewed`, or `rekeyed`.
-    pub(crate) certificate: &'static str,
+    pub(crate) certificate: String,
     /// Tokens whose files have changed.
-    pub(crate) tokens: Vec<&'static str>,
+    pub(crate) tokens: Vec<String>,
     /// Settings that have changed and are in use.
     pub(crate) changed: Vec<String>,
     /// Settings that have changed, but need a restart.
     pub(crate) needs_restart: Vec<String>,
 }
 
-/// Reloads the configuration: the parts that can change while the server runs, and the settings in use.
+impl Changes {
+    fn log(&self) {
+        let Self { certificate, tokens, changed, needs_restart } = self;
+        info!(certificate, ?tokens, ?changed, "reloaded");
+        if !needs_restart.is_empty() {
+            warn!(?needs_restart, "these changed settings need a restart");
+        }
+    }
+}
+
+/// Holds the configuration that a process uses, and reloads it.
 pub(crate) struct ConfigReloader {
-    identity: Arc<Identity>,
-    data: Arc<DataDir>,
-    tokens: Arc<ApiTokens>,
-    service: Arc<Service>,
-    /// The host of `--public` at the start.
-    public_host: Option<Host>,
-    source: Mutex<Option<ConfigSource>>,
+    process: ProcessTargets,
+    service: Mutex<Weak<ServiceTargets>>,
+    source: Mutex<Option<Arc<ConfigSource>>>,
     state: Mutex<State>,
-    /// Held during a reload, so that there is one at a time.
+    /// Held while the configuration is changed, so that changes are applied in order.
+    changing: tokio::sync::Mutex<()>,
+    /// Held during a whole reload, which may wait for a disk.
     reloading: tokio::sync::Mutex<()>,
 }
 
 struct State {
-    /// `None` if this server relays nothing.
-    policy: Option<RelayPolicy>,
+    /// The configuration of the start, with the current values of the reloadable settings.
+    config: ServeConfig,
     settings: Vec<Setting>,
+    is_reloaded: bool,
+    is_draining: bool,
 }
 
-/// The parts of the running server to which a reload applies new settings.
-pub(crate) struct Targets<'a> {
-    pub(crate) machines: &'a RelayHandle,
-    pub(crate) broker: &'a BrokerHandle,
-    pub(crate) addons: &'a Addons,
-    pub(crate) addresses: &'a AddressWatch,
-    pub(crate) joining_connections: &'a ConnectionLimiter,
-    pub(crate) connections: &'a ConnectionLimiter,
-    pub(crate) set_rest: &'a (dyn Fn(&AccessLimits) + Send + Sync),
+/// The parts to which a reload applies in every process.
+pub(crate) struct ProcessTargets {
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) machines: RelayHandle,
+    pub(crate) addresses: AddressWatch,
+    pub(crate) connections: Arc<ConnectionLimiter>,
+}
+
+type ApplyConfig = dyn Fn(UnixMs, &ServeConfig) + Send + Sync;
+
+/// The parts to which a reload applies while the process runs the service.
+pub(crate) struct ServiceTargets {
+    /// On a replicated server this is not the same object as the identity of the process.
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) data: Arc<DataDir>,
+    pub(crate) tokens: Arc<ApiTokens>,
+    pub(crate) service: Arc<Service>,
+    pub(crate) broker: BrokerHandle,
+    /// Applies the settings of the HTTP interface and the add-ons.
+    pub(crate) apply: Box<ApplyConfig>,
+}
+
+impl ServiceTargets {
+    async fn configure(&self, now: UnixMs, config: ServeConfig) {
+        (self.apply)(now, &config);
+        // This fails only if the broker's task has ended, which stops the server.
+        let _ = self.broker.set_limits(config.access_limits).await;
+    }
 }
 
 impl ConfigReloader {
-    pub(crate) fn new(
-        config: &ServeConfig,
-        identity: Arc<Identity>,
-        data: Arc<DataDir>,
-        tokens: Arc<ApiTokens>,
-        service: Arc<Service>,
-    ) -> Self {
-        let state = State { policy: policy(config), settings: Vec::new() };
+    pub(crate) fn new(config: ServeConfig, process: ProcessTargets) -> Self {
         Self {
-            identity,
-            data,
-            tokens,
-            service,
-            public_host: config.public_host.clone(),
+            process,
+            service: Mutex::default(),
             source: Mutex::default(),
-            state: Mutex::new(state),
+            state: Mutex::new(State { config, settings: Vec::new(), is_reloaded: false, is_draining: false }),
+            changing: tokio::sync::Mutex::default(),
             reloading: tokio::sync::Mutex::default(),
         }
     }
 
     /// Sets how the configuration is read again.
-    pub(crate) fn set_source(&self, source: ConfigSource) {
+    pub(crate) fn set_source(&self, source: Arc<ConfigSource>) {
         self.state.lock().settings.clone_from(&source.first);
         *self.source.lock() = Some(source);
     }
 
-    /// Makes the relay refuse new allocations from now on.
-    pub(crate) async fn stop_allocations(&self, machines: &RelayHandle) {
-        let policy = {
-            let mut state = self.state.lock();
-            if let Some(policy) = &mut state.policy {
-                policy.is_draining = true;
-            }
-            state.policy.clone()
-        };
-        if let Some(policy) = policy {
-            machines.set_policy(&policy).await;
+    /// The configuration in use.
+    pub(crate) fn config(&self) -> ServeConfig {
+        self.state.lock().config.clone()
+    }
+
+    pub(crate) fn was_reloaded(&self) -> bool {
+        self.state.lock().is_reloaded
+    }
+
+    pub(crate) fn process(&self) -> &ProcessTargets {
+        &self.process
+    }
+
+    /// The service, while this process runs it.
+    pub(crate) fn service(&self) -> Option<Arc<ServiceTargets>> {
+        self.service.lock().upgrade()
+    }
+
+    /// Includes the service in reloads, until `service` is dropped.
+    pub(crate) async fn attach(&self, service: &Arc<ServiceTargets>) {
+        let _changing = self.changing.lock().await;
+        *self.service.lock() = Arc::downgrade(service);
+
+        // A reload may have happened while the service was starting.
+        if self.was_reloaded() {
+            service.configure(UnixMs::now(), self.config()).await;
         }
+    }
+
+    /// Makes the relay reject new allocations from now on.
+    pub(crate) async fn stop_allocations(&self) {
+        let _changing = self.changing.lock().await;
+        self.state.lock().is_draining = true;
+        self.set_relay_policy().await;
     }
 
     /// Reads all files again, and applies them if all are valid.
@@ -190,45 +234,75 @@ impl ConfigReloader {
         self: &Arc<Self>,
         now: UnixMs,
         actor: Actor,
-        targets: &Targets<'_>,
     ) -> Result<Changes, ConfigReloadError> {
         let _reloading = self.reloading.lock().await;
-        let this = Arc::clone(self);
-        // The files may be on a slow disk.
-        let checked = tokio::task::spawn_blocking(move || this.check()).await;
-        let fresh = checked.map_err(|_| ConfigReloadError::Broken)??;
+        let service = self.service();
+        let fresh = self.blocking(service.clone(), Self::check).await?;
+
         let mut changes = Changes::default();
         if let Some(fresh) = &fresh {
             (changes.changed, changes.needs_restart) =
                 differences(&self.state.lock().settings, &fresh.settings);
         }
-        let detail = json!({ "changed": &changes.changed, "needs_restart": &changes.needs_restart });
-        self.service.note(now, actor, Action::Reload, "configuration".to_owned(), detail).await?;
-        let this = Arc::clone(self);
-        let reloaded = tokio::task::spawn_blocking(move || this.identity.reload()).await;
-        let reloaded = reloaded.map_err(|_| ConfigReloadError::Broken)??;
-        changes.certificate = match reloaded {
+
+        // Only a server that leads can write the audit log and replace the service's tokens.
+        let leading = service.as_ref().filter(|targets| !targets.service.is_leaderless());
+        if let Some(targets) = leading {
+            let detail = json!({ "changed": &changes.changed, "needs_restart": &changes.needs_restart });
+            targets.service.note(now, actor, Action::Reload, "configuration".to_owned(), detail).await?;
+        }
+
+        let certificate = match self.blocking(service.clone(), Self::reload_certificate).await? {
             Reloaded::Same => "same",
             Reloaded::Renewed => "renewed",
             Reloaded::Rekeyed { .. } => "rekeyed",
         };
-        repin(reloaded, &self.data);
-        changes.tokens = self.tokens.reread_all(&self.service, now).await?;
-        if let Some(fresh) = fresh {
-            self.apply(now, fresh, targets).await;
+        certificate.clone_into(&mut changes.certificate);
+        if let Some(targets) = leading {
+            let replaced = targets.tokens.reread_all(&targets.service, now).await?;
+            changes.tokens = replaced.into_iter().map(str::to_owned).collect();
         }
+
+        if let Some(fresh) = fresh {
+            self.apply(now, fresh).await;
+        }
+        changes.log();
         Ok(changes)
     }
 
-    /// Reads and checks everything that a reload could refuse.
-    fn check(&self) -> Result<Option<ReloadedConfig>, ConfigReloadError> {
-        let fresh = match &*self.source.lock() {
-            Some(source) => Some((source.read)().map_err(ConfigReloadError::Config)?),
-            None => None,
-        };
-        self.identity.check()?;
-        self.tokens.check()?;
+    /// Runs a step that reads files, which may be on a slow disk.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        service: Option<Arc<ServiceTargets>>,
+        step: fn(&Self, Option<&ServiceTargets>) -> Result<T, ConfigReloadError>,
+    ) -> Result<T, ConfigReloadError> {
+        let this = Arc::clone(self);
+        let done = tokio::task::spawn_blocking(move || step(&this, service.as_deref())).await;
+        done.map_err(|_| ConfigReloadError::Broken)?
+    }
+
+    /// Reads and checks everything that a reload could reject.
+    fn check(&self, service: Option<&ServiceTargets>) -> Result<Option<ReloadedConfig>, ConfigReloadError> {
+        let source = self.source.lock().clone();
+        let fresh = source.map(|source| (source.read)()).transpose().map_err(ConfigReloadError::Config)?;
+
+        self.process.identity.check()?;
+        if let Some(service) = service {
+            service.identity.check()?;
+            service.tokens.check()?;
+        }
         Ok(fresh)
+    }
+
+    fn reload_certificate(&self, service: Option<&ServiceTargets>) -> Result<Reloaded, ConfigReloadError> {
+        let mut reloaded = self.process.identity.reload()?;
+        if let Some(service) = service {
+            if !Arc::ptr_eq(&service.identity, &self.process.identity) {
+                reloaded = service.identity.reload()?;
+            }
+            repin(reloaded, &service.data);
+        }
+        Ok(reloaded)
     }
 
     /// The flag's parser has accepted the level before, so an error here is unexpected.
@@ -241,33 +315,75 @@ impl ConfigReloader {
         }
     }
 
-    async fn apply(&self, now: UnixMs, fresh: ReloadedConfig, targets: &Targets<'_>) {
-        let ReloadedConfig { config, settings } = fresh;
-        self.set_log_level(&settings);
-        let next = {
+    async fn apply(&self, now: UnixMs, fresh: ReloadedConfig) {
+        let _changing = self.changing.lock().await;
+        self.set_log_level(&fresh.settings);
+        let config = {
             let mut state = self.state.lock();
-            state.settings = settings_in_use(&state.settings, settings);
-            let is_draining = state.policy.as_ref().is_some_and(|policy| policy.is_draining);
-            // Whether the server relays at all is fixed at its start.
-            let next = policy(&config).map(|next| RelayPolicy { is_draining, ..next });
-            let next = next.filter(|_| state.policy.is_some());
-            state.policy.clone_from(&next);
-            next
+            state.settings = settings_in_use(&state.settings, fresh.settings);
+            state.is_reloaded = true;
+            adopt(&mut state.config, fresh.config);
+            state.config.clone()
         };
-        if let Some(policy) = next {
-            targets.machines.set_policy(&policy).await;
+
+        self.set_relay_policy().await;
+        self.process.addresses.set_external(config.external_ip.clone());
+        self.process.connections.set_max_per_source(config.access_limits.connections_per_source);
+        if let Some(service) = self.service() {
+            service.configure(now, config).await;
         }
-        // Another `--public` moves the seed too, which needs a restart.
-        if config.public_host == self.public_host {
-            targets.addresses.set_external(config.external_ip.clone());
+    }
+
+    async fn set_relay_policy(&self) {
+        let policy = {
+            let State { config, is_draining, .. } = &*self.state.lock();
+            config.relay.as_ref().map(|RelaySettings { allow, deny, .. }| RelayPolicy {
+                limits: config.stun_limits.relay,
+                allow: allow.clone(),
+                deny: deny.clone(),
+                is_draining: *is_draining,
+            })
+        };
+        if let Some(policy) = policy {
+            self.process.machines.set_policy(&policy).await;
         }
-        targets.addons.reload(now, &config);
-        let limits = config.access_limits;
-        targets.joining_connections.set_max_per_source(limits.joins_per_source);
-        targets.connections.set_max_per_source(limits.connections_per_source);
-        (targets.set_rest)(&limits);
-        // This fails only if the broker's task has ended, which stops the server.
-        let _ = targets.broker.set_limits(limits).await;
+    }
+}
+
+/// Copies the reloadable settings of `fresh` into `config`.
+fn adopt(config: &mut ServeConfig, fresh: ServeConfig) {
+    addons::adopt(config, &fresh);
+
+    // Another `--public` moves the seed too, which needs a restart.
+    if fresh.public_host == config.public_host {
+        config.external_ip = fresh.external_ip;
+    }
+
+    // Whether the server relays at all is fixed at its start.
+    if let (Some(relay), Some(fresh_relay)) = (&mut config.relay, fresh.relay) {
+        relay.allow = fresh_relay.allow;
+        relay.deny = fresh_relay.deny;
+        config.stun_limits.relay = fresh.stun_limits.relay;
+    }
+
+    let limits = &mut config.access_limits;
+    *limits = AccessLimits {
+        max_nodes: limits.max_nodes,
+        max_connections: limits.max_connections,
+        trusted_proxies: std::mem::take(&mut limits.trusted_proxies),
+        ..fresh.access_limits
+    };
+
+    // A server that begins to lead later must use the current content of the token files.
+    let tokens =
+        [(&mut config.admin_token, fresh.admin_token), (&mut config.viewer_token, fresh.viewer_token)];
+    for (token, fresh_token) in tokens {
+        if let (Some(token), Some(fresh_token)) = (token, fresh_token)
+            && token.file.is_some()
+            && token.file == fresh_token.file
+        {
+            *token = fresh_token;
+        }
     }
 }
 
@@ -297,13 +413,6 @@ fn differences(before: &[Setting], fresh: &[Setting]) -> (Vec<String>, Vec<Strin
     };
     let names = fresh.iter().filter(is_other).map(|setting| setting.name.clone());
     names.partition(|name| is_reloadable(name))
-}
-
-/// The relay's quotas and peer rules in this configuration.
-fn policy(config: &ServeConfig) -> Option<RelayPolicy> {
-    let RelaySettings { allow, deny, .. } = config.relay.as_ref()?;
-    let (allow, deny) = (allow.clone(), deny.clone());
-    Some(RelayPolicy { limits: config.stun_limits.relay, allow, deny, is_draining: false })
 }
 
 #[cfg(test)]

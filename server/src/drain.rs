@@ -1,5 +1,6 @@
-//! Draining: before it stops, the server admits no new nodes and grants no new allocations, and tells its nodes to
-//! move to another server.
+//! Draining: before it stops, a process admits no new nodes and grants no new allocations, and
+//! tells its nodes to move to another server. It is the same for single servers, replicated servers
+//! and seeds, and concerns only the nodes and allocations of this process.
 //!
 //! Draining ends when no member and no used allocation is left, or at the deadline. Until then everything granted
 //! goes on: control connections, introductions among the members that stay, allocations and their refreshes.
@@ -13,15 +14,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_broker::Input;
-use meetpoint_relay::{AllocationSnapshot, RelayHandle};
+use meetpoint_proto::Code;
+use meetpoint_proto::wire::Refusal;
+use meetpoint_relay::AllocationSnapshot;
 use meetpoint_turn::is_node_user;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::broker_channel::BrokerHandle;
-use crate::clock::UnixMs;
+use crate::clock::{UnixMs, millis};
 use crate::config_reload::ConfigReloader;
 
 /// How often the number of members and allocations is checked.
@@ -34,6 +34,8 @@ const MAX_LEFTOVER_ALLOCATIONS: usize = 1024;
 const UNUSED_AFTER: Duration = Duration::from_secs(30);
 /// With a short drain timeout, the timeout divided by this is used instead of [`UNUSED_AFTER`].
 const UNUSED_AFTER_DIVISOR: u32 = 4;
+/// The longest wait that a draining server requests. It may be restarted long before its deadline.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// A handle that starts draining, and tells whether it has started. Clones share their state.
 #[derive(Debug, Clone)]
@@ -53,6 +55,12 @@ impl Drain {
     /// Makes a handle for a server that does not drain yet. `timeout` is the default for the longest duration of draining.
     pub(crate) fn new(timeout: Duration) -> Self {
         Self { timeout, until: Arc::new(watch::Sender::new(None)) }
+    }
+
+    /// Whether the process drains before it stops. `--drain-timeout 0s` disables that.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        !self.timeout.is_zero()
     }
 
     /// Starts draining, unless it has started already.
@@ -79,12 +87,21 @@ impl Drain {
     }
 
     /// Whether draining has started.
-    pub(crate) fn is_on(&self) -> bool {
+    #[must_use]
+    pub fn is_on(&self) -> bool {
         self.until().is_some()
     }
 
+    /// Returns the rejection for a new node, if draining has started.
+    pub(crate) fn check_join(&self) -> Result<(), Refusal> {
+        let Some(until) = self.until() else { return Ok(()) };
+        let left = until.at.saturating_duration_since(Instant::now());
+        let wait_ms = millis(left.min(MAX_RETRY_AFTER)).max(1);
+        Err(Refusal::new(Code::Shutdown).retry_after_ms(wait_ms).detail("the server is draining"))
+    }
+
     /// Waits until draining starts.
-    async fn started(&self) -> Deadline {
+    pub(crate) async fn started(&self) -> Deadline {
         let mut orders = self.until.subscribe();
         loop {
             if let Some(until) = *orders.borrow_and_update() {
@@ -97,60 +114,54 @@ impl Drain {
     }
 }
 
-/// The task that drains the server.
-pub(crate) struct Draining {
-    pub(crate) order: Drain,
-    pub(crate) broker: BrokerHandle,
-    pub(crate) machines: RelayHandle,
-    pub(crate) config_reloader: Arc<ConfigReloader>,
-}
+/// Waits until draining starts, and then until the process is empty or the deadline has passed.
+///
+/// `held` counts the control connections that this process holds for a broker elsewhere.
+pub(crate) async fn run(order: &Drain, reloader: &ConfigReloader, held: impl Fn() -> usize) {
+    let until = order.started().await;
+    info!(
+        until_unix_ms = until.unix_ms,
+        "draining: no new nodes are admitted, and nodes are told to move to another server"
+    );
 
-impl Draining {
-    /// Returns when the server can stop, or at `stop`.
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        let until = tokio::select! {
-            () = stop.cancelled() => return,
-            until = self.order.started() => until,
-        };
-        info!(
-            until_unix_ms = until.unix_ms,
-            "draining: no new nodes are admitted, and nodes are told to move to another server"
-        );
-        self.config_reloader.stop_allocations(&self.machines).await;
-        if self.broker.tell(vec![Input::Drain { until: until.at }]).await.is_err() {
-            return;
-        }
+    let emptied = async {
+        reloader.stop_allocations().await;
         let mut leftovers = LeftoverAllocations::new(until.at.saturating_duration_since(Instant::now()));
         loop {
-            if let Some(unused_allocations) = self.is_empty(&mut leftovers).await {
-                return info!(unused_allocations, "drained: no node is connected any more");
+            if held() == 0
+                && !has_nodes(reloader).await
+                && let Some(unused) = unused_allocations(reloader, &mut leftovers).await
+            {
+                return unused;
             }
-            let next = until.at.min(Instant::now() + CHECK_INTERVAL);
-            tokio::select! {
-                () = stop.cancelled() => return,
-                () = tokio::time::sleep_until(next.into()) => {}
-            }
-            if Instant::now() >= until.at {
-                return warn!("the drain timeout is over; the remaining nodes are disconnected");
-            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
+    };
+    match tokio::time::timeout_at(until.at.into(), emptied).await {
+        Ok(unused_allocations) => info!(unused_allocations, "drained: no node is connected any more"),
+        Err(_) => warn!("the drain timeout is over; the remaining nodes are disconnected"),
     }
+}
 
-    /// If the server is empty, the number of unused allocations that are left.
-    async fn is_empty(&self, leftovers: &mut LeftoverAllocations) -> Option<usize> {
-        let members = self.broker.query(|broker| broker.classes().count()).await.unwrap_or(0);
-        let machines = self.machines.states().await.unwrap_or_default();
-        let allocations = machines.iter().map(|machine| machine.allocations).sum();
-        let now = Instant::now();
-        match (members, allocations) {
-            (0, 0) => Some(0),
-            (0, 1..=MAX_LEFTOVER_ALLOCATIONS) if leftovers.is_due(now) => {
-                let listed =
-                    self.machines.allocations(None, MAX_LEFTOVER_ALLOCATIONS).await.unwrap_or_default();
-                leftovers.are_unused(now, &listed).then_some(allocations)
-            }
-            _ => None,
+/// Whether this process runs the broker, and nodes are connected to it directly.
+async fn has_nodes(reloader: &ConfigReloader) -> bool {
+    let Some(broker) = reloader.service().map(|service| service.broker.clone()) else { return false };
+    broker.connections_by_server().await.is_ok_and(|counts| counts.contains_key(&None))
+}
+
+/// The number of remaining allocations, if none of them is in use.
+async fn unused_allocations(reloader: &ConfigReloader, leftovers: &mut LeftoverAllocations) -> Option<usize> {
+    let relay = &reloader.process().machines;
+    let shards = relay.states().await.unwrap_or_default();
+    let allocations = shards.iter().map(|shard| shard.allocations).sum();
+    let now = Instant::now();
+    match allocations {
+        0 => Some(0),
+        1..=MAX_LEFTOVER_ALLOCATIONS if leftovers.is_due(now) => {
+            let listed = relay.allocations(None, MAX_LEFTOVER_ALLOCATIONS).await.unwrap_or_default();
+            leftovers.are_unused(now, &listed).then_some(allocations)
         }
+        _ => None,
     }
 }
 

@@ -23,15 +23,17 @@ use tracing::warn;
 
 use crate::addresses::AddressWatch;
 use crate::config::{ConfigError, SeedArgs};
+use crate::controls::Controls;
 use crate::data_dir::DataDir;
 use crate::fleet::Responder;
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, shown};
 use crate::relay::{self, TurnServer, TurnSockets};
 use crate::secrets::{self, SecretsError};
+use crate::seed_link::MAX_CLIENTS;
 use crate::seed_link::homes::{Homes, guest_secret};
 use crate::seed_link::invitation::SeedInvitation;
-use crate::server::{RunError, StartError};
+use crate::server::{Listening, RunError, StartError};
 use crate::shell;
 use crate::uplink::uplink_ips;
 use crate::util::text_file::read_secret;
@@ -40,10 +42,13 @@ use listener::Listener;
 
 /// The file of the data directory that has the invitation.
 const INVITATION_FILE: &str = "seed-invitation";
+/// Connections from one address: a large office behind one NAT.
+const MAX_CLIENTS_PER_SOURCE: usize = MAX_CLIENTS / 4;
 
 /// A seed that has its sockets and its data directory, and does not serve yet.
 pub struct Seed {
-    http: SocketAddr,
+    listening: Listening,
+    controls: Controls,
     home: Arc<Home>,
     listener: Listener,
     turn: TurnServer,
@@ -75,7 +80,9 @@ impl Seed {
     /// [`StartError`]; its exit code is [`StartError::exit_code`].
     pub async fn bind(args: SeedArgs) -> Result<Self, StartError> {
         let invitation = read_invitation(&args)?;
-        let config = args.validate(invitation.port)?;
+        let mut config = args.validate(invitation.port)?;
+        config.access_limits.max_connections = MAX_CLIENTS;
+        config.access_limits.connections_per_source = MAX_CLIENTS_PER_SOURCE;
         let addresses = AddressWatch::start(&config).await?;
         let (socket, missing) = bind_http_of(&config)?;
         let http = socket.local_addr()?;
@@ -94,19 +101,32 @@ impl Seed {
         let (turn, ends) = TurnServer::new(&config, http, sockets, &identity, keys.subscribe(), &addresses)?;
         let StunChannels { observations, requests } = ends.channels;
         let responder = Responder::new(&config, &ends.handle, &listen_addrs, &addresses);
+        let controls = Controls::new(&config, &identity, &ends.handle, &addresses);
+        let listening =
+            Listening::new(shown(http, config.listens_by_default.http), &listen_addrs, &addresses);
         let homes =
             Homes { key, identity, listen_addrs, addresses, requests, responder, table: Arc::default() };
         let home = Arc::new(Home::new(homes, invitation, http.port(), config.external_ip.is_some()));
-        let listener =
-            Listener::new(TcpListener::from_std(socket)?, &home, ends.handle, &config.access_limits)?;
-        let http = shown(http, config.listens_by_default.http);
-        Ok(Self { http, home, listener, turn, observations, _keys: keys, _data: data })
+        let listener = Listener::new(TcpListener::from_std(socket)?, &home, ends.handle, &controls)?;
+        Ok(Self { listening, controls, home, listener, turn, observations, _keys: keys, _data: data })
     }
 
     /// The bound address for nodes and the home server.
     #[must_use]
     pub fn http(&self) -> SocketAddr {
-        self.http
+        self.listening.http
+    }
+
+    /// All bound addresses.
+    #[must_use]
+    pub fn listening(&self) -> &Listening {
+        &self.listening
+    }
+
+    /// The handles for reloading and draining the running seed.
+    #[must_use]
+    pub fn controls(&self) -> &Controls {
+        &self.controls
     }
 
     /// The command that gives the home server this seed's address, if the invitation has the address of neither.
@@ -117,18 +137,24 @@ impl Seed {
         };
         let mut ips = self.home.homes.addresses.now().external.into_iter().chain(uplink_ips(&[]));
         let at = match ips.find(|ip| addr::is_public(*ip)) {
-            Some(ip) => SocketAddr::new(ip, self.http.port()).to_string(),
-            None => format!("PUBLIC_ADDRESS:{}", self.http.port()),
+            Some(ip) => SocketAddr::new(ip, self.http().port()).to_string(),
+            None => format!("PUBLIC_ADDRESS:{}", self.http().port()),
         };
         Some(format!("meetpoint seeds put --cluster {cluster} {}", shell::word(&format!("{name}@{at}"))))
     }
 
-    /// Serves until `shutdown`.
+    /// Serves until `shutdown`, or until drained.
     ///
     /// # Errors
     /// [`RunError`] if a part of the seed ended by itself.
     pub async fn run(mut self, shutdown: CancellationToken) -> Result<(), RunError> {
-        let turn = relay::run(Some(self.turn), TaskTracker::new(), shutdown.clone(), shutdown.clone());
+        let stopping = CancellationToken::new();
+        let controls = async {
+            self.controls.run(&shutdown, || 0).await;
+            stopping.cancel();
+            std::future::pending().await
+        };
+        let turn = relay::run(Some(self.turn), TaskTracker::new(), stopping.clone(), stopping.clone());
         let observations = async {
             while let Some(observation) = self.observations.recv().await {
                 self.home.homes.table.observed(&observation);
@@ -136,11 +162,12 @@ impl Seed {
         };
         let part = tokio::select! {
             part = turn => part,
+            part = controls => part,
             () = observations => "STUN server",
             () = self.listener.run() => "listener",
             () = self.home.keep_dialling() => "link to the home server",
         };
-        if shutdown.is_cancelled() { Ok(()) } else { Err(RunError::TaskEnded(part)) }
+        if stopping.is_cancelled() { Ok(()) } else { Err(RunError::TaskEnded(part)) }
     }
 }
 

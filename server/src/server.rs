@@ -6,9 +6,9 @@ mod error;
 mod info;
 mod leader_context;
 mod links;
+mod listening;
 mod relay_usage;
 mod relays;
-mod reloads;
 mod sockets;
 mod start;
 pub(crate) mod tasks;
@@ -19,12 +19,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use meetpoint_broker::RelayAccess;
+use meetpoint_broker::{Input, RelayAccess};
 use meetpoint_proto::seed::Host;
 use serde_json::json;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::addons::{self, Addons};
 use crate::api_tokens::ApiTokens;
@@ -32,15 +32,17 @@ use crate::broker_channel::{self, BrokerEnd};
 use crate::broker_task::{BrokerTask, StunEnds};
 use crate::clock::UnixMs;
 use crate::config::{AccessLimits, ServeConfig};
-use crate::config_reload::{ConfigReloader, ConfigSource};
+use crate::config_reload::{ConfigSource, ServiceTargets};
+use crate::controls::Controls;
 use crate::data_dir::DataDir;
 use crate::data_dir::files;
-use crate::drain::{Drain, Draining};
+use crate::drain::Drain;
 use crate::http::App;
 use crate::http::member::Member;
 use crate::http::missing_relay;
 use crate::http::serve::{Listener, PROTOCOLS};
 use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};
+use crate::http::status::StunPorts;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::programs::Programs;
@@ -54,9 +56,11 @@ use background::Background;
 pub use error::{RunError, StartError};
 pub use info::Info;
 pub(crate) use info::probe_address;
-use info::stun_ports;
 pub(crate) use leader_context::LeaderContext;
+pub use listening::Listening;
 use sockets::{Sockets, start_turn};
+#[cfg(feature = "replication")]
+pub(crate) use start::prepare_files;
 use start::{
     check_data, decide, establish, note_start, open_service, own_seed, seed_identity, service_context,
     usable_join_token,
@@ -81,9 +85,8 @@ pub struct Server {
     broker: BrokerTask,
     listeners: Vec<Listener>,
     background: Background,
-    reload: ReloadHandle,
     tasks: Tasks,
-    _data: Arc<DataDir>,
+    data: Arc<DataDir>,
 }
 
 impl Server {
@@ -107,6 +110,7 @@ impl Server {
 
     async fn bind_as(config: ServeConfig, leader_context: Option<LeaderContext>) -> Result<Self, StartError> {
         let sockets = Sockets::open(&config, leader_context.as_ref()).await?;
+        let controls = leader_context.as_ref().map(|context| context.controls.clone());
         let (replicas, raft_group) =
             leader_context.map(|context| (context.replicas, context.raft_group)).unwrap_or_default();
         let given_identity = config.tls.as_ref().map(Identity::load).transpose()?;
@@ -144,21 +148,23 @@ impl Server {
         let listening = sockets.addons.listen(&context).await?;
         let (turn, TurnEnds { handle: machines, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
-        let access = Access::new(&config.access_limits, store.is_replicated());
+        let controls =
+            controls.unwrap_or_else(|| Controls::new(&config, &keys.identity, &machines, &addresses));
+        let access = Access::new(&config.access_limits, controls.gate().clone(), store.is_replicated());
         let linker = links::linker(&service, &handle, &keys, &listen_addrs, &access, &raft_group);
         let (links, stun) = links::connect(&config, linker, &keys, &listen_addrs, &machines, channels);
         let broker = broker(&config, &service, requests, stun, relay, &tasks)?;
 
         let probe_addr = probe_address(&listen_addrs);
-        let ports = stun_ports(&info);
+        let ports = StunPorts::of(&listen_addrs);
         let app = App::new(AppState {
             addons: Addons::open(&context, listening).await?,
-            config_reloader: config_reloader(&config, &keys, &data, &service),
+            controls,
             stun: Stun { machines, is_relaying: config.relay.is_some(), probe_addr, ports, addresses },
             access,
             links,
             diagnostics: diagnostics(&config, &store, &service, &broker, &info),
-            lifecycle: tasks.lifecycle(Drain::new(config.drain_timeout)),
+            lifecycle: tasks.lifecycle(),
             member: Member::default(),
             programs: Programs::new(config.programs.clone()),
             broker: handle,
@@ -171,36 +177,30 @@ impl Server {
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         missing_relay::log(&app);
         info.log();
-        Ok(Self {
-            info,
-            app,
-            store,
-            writer_ended,
-            turn,
-            broker,
-            listeners,
-            background,
-            reload: ReloadHandle::default(),
-            tasks,
-            _data: data,
-        })
+        Ok(Self { info, app, store, writer_ended, turn, broker, listeners, background, tasks, data })
+    }
+
+    /// The handles for reloading and draining the running server.
+    #[must_use]
+    pub fn controls(&self) -> &Controls {
+        &self.app.controls
     }
 
     /// A handle that makes the running server reload its certificate, tokens and configuration.
     #[must_use]
     pub fn reload(&self) -> ReloadHandle {
-        self.reload.clone()
+        self.controls().reload().clone()
     }
 
     /// A handle that makes the running server drain: tell the nodes to move, and then shut down.
     #[must_use]
     pub fn drain(&self) -> Drain {
-        self.app.lifecycle.drain.clone()
+        self.controls().drain().clone()
     }
 
     /// Sets where a reload reads the configuration from. Without it a reload reads only the certificate and the tokens.
     pub fn set_source(&self, source: ConfigSource) {
-        self.app.config_reloader.set_source(source);
+        self.controls().set_source(Arc::new(source));
     }
 
     pub(crate) fn app(&self) -> &App {
@@ -221,14 +221,18 @@ impl Server {
         &self.info
     }
 
-    /// Serves until `shutdown`; then tells all nodes, finishes the running requests and closes the registry.
+    /// Serves until `shutdown`, or until drained; then tells all nodes, finishes the running requests and closes the registry.
     ///
     /// # Errors
     /// [`RunError`] if a part of the server ended by itself or did not end when told.
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
-        let Self {
-            app, store, writer_ended, turn, broker, listeners, background, reload, tasks, _data, ..
-        } = self;
+        let controls = self.controls().clone();
+        Box::pin(self.serve_until(controls.run(&shutdown, || 0))).await
+    }
+
+    /// Runs the service until `stop` completes. A replicated server does so whenever it leads.
+    pub(crate) async fn serve_until(self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
+        let Self { app, store, writer_ended, turn, broker, listeners, background, tasks, data, .. } = self;
         let Tasks { core, work, soft, hard } = tasks;
         let mut supervisor = Supervisor::new(&core);
         supervisor.watch(writer_ended.map(|_| "registry"));
@@ -241,17 +245,19 @@ impl Server {
         }
         #[cfg(feature = "replication")]
         supervisor.spawn("control links", crate::http::control::link::accept(app.clone()));
-        supervisor.spawn("watch over the configuration", reloads::follow(app.clone(), reload, soft.clone()));
         addons::spawn(&app, &mut supervisor);
         background.spawn(&mut supervisor, &soft);
         addons::spawn_background(&app, &mut supervisor);
-        let drained = core.spawn(draining(&app).run(soft.clone()));
+        core.spawn(soft.clone().run_until_cancelled_owned(announce_drain(app.clone())));
+
+        let reload_targets = reload_targets(&app, &data);
+        app.controls.reloader().attach(&reload_targets).await;
         let outcome = tokio::select! {
-            () = shutdown.cancelled() => Ok(()),
-            drained = drained => drained.map(drop).map_err(|_| RunError::TaskEnded("drain")),
+            () = stop => Ok(()),
             error = supervisor.first_end() => Err(error),
         };
-        info!("shutting down");
+        drop(reload_targets);
+
         soft.cancel();
         work.close();
         if timeout(GRACEFUL_STOP_TIMEOUT, work.wait()).await.is_err() {
@@ -321,23 +327,23 @@ fn diagnostics(
     Diagnostics::new(metrics, info.warnings.clone())
 }
 
-fn config_reloader(
-    config: &ServeConfig,
-    keys: &Keys,
-    data: &Arc<DataDir>,
-    service: &Arc<Service>,
-) -> Arc<ConfigReloader> {
-    let (identity, tokens) = (Arc::clone(&keys.identity), Arc::clone(&keys.api_tokens));
-    Arc::new(ConfigReloader::new(config, identity, Arc::clone(data), tokens, Arc::clone(service)))
+fn reload_targets(app: &App, data: &Arc<DataDir>) -> Arc<ServiceTargets> {
+    let configured = app.clone();
+    Arc::new(ServiceTargets {
+        identity: Arc::clone(&app.keys.identity),
+        data: Arc::clone(data),
+        tokens: Arc::clone(&app.keys.api_tokens),
+        service: Arc::clone(&app.service),
+        broker: app.broker.clone(),
+        apply: Box::new(move |now, config| configured.configure(now, config)),
+    })
 }
 
-fn draining(app: &App) -> Draining {
-    Draining {
-        order: app.lifecycle.drain.clone(),
-        broker: app.broker.clone(),
-        machines: app.stun.machines.clone(),
-        config_reloader: Arc::clone(&app.config_reloader),
-    }
+/// When the process begins to drain, has the broker notify the nodes that are connected here.
+async fn announce_drain(app: App) {
+    let until = app.controls.drain().started().await;
+    // This fails only if the broker's task has ended, which stops the server.
+    let _ = app.broker.tell(vec![Input::Drain { until: until.at }]).await;
 }
 
 /// The listener for clients, and the listener of `--metrics` if there is one.

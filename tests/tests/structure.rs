@@ -31,7 +31,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         &[
             "api_scope audit_chain clock hop limits mux problem_code reload_handle seed_facts shell token_fault unverified_tls uplink util warning",
             "data_dir invitation metrics trusted_proxies",
-            "config events store",
+            "config events gate store",
             "broker_channel listen programs secrets",
             "addresses identity",
             "relay",
@@ -41,6 +41,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "api_tokens restore seeds",
             "broker_task config_reload",
             "drain history",
+            "controls",
             "http",
             "server",
             "addons",
@@ -51,7 +52,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         "server/raft/src",
         &[
             "coalesce codec handover release tasks",
-            "accept channel restart types",
+            "channel restart types",
             "history loss registry survey",
             "rpc",
             "confirmations released",
@@ -104,7 +105,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "server/relay/src",
         &[
-            "addresses keys proxy_protocol source stun_channel",
+            "addresses handshake_queue keys listener proxy_protocol source stun_channel",
             "connection_limiter sockets",
             "adopted",
             "udp",

@@ -20,6 +20,7 @@ use clap::Args;
 use meetpoint_proto::Code;
 use meetpoint_tests::binary;
 use tempfile::TempDir;
+use tokio::task::JoinSet;
 
 use self::crowd::{Crowd, Phase, Plan};
 use self::disk::Disk;
@@ -37,6 +38,7 @@ use super::{BenchError, followers};
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time between two looks whether all are there.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How to measure joins.
 #[derive(Debug, Args)]
@@ -74,6 +76,9 @@ pub struct JoinsArgs {
     /// Import into a log at full rate during the first joins.
     #[arg(long)]
     pub import: bool,
+    /// Print the numbers of connected, lost and rejected nodes every five seconds.
+    #[arg(long)]
+    pub progress: bool,
     /// Meetpoint's program. Without it the one beside this program.
     #[arg(long, value_name = "PROGRAM")]
     pub meetpoint: Option<PathBuf>,
@@ -113,9 +118,14 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     let disk = Disk::watch(host.data.path());
     let begun = Instant::now();
     crowd.begin(Phase::Joins)?;
+    let mut progress = JoinSet::new();
+    if args.progress {
+        progress.spawn(print_progress(Arc::clone(&stats)));
+    }
     let schedule = Duration::from_secs_f64(f64::from(args.nodes) / args.rate);
     all_present(&stats, args.nodes, begun + schedule + START_TIMEOUT).await?;
     let elapsed = begun.elapsed();
+    drop(progress);
     let (joined, syncs) = (stats.take(), disk.seen()?);
     let after = host.usage()?;
     let cost = after.cpu - before.cpu;
@@ -148,6 +158,17 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     let cost = host.meter.cpu()?;
     print_figures("restart", &restarted(told, up, back, cost, args));
     Ok(())
+}
+
+/// Prints the state of the first joins, until it is dropped.
+async fn print_progress(stats: Arc<JoinStats>) {
+    let begun = Instant::now();
+    loop {
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
+        let (lost, refused) = stats.with(|seen| (seen.lost, seen.refused.clone()));
+        let seconds = begun.elapsed().as_secs();
+        println!("{seconds:>4} s: {} connected, {lost} lost, failed attempts: {refused:?}", stats.present());
+    }
 }
 
 /// Starts the load processes, and waits until all have made their nodes.

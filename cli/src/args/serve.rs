@@ -18,7 +18,7 @@ pub(crate) struct ServeCommand {
 }
 
 /// Announcements on the LAN.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Announcing")]
 pub(crate) struct AnnounceArgs {
     /// Announce this server on its private networks, for nodes with --discover: by `mdns`, `multicast`, or

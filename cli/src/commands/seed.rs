@@ -1,13 +1,10 @@
 //! `meetpoint seed`: runs a seed until a signal, or installs it as a service.
 
 use meetpoint_server::{Seed, Setting};
-use tokio_util::sync::CancellationToken;
 
+use super::lifecycle::{self, Started};
 use crate::args::SeedCommand;
 use crate::exit::Failure;
-use crate::os::limits::allow_many_connections;
-use crate::os::signals::Stop;
-use crate::output;
 use crate::reach::service;
 
 /// `settings` are the command's flags, which a service keeps.
@@ -18,21 +15,14 @@ pub(crate) async fn run(args: SeedCommand, settings: &[Setting]) -> Result<(), F
     if args.install {
         return service::seed::install(args.seed, settings);
     }
-    let mut stop = Stop::new()?;
-    allow_many_connections();
-    let seed = Seed::bind(args.seed).await.map_err(Failure::not_started)?;
-    // The seed continues if its output has no reader.
-    let _ = output::print(format_args!("listening http {}", seed.http()));
-    if let Some(command) = seed.registration() {
-        let _ = output::print(format_args!(
-            "unless the home server knows this seed's address, run there: {command}"
-        ));
-    }
-    let shutdown = CancellationToken::new();
-    let mut running = Box::pin(seed.run(shutdown.clone()));
-    tokio::select! {
-        outcome = &mut running => return outcome.map_err(Failure::failed),
-        _ = stop.wait() => shutdown.cancel(),
-    }
-    running.await.map_err(Failure::failed)
+
+    lifecycle::run(None, async || {
+        let seed = Seed::bind(args.seed.clone()).await.map_err(Failure::not_started)?;
+        let note =
+            |command| format!("unless the home server knows this seed's address, run there: {command}");
+        let notes = seed.registration().map(note).into_iter().collect();
+        let started = Started::new(seed.listening().clone(), seed.controls().clone(), |stop| seed.run(stop));
+        Ok(Started { notes, ..started })
+    })
+    .await
 }

@@ -172,14 +172,15 @@ impl Broker {
         self.drop_conn(now, conn, Departure::Silent);
     }
 
-    /// Tells all members that the server will shut down.
+    /// Tells the members that this server will shut down, except those at other servers.
     pub(crate) fn drain(&mut self, now: Instant, until: Instant) {
         // Members that move to another server would miss a later choice of relays.
         self.drain_own_relay(now);
         let message = ServerMessage::Draining { in_ms: millis(until.saturating_duration_since(now)) };
         let frame: Arc<str> = encode(&message).into();
-        let members = self.presences.values();
-        let sends = members.map(|conn| Output::SendFrame { conn: *conn, frame: Arc::clone(&frame) });
+        let members: Vec<ConnId> =
+            self.presences.values().copied().filter(|conn| self.site(*conn).is_none()).collect();
+        let sends = members.into_iter().map(|conn| Output::SendFrame { conn, frame: Arc::clone(&frame) });
         self.outputs.extend(sends);
     }
 

@@ -85,8 +85,9 @@ impl Ingress {
         if !has_certificate {
             return hello::refuse(wire, AlertDescription::UnrecognisedName).await;
         }
-        let handshake = StartHandshake::from_parts(hello.accepted, wire).into_stream(Arc::clone(&self.tls));
-        let mut tls = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
+        let start = StartHandshake::from_parts(hello.accepted, wire);
+        let handshake = async { start.into_stream(Arc::clone(&self.tls)).await };
+        let mut tls = timeout(HANDSHAKE_TIMEOUT, self.handshakes.run(handshake)).await??;
         match tls.get_ref().1.alpn_protocol() {
             // The handshake's certificate has already answered the TLS-ALPN-01 challenge (RFC 8737, section
             // 3).

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
-use meetpoint_relay::{ConnectionLimiter, ConnectionPermit, LimitReached};
+use meetpoint_relay::{ConnectionLimiter, ConnectionPermit, HandshakeQueue, LimitReached};
 use parking_lot::RwLock;
 use rustls::ServerConfig;
 use rustls::crypto::ring::{Ticketer, default_provider};
@@ -25,6 +25,7 @@ pub struct Ingress {
     routes: RwLock<HashMap<Address, Arc<Route>>>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) tls: Arc<ServerConfig>,
+    pub(crate) handshakes: HandshakeQueue,
     pub(crate) front: Front,
     pub(crate) connections: Arc<ConnectionLimiter>,
     requests: Arc<ConnectionLimiter>,
@@ -60,6 +61,7 @@ impl Ingress {
             routes: RwLock::default(),
             certificates,
             tls: Arc::new(tls),
+            handshakes: HandshakeQueue::default(),
             front,
             connections: ConnectionLimiter::new(
                 Self::MAX_CONNECTIONS,

@@ -21,12 +21,11 @@
 //! * `membership`, `restart`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
 //! * `stale`, `abandoned`: removed servers that start again, and services that were founded by mistake.
 //! * `channel`, `release`, `rpc`: connections and messages between servers. `network`, `peer`, `rpc_server`: their client and server side.
-//! * `tasks`, `accept`: the owner of listeners' and connections' tasks, and the accept loop.
+//! * `tasks`: the owner of listeners' and connections' tasks.
 //!
 //! Deliberately absent: the registry's schema, HTTP, and the content of the connections that a [`Handler`] serves.
 
 mod abandoned;
-mod accept;
 mod channel;
 mod coalesce;
 mod codec;
@@ -72,7 +71,6 @@ mod types;
 
 use std::time::Duration;
 
-pub use accept::{accept_each, accept_up_to};
 pub use channel::{Channel, Transport};
 pub use consensus::{Consensus, Ended, Settings, StartError};
 pub use group::StoreSettings;

@@ -1,18 +1,18 @@
 //! The server side of the connections between servers (`--raft-addr`).
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf, VoteOf};
 use tokio::io::AsyncReadExt as _;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tracing::{debug, info, warn};
 
 use crate::ProcessResponse;
-use crate::accept::accept_each;
 use crate::channel::Channel;
 use crate::codec::failed;
 use crate::consensus::Consensus;
@@ -44,18 +44,36 @@ pub trait Handler: Send + Sync {
 }
 
 impl Consensus {
-    /// Answers other servers until the tasks are stopped. `tls` has to offer [`ALPN`](crate::ALPN).
-    pub fn listen(&self, listener: TcpListener, tls: TlsAcceptor, handler: Arc<dyn Handler>) {
+    /// Serves another server's connection in a new task. `tls` must offer [`ALPN`](crate::ALPN).
+    ///
+    /// `unproven` is dropped once the peer has proven the secret, or has failed to. The caller uses
+    /// it to limit unauthenticated connections.
+    pub fn accept(
+        &self,
+        stream: TcpStream,
+        from: SocketAddr,
+        tls: TlsAcceptor,
+        handler: Arc<dyn Handler>,
+        unproven: impl Send + 'static,
+    ) {
         let server = RpcServer { tls, consensus: self.clone(), handler };
         let stop = self.tasks.stop();
-        self.tasks.spawn_essential("port for other servers", async move {
-            stop.run_until_cancelled(server.run(listener)).await;
+        self.tasks.spawn("connection", async move {
+            match stop.run_until_cancelled(server.serve(stream, unproven)).await.unwrap_or(Ok(())) {
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    warn!(from = %from.ip(), "refused: the secret of the servers differs");
+                }
+                Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                    warn!(from = %from.ip(), %error, "refused");
+                }
+                Err(error) => debug!(%from, %error, "a connection of another server ended"),
+                Ok(()) => {}
+            }
         });
     }
 }
 
 /// Answers the requests of other servers.
-#[derive(Clone)]
 struct RpcServer {
     tls: TlsAcceptor,
     consensus: Consensus,
@@ -63,28 +81,10 @@ struct RpcServer {
 }
 
 impl RpcServer {
-    async fn run(self, listener: TcpListener) {
-        let tasks = self.consensus.tasks.clone();
-        accept_each(listener, &tasks, move |stream, from| {
-            let (server, stop) = (self.clone(), self.consensus.tasks.stop());
-            async move {
-                match stop.run_until_cancelled(server.serve(stream)).await.unwrap_or(Ok(())) {
-                    Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                        warn!(from = %from.ip(), "refused: the secret of the servers differs");
-                    }
-                    Err(error) if error.kind() == io::ErrorKind::Unsupported => {
-                        warn!(from = %from.ip(), %error, "refused");
-                    }
-                    Err(error) => debug!(%from, %error, "a connection of another server ended"),
-                    Ok(()) => {}
-                }
-            }
-        })
-        .await;
-    }
-
-    async fn serve(self, stream: TcpStream) -> io::Result<()> {
+    async fn serve(self, stream: TcpStream, unproven: impl Send) -> io::Result<()> {
         let channel = Channel::accept(stream, &self.tls, &self.consensus.network.credentials).await?;
+        drop(unproven);
+
         let mut led_by = None;
         let ended = self.answer(channel, &mut led_by).await;
         if let Some(vote) = led_by {

@@ -21,9 +21,7 @@ use crate::log::Log;
 use crate::rpc::{Appended, Request, Response};
 use crate::stale::SecondService;
 use crate::types::{Confirmed, LogId, Members, Membership, Types};
-use crate::{
-    ALPN, Address, Channel, Consensus, ESTABLISHED, ID, LOG_FILE, Settings, Tasks, accept_each, testing,
-};
+use crate::{ALPN, Address, Channel, Consensus, ESTABLISHED, ID, LOG_FILE, Settings, Tasks, testing};
 
 /// Longer than anything may take here.
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -86,7 +84,7 @@ pub(crate) async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = |raft: SocketAddr| Address { raft: raft.to_string(), ..Address::default() };
     let at_other = address(listener.local_addr().unwrap());
-    let serve = move |stream, _| {
+    let serve = move |stream| {
         let (other, tls, key) = (Arc::clone(&other), tls.clone(), key.clone());
         async move {
             let channel = Channel::accept(stream, &tls, &key).await.unwrap();
@@ -95,7 +93,11 @@ pub(crate) async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir
         }
     };
     let connections = tasks.clone();
-    tasks.spawn("other server", async move { accept_each(listener, &connections, serve).await });
+    tasks.spawn("other server", async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            connections.spawn("connection", serve(stream));
+        }
+    });
 
     let log = Log::open(&dir.path().join(LOG_FILE)).await.unwrap();
     log.set_note(ID, &OWN).await.unwrap();

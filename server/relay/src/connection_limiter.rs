@@ -1,6 +1,11 @@
-//! Limits how many connections are open at once, in total and from one source. The listeners of STUN, TURN and HTTP all use it.
+//! Limits how many connections are open at once, in total and from one source. Every listener
+//! uses it.
+//!
+//! An IPv6 /48 contains 65,536 sources. It may belong to one attacker or to a crowd, so it can use
+//! most of the total, but never all of it.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,6 +13,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 use crate::source::Source;
+
+/// The total divided by this is out of reach for any one IPv6 /48.
+const SITE_RESERVE_DIVISOR: usize = 8;
 
 /// Limits the number of connections, in total and for each [`Source`].
 pub struct ConnectionLimiter {
@@ -21,6 +29,27 @@ struct State {
     total: usize,
     /// Never has more entries than there are connections.
     by_source: HashMap<Source, usize>,
+    /// The connections of each IPv6 /48.
+    by_site: HashMap<u64, usize>,
+}
+
+impl State {
+    fn release(&mut self, source: Option<Source>) {
+        let Some(source) = source else { return };
+        decrement(&mut self.by_source, &source);
+        if let Some(site) = source.site() {
+            decrement(&mut self.by_site, &site);
+        }
+    }
+}
+
+fn decrement<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: &K) {
+    match counts.get_mut(key) {
+        Some(count) if *count > 1 => *count -= 1,
+        _ => {
+            counts.remove(key);
+        }
+    }
 }
 
 /// The permission for one connection. Dropping it makes room for another one.
@@ -68,15 +97,42 @@ impl ConnectionLimiter {
         if state.total >= self.max {
             return Err(LimitReached::Total);
         }
-        if let Some(source) = source {
-            let of_source = state.by_source.get(&source).copied().unwrap_or(0);
-            if of_source >= self.max_per_source.load(Ordering::Relaxed) {
-                return Err(LimitReached::PerSource);
-            }
-            state.by_source.insert(source, of_source + 1);
-        }
+        self.charge(&mut state, source)?;
         state.total += 1;
         Ok(ConnectionPermit { limiter: Arc::clone(self), source })
+    }
+
+    fn charge(&self, state: &mut State, source: Option<Source>) -> Result<(), LimitReached> {
+        let Some(source) = source else { return Ok(()) };
+        let max_per_source = self.max_per_source.load(Ordering::Relaxed);
+        let max_per_site = max_per_source.max(self.max - self.max / SITE_RESERVE_DIVISOR);
+        let of_source = state.by_source.get(&source).copied().unwrap_or(0);
+        let of_site = source.site().and_then(|site| state.by_site.get(&site)).copied().unwrap_or(0);
+        if of_source >= max_per_source || of_site >= max_per_site {
+            return Err(LimitReached::PerSource);
+        }
+
+        state.by_source.insert(source, of_source + 1);
+        if let Some(site) = source.site() {
+            state.by_site.insert(site, of_site + 1);
+        }
+        Ok(())
+    }
+}
+
+impl ConnectionPermit {
+    /// Counts the connection against another source, for example the client that a proxy reports.
+    /// With `None` it counts only against the total.
+    ///
+    /// # Errors
+    /// That source is at its limit. The permit then counts only against the total.
+    pub fn set_source(&mut self, source: Option<IpAddr>) -> Result<(), LimitReached> {
+        let source = source.map(Source::of);
+        let mut state = self.limiter.state.lock();
+        state.release(self.source.take());
+        self.limiter.charge(&mut state, source)?;
+        self.source = source;
+        Ok(())
     }
 }
 
@@ -84,13 +140,7 @@ impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut state = self.limiter.state.lock();
         state.total -= 1;
-        let Some(source) = self.source else { return };
-        match state.by_source.get_mut(&source) {
-            Some(count) if *count > 1 => *count -= 1,
-            _ => {
-                state.by_source.remove(&source);
-            }
-        }
+        state.release(self.source);
     }
 }
 
@@ -114,6 +164,31 @@ mod tests {
         assert_eq!(permits.len(), 4, "connections without a source count only in total");
         permits.clear();
         let state = limiter.state.lock();
-        assert_eq!((state.total, state.by_source.len()), (0, 0));
+        assert_eq!((state.total, state.by_source.len(), state.by_site.len()), (0, 0, 0));
+    }
+
+    #[test]
+    fn one_ipv6_site_cannot_take_all_connections() {
+        let limiter = ConnectionLimiter::new(64, 2);
+        let acquire = |ip: String| limiter.acquire(Some(ip.parse().unwrap())).ok();
+
+        let crowd: Vec<_> = (0..64).filter_map(|subnet| acquire(format!("2a00:0:1:{subnet:x}::1"))).collect();
+        assert_eq!(crowd.len(), 56);
+        assert!(acquire("2a00:0:2::1".to_owned()).is_some());
+        assert!(acquire("20.0.0.1".to_owned()).is_some());
+    }
+
+    #[test]
+    fn a_permit_can_move_to_another_source() {
+        let limiter = ConnectionLimiter::new(4, 1);
+        let client = Some("20.0.0.1".parse().unwrap());
+        let mut first = limiter.acquire(None).unwrap();
+        let mut second = limiter.acquire(None).unwrap();
+
+        assert_eq!(first.set_source(client), Ok(()));
+        assert_eq!(second.set_source(client), Err(LimitReached::PerSource));
+        assert_eq!(first.set_source(None), Ok(()));
+        assert_eq!(second.set_source(client), Ok(()));
+        assert_eq!(limiter.count(), 2);
     }
 }

@@ -8,7 +8,8 @@
 //! `udp` has the shards, one thread for each core; `udp/shard.rs` is where a packet is relayed. `stream` accepts TCP and TLS connections,
 //! and passes their frames to the shards.
 //!
-//! [`ConnectionLimiter`], [`proxy_protocol`] and the functions on addresses are public because the HTTP listener follows the same rules.
+//! [`ConnectionLimiter`], [`HandshakeQueue`], [`next_connection`], [`proxy_protocol`] and the
+//! functions on addresses are public because all listeners of a server follow the same rules.
 //!
 //! Deliberately absent: storage, HTTP and flags. Credentials and addresses arrive through watch channels, so no packet waits for a
 //! database.
@@ -16,7 +17,9 @@
 mod addresses;
 mod adopted;
 mod connection_limiter;
+mod handshake_queue;
 mod keys;
+mod listener;
 pub mod proxy_protocol;
 mod server;
 mod sockets;
@@ -27,7 +30,9 @@ mod udp;
 
 pub use addresses::{Addresses, as_seen, has_ipv6, machine_ips};
 pub use connection_limiter::{ConnectionLimiter, ConnectionPermit, LimitReached};
+pub use handshake_queue::HandshakeQueue;
 pub use keys::RelayKeys;
+pub use listener::next_connection;
 pub use server::{Config, RelayServer, RunError, TurnConfig};
 pub use sockets::{BindConfig, BindError, ListenerAddrs, ListenerKind, Sockets, StreamKind};
 pub use source::Source;

@@ -18,6 +18,11 @@ impl Source {
             IpAddr::V6(v6) => Self((u128::from(v6) >> 64) as u64 | 1 << 63),
         }
     }
+
+    /// The /48 prefix of an IPv6 source. One customer often has a whole /56 or /48.
+    pub(crate) fn site(self) -> Option<u64> {
+        (self.0 >> 63 == 1).then_some(self.0 >> 16)
+    }
 }
 
 #[cfg(test)]

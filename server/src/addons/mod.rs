@@ -145,6 +145,12 @@ pub(crate) struct Replicated {
     pub(crate) publish: tokio::sync::watch::Sender<std::sync::Weak<meetpoint_ingress::Ingress>>,
 }
 
+/// Copies the settings that [`Addons::reload`] applies.
+pub(crate) fn adopt(config: &mut ServeConfig, fresh: &ServeConfig) {
+    #[cfg(feature = "notify")]
+    config.notify.clone_from(&fresh.notify);
+}
+
 /// Whether [`Addons::reload`] applies this flag.
 pub(crate) fn is_reloadable(flag: &str) -> bool {
     cfg_select! {

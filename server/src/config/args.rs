@@ -432,7 +432,7 @@ pub(super) fn port(text: &str) -> Result<u16, String> {
 }
 
 /// A time from 1s to 24h, or 0s.
-fn time_or_zero(text: &str) -> Result<Duration, String> {
+pub(super) fn time_or_zero(text: &str) -> Result<Duration, String> {
     match text {
         "0s" => Ok(Duration::ZERO),
         _ => crate::limits::time(text).map_err(|error| format!("{error}; or 0s")),

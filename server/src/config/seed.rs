@@ -2,12 +2,13 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Command, FromArgMatches as _};
 use meetpoint_proto::seed::Host;
 use meetpoint_turn::Cidr;
 
-use super::args::{external, port, ports, socket};
+use super::args::{external, port, ports, socket, time_or_zero};
 use super::{ConfigError, PortRange, QuotaArgs, RelayAddr, Secret, ServeArgs, ServeConfig, StreamAddr};
 
 /// Configuration of a seed on a public machine.
@@ -19,6 +20,9 @@ pub struct SeedArgs {
     /// Directory of the seed's own key and certificate. Without them it needs a new invitation.
     #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-seed")]
     pub data: PathBuf,
+    /// Longest time between the first SIGTERM and the exit, for relayed traffic to move elsewhere. 0s exits immediately.
+    #[arg(long, env = "MEETPOINT_DRAIN_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = time_or_zero)]
+    pub drain_timeout: Duration,
     /// TCP address for nodes and the home server. Default: the invitation's port, or 8080, on all addresses.
     #[arg(long, env = "MEETPOINT_HTTP", value_name = "IP:PORT", value_parser = socket)]
     pub http: Option<SocketAddr>,
@@ -67,6 +71,7 @@ impl SeedArgs {
             command.try_get_matches_from(["serve"]).and_then(|none| ServeArgs::from_arg_matches(&none));
         let mut args = defaults.expect("`serve` requires no flag");
         args.data = self.data;
+        args.drain_timeout = self.drain_timeout;
         args.listen.http = self.http;
         args.listen.stun = self.stun;
         args.listen.stun_alt_port = self.stun_alt_port.unwrap_or(args.listen.stun_alt_port);

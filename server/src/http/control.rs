@@ -52,8 +52,6 @@ use crate::hop::Hop;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection stays open after the last message, so that a TCP reset does not discard it.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
-/// The longest wait that a draining server asks for. It may be empty, and restarted, long before its deadline.
-const MAX_DRAIN_RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Burst of messages from a node: enough for the candidates and connect requests of a node that rejoins.
 const MESSAGE_BURST: u32 = 256;
 /// The interval between messages after the burst. A busy node sends a few per second.
@@ -160,7 +158,7 @@ impl Route {
 
 async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     let Some(socket) = Socket::open(pending).await else { return };
-    let permit = match admit(&app, source) {
+    let permit = match admit(&app, source, via.as_ref()) {
         Ok(permit) => permit,
         Err(refusal) => return Box::pin(refuse(&socket, refusal)).await,
     };
@@ -208,11 +206,10 @@ async fn converse(
 
 /// Takes a permit for a connection that has not joined yet, or returns the refusal. A source with too many failed joins is not refused
 /// here: whether the node is a member is known only after it has signed.
-fn admit(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
-    if let Some(until) = app.lifecycle.drain.until() {
-        let left = until.at.saturating_duration_since(Instant::now());
-        let wait_ms = millis(left.min(MAX_DRAIN_RETRY_AFTER)).max(1);
-        return Err(Refusal::new(Code::Shutdown).retry_after_ms(wait_ms).detail("the server is draining"));
+fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<ConnectionPermit, Refusal> {
+    // A leader that drains still serves the nodes of the other servers.
+    if via.is_none() {
+        app.controls.drain().check_join()?;
     }
     app.access.joining_connections.acquire(Some(source.ip())).map_err(|_| {
         let wait_ms = millis(app.access.retry_after.next(Instant::now()));

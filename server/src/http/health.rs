@@ -24,6 +24,7 @@ use super::problem::{Problem, ProblemCode};
 use super::raft_group::Lag;
 use super::readiness_check::Check;
 use crate::clock::{UnixMs, millis};
+use crate::drain::Drain;
 use crate::metrics::process::free_bytes;
 use crate::store::StoreError;
 use crate::util::random;
@@ -90,9 +91,7 @@ pub(super) async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Proble
     if app.lifecycle.shutdown.is_cancelled() {
         return Err(Problem::new(ProblemCode::NotReady, "the server is shutting down"));
     }
-    if app.lifecycle.drain.is_on() {
-        return Err(Problem::new(ProblemCode::NotReady, "the server is draining: it takes nobody new"));
-    }
+    check_not_draining(app.controls.drain())?;
     if app.raft_group.leaderless_since.is_some() {
         return Err(Problem::new(ProblemCode::NotReady, StoreError::NoLeader.to_string()));
     }
@@ -114,6 +113,13 @@ pub(super) async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Proble
 pub(super) fn check_disk_answers(troubles: &Troubles) -> Result<(), Problem> {
     if troubles.is_disk_hung() {
         return Err(Problem::new(ProblemCode::NotReady, Trouble::DiskHung.to_string()));
+    }
+    Ok(())
+}
+
+pub(super) fn check_not_draining(drain: &Drain) -> Result<(), Problem> {
+    if drain.is_on() {
+        return Err(Problem::new(ProblemCode::NotReady, "the server is draining, and accepts no new nodes"));
     }
     Ok(())
 }

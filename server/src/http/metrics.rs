@@ -17,7 +17,7 @@ use super::extract::{Denied, Reader};
 use super::problem::{Problem, ProblemCode};
 use super::{App, scopes};
 use crate::addons;
-use crate::metrics::{Format, Members, Snapshot, registry};
+use crate::metrics::{Format, Members, ProcessState, Snapshot, registry};
 
 /// The route label of requests that match no route.
 const NO_ROUTE: &str = "none";
@@ -114,10 +114,12 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
         members,
         seed_allocations: app.service.fleet().seed_allocations(),
         seed_bytes: app.service.fleet().seed_bytes(),
-        is_draining: app.lifecycle.drain.is_on(),
-        is_leading,
-        lag,
-        certificate_ends_s,
+        process: ProcessState {
+            is_draining: app.controls.drain().is_on(),
+            is_leading,
+            lag,
+            certificate_ends_s,
+        },
         troubles: app.raft_group.troubles.clone(),
         of_addons,
     };

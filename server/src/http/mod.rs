@@ -43,6 +43,7 @@ pub(crate) mod polling_sessions;
 mod probes;
 pub(crate) mod problem;
 pub(crate) mod process;
+pub(crate) mod process_summary;
 pub(crate) mod raft_group;
 mod readiness_check;
 mod refusals;
@@ -262,7 +263,7 @@ fn router(app: App) -> Router {
         .merge(upgrades);
     let caller = ServiceBuilder::new()
         .layer(from_fn(limit::head))
-        .layer(from_fn_with_state(app.access.proxies.clone(), forwarded::resolve))
+        .layer(from_fn_with_state(app.access.gate.proxies.clone(), forwarded::resolve))
         .layer(from_fn_with_state(app.clone(), limit::rest));
     let routes = bounded(routes, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_BODY_BYTES);
     bulk.fold(routes, Router::merge)

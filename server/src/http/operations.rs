@@ -1,34 +1,44 @@
 //! REST: reloads the configuration, and drains the server.
+//!
+//! Both act on the process that the client connected to. If that is a follower, the leader checks
+//! the token, writes the audit entry, and sends the request back to the follower.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
-use axum::extract::State;
+use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use axum::routing::get;
+use axum::{Extension, Json, Router};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use super::App;
 use super::extract::{Admin, Body, whole};
 use super::problem::{Problem, ProblemCode};
+use crate::broker_channel::Via;
 use crate::clock::UnixMs;
-use crate::config_reload::{Changes, ConfigReloadError, Targets};
-use crate::service::{Action, Actor, ServiceError};
+use crate::config::ServeConfig;
+use crate::config_reload::{Changes, ConfigReloadError};
+use crate::controls::Controls;
+use crate::service::{Action, Actor};
 
+/// The paths at which the leader sends a request back to a follower. Clients cannot request them.
+const FOLLOWER_RELOAD_PATH: &str = "/reload";
+const FOLLOWER_DRAIN_PATH: &str = "/drain";
 /// The longest drain that a request can ask for.
 const MAX_DRAIN_S: u64 = 24 * 3600;
 
 /// The result of a reload.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub(super) struct Reloaded {
     /// The change of the certificate: `same`, `renewed`, or `rekeyed`. After `rekeyed`, clients that pinned the old key refuse this
     /// server.
     #[schema(example = "same")]
-    certificate: &'static str,
+    certificate: String,
     /// The tokens that were replaced from their files: `admin`, `viewer`.
-    tokens: Vec<&'static str>,
+    tokens: Vec<String>,
     /// Changed settings that are in use now.
     #[schema(example = json!(["relay-rate"]))]
     changed: Vec<String>,
@@ -47,26 +57,24 @@ pub(super) struct NewDrain {
 }
 
 /// The deadline of a drain.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub(super) struct DrainView {
     /// When the server ends at the latest. It ends sooner if all nodes have left.
     until_unix_ms: i64,
 }
 
+impl From<Changes> for Reloaded {
+    fn from(Changes { certificate, tokens, changed, needs_restart }: Changes) -> Self {
+        Self { certificate, tokens, changed, needs_restart }
+    }
+}
+
 impl App {
-    /// Reloads the configuration files, and applies them to the running server.
-    pub(crate) async fn reload(&self, now: UnixMs, actor: Actor) -> Result<Changes, ConfigReloadError> {
-        let set_rest = |limits: &crate::config::AccessLimits| self.access.rest.set_policy(limits.rest);
-        let targets = Targets {
-            addresses: &self.stun.addresses,
-            machines: &self.stun.machines,
-            broker: &self.broker,
-            addons: &self.addons,
-            joining_connections: &self.access.joining_connections,
-            connections: &self.access.connections,
-            set_rest: &set_rest,
-        };
-        self.config_reloader.reload(now, actor, &targets).await
+    /// Applies the reloadable settings of the HTTP interface and the add-ons.
+    pub(crate) fn configure(&self, now: UnixMs, config: &ServeConfig) {
+        self.addons.reload(now, config);
+        self.access.joining_connections.set_max_per_source(config.access_limits.joins_per_source);
+        self.access.rest.set_policy(config.access_limits.rest);
     }
 }
 
@@ -81,11 +89,24 @@ impl App {
         (status = "default", body = Problem, content_type = "application/problem+json", description = "Refused, and nothing was changed: the detail names file, key, value and what is allowed")
     )
 )]
-pub(super) async fn reload(Admin(actor): Admin, State(app): State<App>) -> Result<Json<Reloaded>, Problem> {
-    let reloading = app.clone();
-    let reload = async move { reloading.reload(UnixMs::now(), actor).await };
-    let Changes { certificate, tokens, changed, needs_restart } = app.finish(reload).await?;
-    Ok(Json(Reloaded { certificate, tokens, changed, needs_restart }))
+pub(super) async fn reload(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    via: Option<Extension<Via>>,
+) -> Result<Json<Reloaded>, Problem> {
+    let running = app.clone();
+    let reload = async move {
+        let Some(Extension(via)) = via else {
+            return Ok(running.controls.reloader().reload(UnixMs::now(), actor).await?.into());
+        };
+
+        let outcome: Result<Reloaded, String> = send_back(&running, &via, FOLLOWER_RELOAD_PATH).await?;
+        let reloaded = outcome.map_err(|reason| Problem::new(ProblemCode::ConfigRefused, reason))?;
+        let detail = json!({ "changed": &reloaded.changed, "needs_restart": &reloaded.needs_restart });
+        audit(&running, actor, Action::Reload, "configuration", Some(&via), detail).await?;
+        Ok::<_, Problem>(reloaded)
+    };
+    app.finish(reload).await.map(Json)
 }
 
 /// Ends the server gracefully.
@@ -102,19 +123,84 @@ pub(super) async fn reload(Admin(actor): Admin, State(app): State<App>) -> Resul
 pub(super) async fn drain(
     Admin(actor): Admin,
     State(app): State<App>,
+    via: Option<Extension<Via>>,
     Body(body): Body<NewDrain>,
 ) -> Result<(StatusCode, Json<DrainView>), Problem> {
     if body.timeout_s.is_some_and(|seconds| !(1..=MAX_DRAIN_S).contains(&seconds)) {
         return Err(Problem::new(ProblemCode::Invalid, format!("timeout_s: expected 1 to {MAX_DRAIN_S}")));
     }
-    let (service, order) = (Arc::clone(&app.service), app.lifecycle.drain.clone());
+
+    let running = app.clone();
     let drain = async move {
-        let detail = json!({ "timeout_s": body.timeout_s });
-        service.note(UnixMs::now(), actor, Action::Drain, "server".to_owned(), detail).await?;
-        Ok::<_, ServiceError>(order.begin_within(body.timeout_s.map(Duration::from_secs)))
+        let via = via.as_deref();
+        audit(&running, actor, Action::Drain, "server", via, json!({ "timeout_s": body.timeout_s })).await?;
+        match (via, body.timeout_s) {
+            (None, timeout_s) => Ok(begin_drain(&running.controls, timeout_s)),
+            (Some(via), None) => send_back(&running, via, FOLLOWER_DRAIN_PATH).await,
+            (Some(via), Some(seconds)) => {
+                send_back(&running, via, &format!("{FOLLOWER_DRAIN_PATH}/{seconds}")).await
+            }
+        }
     };
-    let until = app.finish(drain).await?;
-    Ok((StatusCode::ACCEPTED, Json(DrainView { until_unix_ms: until.unix_ms })))
+    Ok((StatusCode::ACCEPTED, Json(app.finish(drain).await?)))
+}
+
+fn begin_drain(controls: &Controls, timeout_s: Option<u64>) -> DrainView {
+    let timeout = timeout_s.map(|seconds| Duration::from_secs(seconds.min(MAX_DRAIN_S)));
+    DrainView { until_unix_ms: controls.drain().begin_within(timeout).unix_ms }
+}
+
+/// Writes the audit entry. While no server leads there is no audit log to write to, and the
+/// operator must still be able to stop a server.
+async fn audit(
+    app: &App,
+    actor: Actor,
+    action: Action,
+    target: &str,
+    via: Option<&Via>,
+    mut detail: Value,
+) -> Result<(), Problem> {
+    if app.service.is_leaderless() {
+        return Ok(());
+    }
+
+    if let (Some(via), Some(servers)) = (via, &app.raft_group.servers) {
+        detail["server"] = json!(servers.name(via.server));
+    }
+    app.service.note(UnixMs::now(), actor, action, target.to_owned(), detail).await?;
+    Ok(())
+}
+
+/// Has the follower that forwarded a request carry it out.
+async fn send_back<T: DeserializeOwned>(app: &App, via: &Via, path: &str) -> Result<T, Problem> {
+    let reason = match super::servers::ask_follower(app, via, path).await {
+        Ok(Some(response)) => return Ok(response),
+        Ok(None) => "this server runs an earlier release, which cannot reload or drain as a follower: \
+                     restart it instead"
+            .to_owned(),
+        Err(error) => format!(
+            "this server did not confirm the request to the leader ({error}): check its log, or \
+             send it a signal instead"
+        ),
+    };
+    Err(Problem::new(ProblemCode::NotReady, reason))
+}
+
+/// The follower's end of [`send_back`].
+pub(super) fn follower_routes(controls: Controls) -> Router {
+    let reload = async |State(controls): State<Controls>| {
+        let outcome = controls.reloader().reload(UnixMs::now(), Actor::SERVER).await;
+        Json(outcome.map(Reloaded::from).map_err(|error| error.to_string()))
+    };
+    let drain = async |State(controls): State<Controls>, timeout_s: Option<Path<u64>>| {
+        Json(begin_drain(&controls, timeout_s.map(|Path(seconds)| seconds)))
+    };
+
+    Router::new()
+        .route(FOLLOWER_RELOAD_PATH, get(reload))
+        .route(FOLLOWER_DRAIN_PATH, get(drain))
+        .route(&format!("{FOLLOWER_DRAIN_PATH}/{{timeout_s}}"), get(drain))
+        .with_state(controls)
 }
 
 impl From<ConfigReloadError> for Problem {

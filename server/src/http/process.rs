@@ -25,15 +25,18 @@ use meetpoint_relay::{RelayHandle, TLS_HANDSHAKE};
 use meetpoint_turn::Usage;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt as _;
 
 use super::health::{self, Ready, healthz};
 use super::metrics::{is_from_here, text_response, wanted};
 use super::problem::{self, Problem, ProblemCode};
+use super::process_summary::{ProcessSummary, SUMMARY_PATH};
 use super::raft_group::{RELAY_USAGE_PATH, Servers};
-use super::{header, probes, servers};
-use crate::metrics;
+use super::status::StunPorts;
+use super::tls::TlsTerminator;
+use super::{header, operations, probes, servers};
+use crate::controls::Controls;
+use crate::metrics::{self, ProcessState};
 use crate::warning::{Trouble, Troubles};
 
 /// The path of this server's troubles, which only other servers can request.
@@ -54,7 +57,10 @@ pub(crate) struct Parts {
     pub(crate) data: PathBuf,
     pub(crate) troubles: Arc<Troubles>,
     pub(crate) servers: Arc<dyn Servers>,
-    pub(crate) tls: TlsAcceptor,
+    pub(crate) tls: TlsTerminator,
+    pub(crate) controls: Controls,
+    pub(crate) http_port: u16,
+    pub(crate) stun_ports: StunPorts,
 }
 
 impl Process {
@@ -72,6 +78,8 @@ impl Process {
         let request = Request::get(path).body(Body::empty()).map_err(axum::Error::new)?;
         let routes = self.routes().route(TROUBLES_PATH, get(own_troubles).with_state(self.clone()));
         let routes = routes.route(RELAY_USAGE_PATH, get(take_relay_usage).with_state(self.clone()));
+        let routes = routes.route(SUMMARY_PATH, get(summary).with_state(self.clone()));
+        let routes = routes.merge(operations::follower_routes(self.0.controls.clone()));
         let Ok(response) = routes.oneshot(request).await;
         let media_type = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
         let (status, media_type) = (response.status().as_u16(), media_type.unwrap_or_default().to_owned());
@@ -103,7 +111,7 @@ impl Process {
         if first != [TLS_HANDSHAKE] {
             return exchange(stream, routes, client).await;
         }
-        if let Ok(Ok(stream)) = timeout(HEAD_TIMEOUT, self.0.tls.accept(stream)).await {
+        if let Ok(Ok((stream, _))) = timeout(HEAD_TIMEOUT, self.0.tls.accept(stream)).await {
             exchange(stream, routes, client).await;
         }
     }
@@ -128,8 +136,14 @@ where
 async fn readyz(State(process): State<Process>) -> Result<Json<Ready>, Problem> {
     let Parts { stun_probe, data, servers, troubles, .. } = &*process.0;
     health::check_disk_answers(troubles)?;
+    health::check_not_draining(process.0.controls.drain())?;
     health::check_caught_up(servers.own_lag().await)?;
     health::of_process(*stun_probe, data).await
+}
+
+async fn summary(State(process): State<Process>) -> Json<ProcessSummary> {
+    let Parts { controls, http_port, stun_ports, .. } = &*process.0;
+    Json(ProcessSummary::new(controls, *http_port, *stun_ports))
 }
 
 async fn own_troubles(State(process): State<Process>) -> Json<Vec<Trouble>> {
@@ -141,12 +155,15 @@ async fn take_relay_usage(State(process): State<Process>) -> Json<Usage> {
 }
 
 async fn scrape(State(process): State<Process>, headers: HeaderMap) -> Result<Response, Problem> {
-    let Parts { machines, data, troubles, servers, .. } = &*process.0;
+    let Parts { machines, data, troubles, controls, servers, .. } = &*process.0;
     let gone = || Problem::new(ProblemCode::NotReady, "the server is shutting down");
     let machines = machines.states().await.ok_or_else(gone)?;
     let format = wanted(&headers);
+    let certificate_ends_s = controls.reloader().process().identity.not_after_s();
     let lag = servers.own_lag().await.ok();
-    text_response(format, metrics::of_process(format, &machines, data, troubles, lag))
+    let state =
+        ProcessState { is_leading: false, lag, is_draining: controls.drain().is_on(), certificate_ends_s };
+    text_response(format, metrics::of_process(format, &machines, data, troubles, state))
 }
 
 /// Restricts `/metrics` to this machine, because tokens can't be checked while no server leads.

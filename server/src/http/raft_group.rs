@@ -56,6 +56,9 @@ pub(crate) trait Servers: Send + Sync {
     /// This server's lag. Fails with `Unsupported` if the leader runs an earlier release.
     fn own_lag(&self) -> BoxFuture<'_, io::Result<Lag>>;
 
+    /// The name of a server, unless it was removed.
+    fn name(&self, server: u64) -> Option<String>;
+
     /// The ids of the other servers.
     fn others(&self) -> Vec<u64>;
 

@@ -17,7 +17,7 @@ use axum::http::Request;
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use meetpoint_relay::{RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
+use meetpoint_relay::{ConnectionPermit, RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
 use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -25,7 +25,7 @@ use tokio::time::timeout;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
-use tracing::{debug, trace, warn};
+use tracing::trace;
 
 use super::App;
 use super::arrival::{Arrival, Security, Wire};
@@ -35,7 +35,7 @@ use super::probes;
 use super::tls::{TlsStream, TlsTerminator};
 use super::write_timeout::TimeoutWriter;
 use crate::config::AccessLimits;
-use crate::trusted_proxies::TrustedProxies;
+use crate::gate::Gate;
 
 /// Timeout from accept to the end of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,8 +45,6 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 /// long gets a problem detail.
 pub(super) const MAX_HEAD_BYTES: usize = 48 * 1024;
 const MAX_HEADERS: usize = 100;
-/// The pause after `accept` has failed, usually for lack of file descriptors.
-pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The ALPN protocols, the preferred one first. WebSockets start with an HTTP/1.1 request.
 pub(crate) const PROTOCOLS: [&[u8]; 2] = [b"http/1.1", TURN_ALPN];
 
@@ -75,7 +73,7 @@ pub(crate) struct Listener {
 struct Shared {
     tls: TlsTerminator,
     plain: Arc<PlainHttp>,
-    proxies: Arc<TrustedProxies>,
+    gate: Gate,
     router: Router,
     relay: Option<RelayHandle>,
     head_timeout: Duration,
@@ -134,7 +132,7 @@ impl Listener {
         let shared = Shared {
             tls: TlsTerminator::new(self.tls),
             plain: Arc::clone(&self.app.diagnostics.plain),
-            proxies: Arc::clone(&access.proxies),
+            gate: access.gate.clone(),
             router: self.router,
             relay: self.relay,
             head_timeout: self.head_timeout,
@@ -143,41 +141,32 @@ impl Listener {
             stop: lifecycle.shutdown.clone(),
         };
         loop {
-            let arrival = tokio::select! {
+            let (arrival, permit) = tokio::select! {
                 () = lifecycle.shutdown.cancelled() => return,
-                accepted = self.socket.accept() => match accepted {
-                    Ok(accepted) => Arrival::from(accepted),
-                    Err(error) => {
-                        warn!(%error, "accepting a connection failed; check the limit of open files");
-                        tokio::time::sleep(ACCEPT_PAUSE).await;
-                        continue;
-                    }
+                (stream, peer, permit) = access.gate.accept(&self.socket) => (Arrival::from((stream, peer)), permit),
+                Some(arrival) = handoff.recv() => match access.gate.admit(arrival.source) {
+                    Some(permit) => (arrival, permit),
+                    None => continue,
                 },
-                Some(arrival) = handoff.recv() => arrival,
             };
+
             let source = arrival.source;
-            // A proxy carries the connections of many clients, so only the total limit applies to it.
-            let is_proxy = access.proxies.has(source.ip());
-            let Ok(permit) = access.connections.acquire((!is_proxy).then(|| source.ip())) else {
-                debug!(%source, "too many connections; one was closed unheard");
-                continue;
-            };
             let (shared, halt) = (shared.clone(), lifecycle.halt.clone());
             lifecycle.tasks.spawn(async move {
-                let served = halt.run_until_cancelled(shared.serve(arrival, is_proxy)).await;
+                let served = halt.run_until_cancelled(shared.serve(arrival, permit)).await;
                 if let Some(Err(error)) = served {
                     trace!(%source, %error, "a connection ended");
                 }
-                drop(permit);
             });
         }
     }
 }
 
 impl Shared {
-    async fn serve(self, arrival: Arrival, is_proxy: bool) -> io::Result<()> {
+    async fn serve(self, arrival: Arrival, mut permit: ConnectionPermit) -> io::Result<()> {
         let Arrival { mut wire, security, source, at, via, hop } = arrival;
-        let hop = hop.or_else(|| self.proxies.hop(source.ip()));
+        let is_proxy = self.gate.proxies.has(source.ip());
+        let hop = hop.or_else(|| self.gate.proxies.hop(source.ip()));
         let mut arrived_at = ArrivedAt(at.unwrap_or(self.local));
         if let Either::Left(tcp) = &wire {
             // Control messages are small and must not wait for each other.
@@ -186,7 +175,7 @@ impl Shared {
         }
         let opening = async {
             let source = match &mut wire {
-                Either::Left(tcp) => self.proxies.read_client_addr(tcp, source).await?,
+                Either::Left(tcp) => self.gate.identify(tcp, source, &mut permit).await?,
                 Either::Right(_) => source,
             };
             io::Result::Ok((self.open(wire, security).await?, source))

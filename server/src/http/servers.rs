@@ -13,6 +13,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::future::BoxFuture;
 use meetpoint_raft_types::ProcessResponse;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use utoipa::ToSchema;
 
@@ -37,8 +38,8 @@ pub(super) const METRICS: &str = "/metrics";
 /// alive.
 const PROCESS_PATHS: [&str; 2] = ["/readyz", METRICS];
 
-/// The one POST that does not change the registry.
-const TICKETS_PATH: &str = "/v1/events/tickets";
+/// The POST requests that work without a leader, because they do not change the registry.
+const LOCAL_POST_PATHS: [&str; 3] = ["/v1/events/tickets", "/v1/reload", "/v1/drain"];
 
 pub(super) fn is_registry(path: &str) -> bool {
     REGISTRY_PATHS.iter().any(|of_registry| path.starts_with(of_registry))
@@ -74,6 +75,24 @@ pub(super) async fn ask_forwarding_server(State(app): State<App>, request: Reque
     }
 }
 
+/// Requests JSON from the process of the follower that forwarded a request. Returns `None` if the
+/// follower runs a release that lacks the path.
+pub(super) async fn ask_follower<T: DeserializeOwned>(
+    app: &App,
+    via: &Via,
+    path: &str,
+) -> io::Result<Option<T>> {
+    let Some(servers) = &app.raft_group.servers else { return Ok(None) };
+    match servers.ask_process(via.server, path).await {
+        Ok(response) if response.status == StatusCode::OK => {
+            Ok(Some(serde_json::from_slice(&response.body)?))
+        }
+        Ok(_) => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// Middleware: has a majority confirm that this server leads before the registry is read. A server that was paused or partitioned may
 /// not know yet that another one has changed the registry.
 pub(super) async fn confirm(State(app): State<App>, request: Request, next: Next) -> Response {
@@ -94,7 +113,7 @@ pub(super) async fn confirm(State(app): State<App>, request: Request, next: Next
 /// Answers while no server leads. Reads come from the local copy, with its age, unless the client demands fresh data (RFC 9111,
 /// sections 5.1 and 5.2.1.4). Changes are refused.
 async fn answer_without_leader(since: Instant, is_read: bool, request: Request, next: Next) -> Response {
-    let is_change = !request.method().is_safe() && request.uri().path() != TICKETS_PATH;
+    let is_change = !request.method().is_safe() && !LOCAL_POST_PATHS.contains(&request.uri().path());
     if is_change || (is_read && wants_newest(request.headers())) {
         return Problem::new(ProblemCode::NotLeading, StoreError::NoLeader.to_string()).into_response();
     }

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
 use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use tokio_util::sync::CancellationToken;
@@ -20,15 +19,14 @@ use crate::addresses::AddressWatch;
 use crate::api_tokens::ApiTokens;
 use crate::broker_channel::BrokerHandle;
 use crate::config::{AccessLimits, RaftSecret};
-use crate::config_reload::ConfigReloader;
-use crate::drain::Drain;
+use crate::controls::Controls;
+use crate::gate::Gate;
 use crate::history::History;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::programs::Programs;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::Service;
-use crate::trusted_proxies::TrustedProxies;
 use crate::warning::Warning;
 
 /// Concurrent control connections whose node has not authenticated yet. A handshake takes a few round trips, so thousands pass
@@ -50,7 +48,7 @@ pub(crate) struct AppState {
     pub(crate) broker: BrokerHandle,
     pub(crate) addons: Addons,
     pub(crate) raft_group: RaftGroup,
-    pub(crate) config_reloader: Arc<ConfigReloader>,
+    pub(crate) controls: Controls,
     pub(crate) member: Member,
     pub(crate) programs: Programs,
     pub(crate) links: Links,
@@ -97,7 +95,7 @@ pub(crate) struct Access {
     pub(super) max_nodes: usize,
     pub(super) max_connections: usize,
     /// Limits the HTTP connections of all listeners.
-    pub(super) connections: Arc<ConnectionLimiter>,
+    pub(crate) gate: Gate,
     /// Limits the control connections whose nodes have not joined yet.
     pub(super) joining_connections: Arc<ConnectionLimiter>,
     pub(super) polling: PollingChannels,
@@ -109,7 +107,6 @@ pub(crate) struct Access {
     /// Limits the signatures that are made and verified for callers that have not authenticated.
     pub(crate) unauthenticated: limit::UnauthenticatedLimiter,
     pub(crate) streams: events::Streams,
-    pub(crate) proxies: Arc<TrustedProxies>,
 }
 
 /// The sources of `/metrics`, `/readyz`, `/v1/history` and the warnings in `/v1/status`.
@@ -121,10 +118,8 @@ pub(crate) struct Diagnostics {
     pub(super) plain: Arc<plain::PlainHttp>,
 }
 
-/// The server's start time, and the stages of its shutdown.
+/// The stages of the service's shutdown.
 pub(crate) struct Lifecycle {
-    pub(crate) started: Instant,
-    pub(crate) drain: Drain,
     /// Owns the tasks of connections and requests.
     pub(crate) tasks: TaskTracker,
     /// Cancelled when the shutdown begins: no new connections are accepted, and running requests finish.
@@ -169,12 +164,12 @@ impl Stun {
 }
 
 impl Access {
-    pub(crate) fn new(limits: &AccessLimits, is_replicated: bool) -> Self {
+    pub(crate) fn new(limits: &AccessLimits, gate: Gate, is_replicated: bool) -> Self {
         let max_joining = if is_replicated { MAX_JOINING_AT_LEADER } else { MAX_JOINING_CONNECTIONS };
         Self {
             max_nodes: limits.max_nodes,
             max_connections: limits.max_connections,
-            connections: ConnectionLimiter::new(limits.max_connections, limits.connections_per_source),
+            gate,
             joining_connections: ConnectionLimiter::new(max_joining, limits.joins_per_source),
             polling: PollingChannels::default(),
             downloads: ConnectionLimiter::new(MAX_DOWNLOADS, MAX_DOWNLOADS_PER_SOURCE),
@@ -182,7 +177,6 @@ impl Access {
             rest: limit::RestLimiter::new(limits),
             unauthenticated: limit::UnauthenticatedLimiter::default(),
             streams: events::Streams::new(),
-            proxies: Arc::new(TrustedProxies::new(limits.trusted_proxies.clone())),
         }
     }
 }

@@ -1,16 +1,19 @@
 //! REST: the server's public status, which contains no address and no node's name.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use axum::Json;
 use axum::extract::State;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::App;
 use super::problem::Problem;
-use crate::clock::{UnixMs, millis};
+use super::process_summary::ProcessSummary;
+use crate::clock::UnixMs;
+use crate::relay::ListenAddrs;
 use crate::warning::{CapacityWarning, Warning};
 
 /// The server's state.
@@ -18,7 +21,7 @@ use crate::warning::{CapacityWarning, Warning};
 pub(super) struct Status {
     /// The server's version.
     #[schema(example = "0.1.0")]
-    version: &'static str,
+    version: String,
     /// The effective network type of the cluster `default`: `PUBLIC` or `PRIVATE`.
     #[schema(example = "PUBLIC")]
     effective: &'static str,
@@ -37,7 +40,7 @@ pub(super) struct Status {
 }
 
 /// The ports on which a server answers STUN.
-#[derive(Debug, Clone, Copy, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StunPorts {
     /// The UDP port.
     #[schema(example = 3478)]
@@ -46,6 +49,15 @@ pub(crate) struct StunPorts {
     pub(crate) tcp: Option<u16>,
     /// The TLS port, if there is one.
     pub(crate) tls: Option<u16>,
+}
+
+impl StunPorts {
+    /// The first port of each kind.
+    pub(crate) fn of(addrs: &ListenAddrs) -> Self {
+        let first = |addrs: &[SocketAddr]| addrs.first().map(SocketAddr::port);
+        let udp = addrs.stun_servers(None).first().map_or(0, |stun| stun.primary.port());
+        Self { udp, tcp: first(&addrs.tcp), tls: first(&addrs.tls) }
+    }
 }
 
 /// A warning for the operator.
@@ -86,7 +98,7 @@ struct ClusterStatus {
         (status = OK, body = Status, description = "The state")
     )
 )]
-pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Problem> {
+pub(super) async fn status(State(app): State<App>, process: ProcessSummary) -> Result<Json<Status>, Problem> {
     let mut clusters = clusters(&app);
     let names: Vec<_> = clusters.keys().cloned().collect();
     let count = move |broker: &meetpoint_broker::Broker| -> Vec<usize> {
@@ -102,12 +114,12 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
     warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
     warnings.extend(udp_proxy.map(|ip| StatusWarning::from(&Warning::UdpProxy(ip))));
     Ok(Json(Status {
-        version: env!("CARGO_PKG_VERSION"),
+        version: process.version,
         effective: effective.as_str(),
         warnings,
         seed_key: app.keys.seed_identity.public_key().to_string(),
-        stun: app.stun.ports,
-        uptime_ms: millis(app.lifecycle.started.elapsed()),
+        stun: process.stun,
+        uptime_ms: process.uptime_ms,
         now_unix_ms: UnixMs::now().0,
         clusters: clusters.into_values().collect(),
     }))
@@ -150,7 +162,7 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
         .into_iter()
         .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
         .chain(app.raft_group.list().iter().filter_map(super::raft_group::lag_warning))
-        .chain(app.access.proxies.warning())
+        .chain(app.access.gate.proxies.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
         .chain(app.service.issuer_warnings())
         .chain(app.stun.addresses.faults())

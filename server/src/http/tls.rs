@@ -7,25 +7,22 @@ use std::io;
 use std::sync::Arc;
 
 use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_relay::HandshakeQueue;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::Semaphore;
 
 use self::exporter::Exporter;
 pub(crate) use self::stream::TlsStream;
 
-/// Concurrent TLS handshakes: each costs about a millisecond of CPU time for signing.
-const MAX_TLS_HANDSHAKES: usize = 256;
-
-/// Does a limited number of TLS handshakes at a time. Clones share the limit.
+/// Performs the TLS handshakes of a listener. Clones share the queue.
 #[derive(Clone)]
 pub(crate) struct TlsTerminator {
     config: Arc<rustls::ServerConfig>,
-    handshakes: Arc<Semaphore>,
+    handshakes: Arc<HandshakeQueue>,
 }
 
 impl TlsTerminator {
     pub(crate) fn new(config: Arc<rustls::ServerConfig>) -> Self {
-        Self { config, handshakes: Arc::new(Semaphore::new(MAX_TLS_HANDSHAKES)) }
+        Self { config, handshakes: Arc::default() }
     }
 
     /// Does the handshake. Also returns the channel binding, over which a node proves its cluster secret.
@@ -33,11 +30,10 @@ impl TlsTerminator {
         &self,
         stream: S,
     ) -> io::Result<(Box<TlsStream<S>>, Option<ChannelBinding>)> {
-        let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
         let exporter = Arc::new(Exporter::default());
         let mut config = rustls::ServerConfig::clone(&self.config);
         config.key_log = exporter.clone();
-        let stream = TlsStream::accept(stream, Arc::new(config)).await?;
+        let stream = self.handshakes.run(TlsStream::accept(stream, Arc::new(config))).await?;
         let suite = stream.negotiated().negotiated_cipher_suite();
         let binding = suite.and_then(|suite| exporter.take_binding(suite));
         Ok((stream, binding))

@@ -45,14 +45,20 @@ pub(crate) struct Snapshot {
     pub(crate) members: Members,
     pub(crate) seed_allocations: u64,
     pub(crate) seed_bytes: u64,
+    pub(crate) process: ProcessState,
+    pub(crate) troubles: Arc<Troubles>,
+    pub(crate) of_addons: Registry,
+}
+
+/// The state that every server reports, leader or not.
+#[derive(Clone, Copy)]
+pub(crate) struct ProcessState {
     pub(crate) is_draining: bool,
     /// Whether this server can change the registry. Of several servers only the leader can.
     pub(crate) is_leading: bool,
     /// `None` for a single server, and while no server leads.
     pub(crate) lag: Option<Lag>,
     pub(crate) certificate_ends_s: Option<u64>,
-    pub(crate) troubles: Arc<Troubles>,
-    pub(crate) of_addons: Registry,
 }
 
 /// The numbers of connected members, by class.
@@ -119,17 +125,8 @@ impl Metrics {
         let mut state = registry();
         snapshot.members.register(&mut state);
         machines::register_seeds(&mut state, snapshot.seed_allocations, snapshot.seed_bytes);
-        let draining = Gauge::<i64>::default();
-        draining.set(i64::from(snapshot.is_draining));
-        state.register("draining", "1 while the server drains before it stops", draining);
-        process::register_certificate(&mut state, snapshot.certificate_ends_s);
-        let [own, process] = process_registries(
-            &snapshot.machines,
-            &self.data,
-            &snapshot.troubles,
-            snapshot.lag,
-            snapshot.is_leading,
-        );
+        let [own, process] =
+            process_registries(&snapshot.machines, &self.data, &snapshot.troubles, snapshot.process);
         encode(format, [&self.instruments, &state, &snapshot.of_addons, &own, &process])
     }
 }
@@ -148,9 +145,9 @@ pub(crate) fn of_process(
     machines: &[ShardState],
     data: &Path,
     troubles: &Troubles,
-    lag: Option<Lag>,
+    process: ProcessState,
 ) -> Result<String, std::fmt::Error> {
-    encode(format, &process_registries(machines, data, troubles, lag, false))
+    encode(format, &process_registries(machines, data, troubles, process))
 }
 
 /// The metrics that every server has, leader or not.
@@ -158,8 +155,7 @@ fn process_registries(
     machines: &[ShardState],
     data: &Path,
     troubles: &Troubles,
-    lag: Option<Lag>,
-    is_leading: bool,
+    ProcessState { is_draining, is_leading, lag, certificate_ends_s }: ProcessState,
 ) -> [Registry; 2] {
     let mut state = registry();
     let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
@@ -171,6 +167,10 @@ fn process_registries(
         "1 if the server can change the registry: the only one, or the leading one of several",
         leading,
     );
+    let draining = Gauge::<i64>::default();
+    draining.set(i64::from(is_draining));
+    state.register("draining", "1 while the server drains before it stops", draining);
+    process::register_certificate(&mut state, certificate_ends_s);
     machines::register(&mut state, machines);
     process::register_lag(&mut state, lag);
     process::register_disk(&mut state, data, troubles);

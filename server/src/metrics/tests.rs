@@ -45,10 +45,12 @@ fn text(format: Format, metrics: &Metrics) -> String {
         members: Members::default(),
         seed_allocations: 0,
         seed_bytes: 0,
-        is_draining: false,
-        is_leading: true,
-        lag: None,
-        certificate_ends_s: Some(2),
+        process: ProcessState {
+            is_draining: false,
+            is_leading: true,
+            lag: None,
+            certificate_ends_s: Some(2),
+        },
         troubles: Default::default(),
     };
     metrics.text(format, &snapshot).unwrap()

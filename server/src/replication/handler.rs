@@ -92,6 +92,10 @@ impl Servers for Consensus {
         Consensus::own_lag(self).boxed()
     }
 
+    fn name(&self, server: u64) -> Option<String> {
+        self.address_of(server).map(|address| address.name)
+    }
+
     fn others(&self) -> Vec<u64> {
         let (_, all) = self.server_ids();
         all.into_iter().filter(|id| *id != self.own_id()).collect()

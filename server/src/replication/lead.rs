@@ -11,6 +11,9 @@ use crate::server::{Server, StartError};
 
 /// The time limit for a majority to store the first entry of a new leader. Clients wait meanwhile.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a draining leader continues to lead, so that its nodes can join the other servers
+/// before the leader changes.
+const DRAINING_LEAD_TIME: Duration = Duration::from_secs(1);
 
 impl RaftServer {
     /// Serves as the leading server, until it leads no longer or is to end.
@@ -20,7 +23,12 @@ impl RaftServer {
         }
         let _registry = self.consensus.lock_registry().await?;
         self.replicas.begin();
-        let server = match Server::bind_leading(self.config.clone(), self.leader_context.clone()).await {
+        let server = match Server::bind_leading(
+            self.controls.reloader().config(),
+            self.leader_context.clone(),
+        )
+        .await
+        {
             Ok(server) => server,
             Err(error) if error.exit_code() == 2 => return Err(error),
             Err(error) => {
@@ -37,6 +45,7 @@ impl RaftServer {
                 () = self.consensus.leadership_lost() => {}
                 () = self.replicas.failed() => {}
                 () = self.hand_over_when_full() => {}
+                () = self.hand_over_when_draining() => {}
                 () = self.consensus.log_silent_followers() => {}
                 () = self.relay.lead(keys) => {}
                 () = upgrade => {}
@@ -48,7 +57,7 @@ impl RaftServer {
 
     pub(super) async fn serve_until(server: Server, end: impl Future<Output = ()>) -> Result<(), StartError> {
         let stop = CancellationToken::new();
-        let running = server.run(stop.clone());
+        let running = server.serve_until(stop.cancelled());
         tokio::pin!(running);
         tokio::select! {
             outcome = &mut running => return outcome.map_err(|error| io::Error::other(error).into()),
@@ -58,6 +67,24 @@ impl RaftServer {
             warn!(%error, "the leading part did not end cleanly");
         }
         Ok(())
+    }
+
+    /// Waits until this server drains and another one leads.
+    ///
+    /// A server that is elected while it already drains keeps leading until it stops. Otherwise
+    /// servers that all drain would pass the leadership around.
+    async fn hand_over_when_draining(&self) {
+        if self.controls.drain().is_on() {
+            return std::future::pending().await;
+        }
+
+        self.controls.drain().started().await;
+        loop {
+            tokio::time::sleep(DRAINING_LEAD_TIME).await;
+            if self.consensus.hand_over().await {
+                return;
+            }
+        }
     }
 
     /// Waits until this server's disk is full and another one leads.

@@ -13,8 +13,8 @@ use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_ingress::Ingress;
 use meetpoint_logs::Logs;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, SiteAddresses, Tasks, accept_up_to};
-use meetpoint_relay::{ConnectionLimiter, RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE};
+use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, SiteAddresses, Tasks};
+use meetpoint_relay::{ConnectionPermit, STUN_REQUEST, StreamKind, TLS_HANDSHAKE};
 use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, watch};
@@ -24,9 +24,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::client_header::ClientHeader;
-use super::{log_reads, visitors};
+use super::{accept, log_reads, visitors};
 use crate::broker_channel::Via;
-use crate::config::AccessLimits;
+use crate::config::ServeConfig;
+use crate::controls::Controls;
+use crate::gate::Gate;
 use crate::http::arrival::{Arrival, ByteStream, Security, Wire};
 use crate::http::control::link::{ControlUpgrade, HeldConnections, is_control_request};
 use crate::http::handoff::Handoff;
@@ -34,7 +36,6 @@ use crate::http::process::Process;
 use crate::http::tls::TlsTerminator;
 use crate::mux::{self, StreamOpener};
 use crate::relay::RunningTurn;
-use crate::trusted_proxies::TrustedProxies;
 
 /// The time limit for a client's first bytes, and at the leader for the header of its stream and for the listener.
 pub(super) const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,9 +48,7 @@ const START_BYTES: usize = 512;
 
 /// The parts that take a client's connection until its first request is known.
 pub(super) struct Front {
-    max_connections: usize,
-    proxies: Arc<TrustedProxies>,
-    opening: Arc<ConnectionLimiter>,
+    gate: Gate,
     tls: TlsTerminator,
     control: ControlUpgrade,
     logs: Logs,
@@ -57,20 +56,18 @@ pub(super) struct Front {
 
 impl Front {
     pub(super) fn new(
-        limits: &AccessLimits,
+        config: &ServeConfig,
+        controls: &Controls,
         tls: Arc<rustls::ServerConfig>,
         held: HeldConnections,
         tasks: Tasks,
-        relay: RelayHandle,
         logs: Logs,
     ) -> Self {
-        let proxies = Arc::new(TrustedProxies::new(limits.trusted_proxies.clone()));
+        let relay = controls.reloader().process().machines.clone();
         Self {
-            max_connections: limits.max_connections,
-            opening: ConnectionLimiter::new(limits.max_connections, limits.connections_per_source),
             tls: TlsTerminator::new(tls),
-            control: ControlUpgrade::new(held, tasks, relay, Arc::clone(&proxies), limits.head_timeout),
-            proxies,
+            control: ControlUpgrade::new(held, tasks, relay, controls, config.access_limits.head_timeout),
+            gate: controls.gate().clone(),
             logs,
         }
     }
@@ -135,20 +132,22 @@ impl LeaderProxy {
     /// Runs until it is dropped. Clients that still wait for a leader then go to whichever server leads next, maybe this one. Forwarded
     /// connections end with the connection to the leader.
     pub(super) async fn run(self, listener: TcpListener) {
-        accept_up_to(self.front.max_connections, listener, &self.tasks, |stream, client| {
-            let proxy = self.clone();
-            async move {
-                if let Err(error) = proxy.pass_on(stream, client).await {
-                    debug!(%client, %error, "a connection to the leading server ended");
-                }
+        let proxy = self.clone();
+        let serve = move |stream, client, permit| async move {
+            if let Err(error) = proxy.pass_on(stream, client, permit).await {
+                debug!(%client, %error, "a connection to the leading server ended");
             }
-        })
-        .await;
+        };
+        accept::clients(listener, &self.front.gate, &self.tasks, serve).await;
     }
 
-    async fn pass_on(&self, mut stream: TcpStream, mut client: SocketAddr) -> io::Result<()> {
+    async fn pass_on(
+        &self,
+        stream: TcpStream,
+        client: SocketAddr,
+        mut permit: ConnectionPermit,
+    ) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        client = timeout(HEAD_TIMEOUT, self.front.proxies.read_client_addr(&mut stream, client)).await??;
         let mut first = [0];
         // A client that only measures latency closes the connection without sending anything.
         if timeout(HEAD_TIMEOUT, stream.peek(&mut first)).await?? == 0 {
@@ -156,6 +155,7 @@ impl LeaderProxy {
         }
         let link = tokio::select! {
             listener = self.handoff.listener() => {
+                drop(permit);
                 return listener.send(Arrival::from((stream, client))).await.map_err(io::Error::other);
             }
             link = timeout(LEADER_TIMEOUT, self.any_link()) => link,
@@ -167,8 +167,9 @@ impl LeaderProxy {
         let security = if first == [TLS_HANDSHAKE] { Security::Handshake } else { Security::Plain };
         let header = ClientHeader { addr: client, security, arrived_at: Some(stream.local_addr()?) };
         if link.takes_terminated_clients {
-            self.terminate(stream, header, link).await
+            self.terminate(stream, header, link, permit).await
         } else {
+            permit.set_source(None).map_err(io::Error::other)?;
             link.forward(stream, &header).await
         }
     }
@@ -179,11 +180,9 @@ impl LeaderProxy {
         stream: TcpStream,
         mut header: ClientHeader,
         link: LeaderLink,
+        mut permit: ConnectionPermit,
     ) -> io::Result<()> {
-        let Front { proxies, opening, tls, control, logs, .. } = &*self.front;
-        // A proxy carries the connections of many clients, so only the total limit applies to it.
-        let source = Some(header.addr.ip()).filter(|ip| !proxies.has(*ip));
-        let permit = opening.acquire(source).map_err(|_| io::Error::other("too many connections"))?;
+        let Front { tls, control, logs, .. } = &*self.front;
         let open = async {
             if !matches!(header.security, Security::Handshake) {
                 return io::Result::Ok(Either::Left(stream));
@@ -202,8 +201,8 @@ impl LeaderProxy {
             self.turn.handle.adopt(stream, header.addr, kind).await;
             return Ok(());
         }
-        // The leader counts the connection from here on.
-        drop(permit);
+        // From here on the leader counts the connection against its source.
+        permit.set_source(None).map_err(io::Error::other)?;
         if log_reads::is_session_request(stream.buffer()) {
             let to_leader = link.open(&header).await?;
             // Boxed, because most connections never get here.

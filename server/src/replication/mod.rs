@@ -9,12 +9,14 @@
 //! * `registry`: the registry as the consensus uses it. `replicas`: the consensus as the leader's store uses it.
 //! * `leader_proxy`, `client_header`, `visitors`, `mux`: passing clients and visitors on to the leader. `control_link`: the same for the
 //!   messages of control connections.
+//! * `accept`: the accept loops for clients and for other servers.
 //! * `handler`: the requests of other servers, and of operators about them.
 //! * `relay`, `stun_router`: each server's STUN and TURN server, and its connection to the leader's broker.
 //! * `stores`: the logs and the block directory, with a Raft group each. `log_reads`: reading logs at a follower.
 //! * `disk`: hung disks and diverged copies.
 //! * `upgrade`: servers of different releases. `recover`: continuing without a majority.
 
+mod accept;
 mod client_header;
 mod control_link;
 mod disk;
@@ -32,6 +34,7 @@ mod stun_router;
 mod upgrade;
 mod visitors;
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -39,7 +42,7 @@ use std::sync::{Arc, LazyLock};
 
 use futures_util::FutureExt as _;
 use meetpoint_proto::seed::Host;
-use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings, Tasks, accept_each};
+use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings, Tasks};
 use meetpoint_raft_types::MoveAside;
 use sqlx::Connection as _;
 use tokio::net::TcpListener;
@@ -51,16 +54,19 @@ use crate::addons;
 use crate::addresses::AddressWatch;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
+use crate::controls::Controls;
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
 use crate::fleet::Responder;
 use crate::http::control::link::HeldConnections;
 use crate::http::process::{self, Process};
 use crate::http::raft_group::RaftGroup;
 use crate::http::serve::PROTOCOLS;
+use crate::http::status::StunPorts;
+use crate::http::tls::TlsTerminator;
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, bind_metrics, shown};
 use crate::relay::RunningTurn;
-use crate::server::{LeaderContext, RunError, StartError, probe_address};
+use crate::server::{LeaderContext, Listening, RunError, StartError, prepare_files, probe_address};
 use crate::store::{OpenError, check_at_start, older_schema, replica};
 use crate::unverified_tls::unverified_connector;
 use crate::warning::Troubles;
@@ -84,7 +90,9 @@ static DAMAGE_REMEDY: LazyLock<String> = LazyLock::new(|| {
 
 /// One of several servers that share a registry.
 pub struct RaftServer {
+    /// The configuration of the start. `controls` has the reloaded one.
     config: ServeConfig,
+    controls: Controls,
     consensus: Consensus,
     registry: Arc<RegistryFile>,
     replicas: Arc<RaftReplicas>,
@@ -105,8 +113,8 @@ impl RaftServer {
     /// # Errors
     /// [`StartError`], as of [`Server::bind`](crate::Server::bind).
     pub async fn start(mut config: ServeConfig, settings: RaftSettings) -> Result<Self, StartError> {
-        let RaftSettings { addr, join, edge, secret } = settings;
-        let (http, _) = bind_http_of(&config)?;
+        let addr = settings.addr;
+        let (http, missing) = bind_http_of(&config)?;
         config.http = http.local_addr()?;
         let metrics = bind_metrics(&config)?;
         let addons = addons::Sockets::open(&config, None)?;
@@ -114,34 +122,29 @@ impl RaftServer {
         let listener = TcpListener::bind(addr).await.map_err(in_use)?;
         let addresses = AddressWatch::start(&config).await?;
         let addr = listener.local_addr()?;
-        let identity = prepare(&config.data, !join.is_empty()).await?;
+        let identity = prepare(&config.data, !settings.join.is_empty()).await?;
         let (tasks, abort_tasks) = Tasks::new();
         let registry = Arc::new(RegistryFile::new(&config.data));
         let stores = Stores::new(&config.data);
-        let settings = Settings {
-            diverged: config.data.join(files::DIVERGED_FOLDER),
-            stores: stores.settings(),
-            folder: config.data.join(RAFT_FOLDER),
-            address: entry(&config, addr, edge),
-            advertise: config.raft_advertise.clone(),
-            join,
-            secret,
-            tls: unverified_connector()?,
-            started_ms: UnixMs::now().0,
-        };
+        let settings = consensus_settings(&config, settings, addr, &stores)?;
         let consensus = match Consensus::start(settings, registry.clone(), tasks.clone()).await {
             Ok(consensus) => consensus,
             Err(meetpoint_raft::StartError::Data(source)) => return Err(unusable_data(&config.data, source)),
             Err(meetpoint_raft::StartError::Other(error)) => return Err(error.into()),
         };
         let relay = Relay::start(&config, &identity, &tasks, addresses)?;
+        for warning in relay.running.listen_addrs.missing.iter().chain(&missing) {
+            warn!(code = warning.code(), "{warning}");
+        }
+        let controls =
+            Controls::new(&config, relay.identity(), &relay.running.handle, &relay.running.addresses);
         let (tls, held) = (relay.identity().server_config(&PROTOCOLS)?, HeldConnections::default());
         relay.stun_router.filter_by(&held);
         let troubles = disk::watch(config.data.clone(), tasks.stop())?;
-        let process = process_of(&config, &relay.running, consensus.clone(), tls.clone().into(), &troubles);
-        let turn = relay.running.handle.clone();
+        let process =
+            process_of(&config, &relay.running, consensus.clone(), tls.clone(), &troubles, &controls);
         let logs = stores.following_logs(&consensus)?;
-        let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone(), turn, logs));
+        let front = Arc::new(Front::new(&config, &controls, tls, held.clone(), tasks.clone(), logs));
         let raft_group = RaftGroup { troubles, ..stores.raft_group(&consensus)? };
         let RunningTurn { handle, listen_addrs, addresses, .. } = &relay.running;
         let handler = PeerHandler {
@@ -151,7 +154,8 @@ impl RaftServer {
             responder: Responder::new(&config, handle, listen_addrs, addresses),
             tasks: tasks.clone(),
         };
-        consensus.listen(listener, TlsAcceptor::from(identity.server_config(&[ALPN])?), Arc::new(handler));
+        let peer_tls = TlsAcceptor::from(identity.server_config(&[ALPN])?);
+        accept::spawn_for_servers(listener, consensus.clone(), peer_tls, Arc::new(handler), &tasks);
         let replicas = Arc::new(RaftReplicas::new(consensus.proposer()?, config.data.clone()));
         let leader_context = LeaderContext {
             replicas: Some(replicas.clone()),
@@ -160,9 +164,11 @@ impl RaftServer {
             metrics: metrics.map(Arc::new),
             addons,
             turn: relay.running.clone(),
+            controls: controls.clone(),
         };
         Ok(Self {
             config,
+            controls,
             consensus,
             registry,
             replicas,
@@ -183,6 +189,21 @@ impl RaftServer {
         shown(self.config.http, self.config.listens_by_default.http)
     }
 
+    /// All bound addresses.
+    #[must_use]
+    pub fn listening(&self) -> Listening {
+        let RunningTurn { listen_addrs, addresses, .. } = &self.relay.running;
+        let [public_https, public_http] = self.leader_context.addons.public_addrs();
+        let raft = Some(self.addr().to_owned());
+        Listening { raft, public_https, public_http, ..Listening::new(self.http(), listen_addrs, addresses) }
+    }
+
+    /// The handles for reloading and draining the running server.
+    #[must_use]
+    pub fn controls(&self) -> &Controls {
+        &self.controls
+    }
+
     /// The address for other servers.
     #[must_use]
     pub fn addr(&self) -> &str {
@@ -196,7 +217,7 @@ impl RaftServer {
         self.consensus.restart_requested()
     }
 
-    /// Serves until `shutdown`.
+    /// Serves until `shutdown`, or until drained.
     ///
     /// # Errors
     /// [`RunError`] if a part of the server ended by itself.
@@ -213,8 +234,10 @@ impl RaftServer {
         let apply = async move { registry.apply_deferred().await };
         self.tasks
             .spawn_essential("writer of deferred joins", stop.run_until_cancelled_owned(apply).map(drop));
+        let stopping = CancellationToken::new();
         let outcome = tokio::select! {
-                    outcome = self.serve(&shutdown) => outcome,
+                    outcome = self.serve(&stopping) => outcome,
+                    never = self.follow_controls(&shutdown, &stopping) => match never {},
                     ended = self.consensus.run() => Err(match ended {
                         Ended::Failed => RunError::TaskEnded("part in the consensus"),
                         Ended::Diverged => RunError::Diverged,
@@ -224,6 +247,7 @@ impl RaftServer {
                     task = self.tasks.ended() => Err(RunError::TaskEnded(task)),
                     () = self.relay.watch_certificate() => Ok(()),
                 };
+        self.held.shut_down();
         self.consensus.shutdown().await;
         self.tasks.shutdown().await;
         self.stores.close().await;
@@ -232,6 +256,21 @@ impl RaftServer {
             return Err(RunError::TaskEnded("part in the consensus"));
         }
         outcome
+    }
+
+    /// Reloads and drains on request, and cancels `stopping` when the server must stop.
+    async fn follow_controls(
+        &self,
+        shutdown: &CancellationToken,
+        stopping: &CancellationToken,
+    ) -> Infallible {
+        let announce_drain = async { self.held.announce_drain(self.controls.drain().started().await.at) };
+        let run = async {
+            self.controls.run(shutdown, || self.held.count()).await;
+            stopping.cancel();
+        };
+        tokio::join!(announce_drain, run);
+        std::future::pending().await
     }
 
     async fn serve(&self, shutdown: &CancellationToken) -> Result<(), RunError> {
@@ -309,12 +348,13 @@ impl RaftServer {
     /// Answers requests about this process, and refuses all others.
     async fn serve_process(&self) {
         let http = listen(&self.leader_context.http).await;
-        let serve = |stream, client| {
-            let process = self.process.clone();
-            async move { process.serve(stream, client).await }
+        let process = self.process.clone();
+        let serve = move |stream, client, permit| async move {
+            process.serve(stream, client).await;
+            drop(permit);
         };
         tokio::select! {
-            () = accept_each(http, &self.tasks, serve) => {}
+            () = accept::clients(http, self.controls.gate(), &self.tasks, serve) => {}
             () = self.serve_metrics() => {}
         }
     }
@@ -322,11 +362,12 @@ impl RaftServer {
     /// Serves the listener of `--metrics` while this server does not lead.
     async fn serve_metrics(&self) {
         let Some(listener) = &self.leader_context.metrics else { return std::future::pending().await };
-        let serve = |stream, client| {
-            let process = self.process.clone();
-            async move { process.serve_metrics(stream, client).await }
+        let process = self.process.clone();
+        let serve = move |stream, client, permit| async move {
+            process.serve_metrics(stream, client).await;
+            drop(permit);
         };
-        accept_each(listen(listener).await, &self.tasks, serve).await;
+        accept::clients(listen(listener).await, self.controls.gate(), &self.tasks, serve).await;
     }
 }
 
@@ -336,6 +377,7 @@ fn unusable_data(data: &Path, source: io::Error) -> StartError {
 
 /// Checks the data directory, and creates the log's folder, the registry and the certificate.
 async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> {
+    prepare_files(data)?;
     let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
     if joins && data.join(files::REGISTRY).exists() && !has_log {
         let why = format!(
@@ -360,6 +402,26 @@ async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> 
     Ok(Arc::new(Identity::load_or_make(&data)?))
 }
 
+/// `addr` is the bound address for other servers.
+fn consensus_settings(
+    config: &ServeConfig,
+    RaftSettings { join, edge, secret, .. }: RaftSettings,
+    addr: SocketAddr,
+    stores: &Stores,
+) -> Result<Settings, StartError> {
+    Ok(Settings {
+        diverged: config.data.join(files::DIVERGED_FOLDER),
+        stores: stores.settings(),
+        folder: config.data.join(RAFT_FOLDER),
+        address: entry(config, addr, edge),
+        advertise: config.raft_advertise.clone(),
+        join,
+        secret,
+        tls: unverified_connector()?,
+        started_ms: UnixMs::now().0,
+    })
+}
+
 /// This server's entry in the membership. Its name is that of its seed, if it has one.
 fn entry(config: &ServeConfig, addr: SocketAddr, is_edge: bool) -> Address {
     let seed = config.seeds.iter().find(|seed| seed.host == Host::Ip(addr.ip()));
@@ -371,8 +433,9 @@ fn process_of(
     config: &ServeConfig,
     turn: &RunningTurn,
     consensus: Consensus,
-    tls: TlsAcceptor,
+    tls: Arc<rustls::ServerConfig>,
     troubles: &Arc<Troubles>,
+    controls: &Controls,
 ) -> Process {
     Process::new(process::Parts {
         machines: turn.handle.clone(),
@@ -380,7 +443,10 @@ fn process_of(
         data: config.data.clone(),
         troubles: Arc::clone(troubles),
         servers: Arc::new(consensus),
-        tls,
+        tls: TlsTerminator::new(tls),
+        controls: controls.clone(),
+        http_port: config.http.port(),
+        stun_ports: StunPorts::of(&turn.listen_addrs),
     })
 }
 

@@ -32,7 +32,8 @@ impl RaftServer {
         // The last heartbeat came before the timeout began.
         let since = now.checked_sub(LEADER_LOST_TIMEOUT).unwrap_or(now);
         let data = self.copy_registry().await?;
-        let config = ServeConfig { data: data.clone(), register_with: None, ..self.config.clone() };
+        let config =
+            ServeConfig { data: data.clone(), register_with: None, ..self.controls.reloader().config() };
         let raft_group =
             RaftGroup { leaderless_since: Some(since), ..self.leader_context.raft_group.clone() };
         let leader_context = LeaderContext { replicas: None, raft_group, ..self.leader_context.clone() };

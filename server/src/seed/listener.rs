@@ -17,31 +17,27 @@ use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use meetpoint_proto::seed::HOME_OFFLINE;
-use meetpoint_relay::{ConnectionLimiter, RelayHandle, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
+use meetpoint_relay::{ConnectionPermit, HandshakeQueue, RelayHandle, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
 use parking_lot::Mutex;
 use rustls::server::Acceptor;
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use tracing::{trace, warn};
+use tracing::trace;
 
 use super::home::Home;
-use crate::config::AccessLimits;
-use crate::http::serve::{ACCEPT_PAUSE, PROTOCOLS};
+use crate::controls::Controls;
+use crate::http::serve::PROTOCOLS;
 use crate::http::write_timeout::TimeoutWriter;
 use crate::identity::IdentityError;
-use crate::seed_link::MAX_CLIENTS;
 use crate::seed_link::messages::send;
 use crate::seed_link::transport::{PROTOCOL, switching_protocols, upgraded};
-use crate::trusted_proxies::TrustedProxies;
 
 /// Timeout for each step before a connection is passed on or upgraded.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Connections from one address: a large office behind one NAT.
-const MAX_CLIENTS_PER_SOURCE: usize = MAX_CLIENTS / 4;
 /// A TLS record with the fatal alert `internal_error` (RFC 8446, section 6). A node that receives it
 /// requests `/readyz` to learn that the home server is offline.
 const NO_LINK_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 80];
@@ -55,7 +51,8 @@ struct Shared {
     home: Arc<Home>,
     relay: RelayHandle,
     tls: TlsAcceptor,
-    proxies: TrustedProxies,
+    handshakes: HandshakeQueue,
+    controls: Controls,
 }
 
 impl Listener {
@@ -63,44 +60,46 @@ impl Listener {
         socket: TcpListener,
         home: &Arc<Home>,
         relay: RelayHandle,
-        limits: &AccessLimits,
+        controls: &Controls,
     ) -> Result<Self, IdentityError> {
         let tls = home.homes.identity.server_config(&PROTOCOLS)?.into();
-        let proxies = TrustedProxies::new(limits.trusted_proxies.clone());
-        Ok(Self { socket, shared: Arc::new(Shared { home: Arc::clone(home), relay, tls, proxies }) })
+        Ok(Self {
+            socket,
+            shared: Arc::new(Shared {
+                home: Arc::clone(home),
+                relay,
+                tls,
+                handshakes: HandshakeQueue::default(),
+                controls: controls.clone(),
+            }),
+        })
     }
 
     /// Accepts connections. Never returns; dropping the future ends them all.
     pub(super) async fn run(self) {
-        let limiter = ConnectionLimiter::new(MAX_CLIENTS, MAX_CLIENTS_PER_SOURCE);
         let mut connections = JoinSet::new();
         loop {
-            let (stream, peer) = match self.socket.accept().await {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    warn!(%error, "accepting a connection failed");
-                    sleep(ACCEPT_PAUSE).await;
-                    continue;
-                }
-            };
+            let (stream, peer, permit) = self.shared.controls.gate().accept(&self.socket).await;
             while connections.try_join_next().is_some() {}
-            let source = Some(peer.ip()).filter(|ip| !self.shared.proxies.has(*ip));
-            let Ok(permit) = limiter.acquire(source) else { continue };
             let shared = Arc::clone(&self.shared);
             connections.spawn(async move {
-                if let Err(error) = shared.serve(stream, peer).await {
+                if let Err(error) = shared.serve(stream, peer, permit).await {
                     trace!(%peer, %error, "a connection ended");
                 }
-                drop(permit);
             });
         }
     }
 }
 
 impl Shared {
-    async fn serve(&self, mut stream: TcpStream, peer: SocketAddr) -> io::Result<()> {
+    async fn serve(
+        &self,
+        mut stream: TcpStream,
+        peer: SocketAddr,
+        mut permit: ConnectionPermit,
+    ) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let source = timeout(OPEN_TIMEOUT, self.proxies.read_client_addr(&mut stream, peer)).await??;
+        let source = self.controls.gate().identify(&mut stream, peer, &mut permit).await?;
         let Some(record) = timeout(OPEN_TIMEOUT, first_tls_record(&mut stream)).await?? else {
             let health = service_fn(|request| std::future::ready(Ok::<_, Infallible>(self.health(&request))));
             let served =
@@ -114,7 +113,8 @@ impl Shared {
             Box::pin(self.link(tokio::io::join(reader, writer))).await
         } else if offered.first().is_some_and(|name| name == TURN_ALPN) {
             let stream =
-                timeout(OPEN_TIMEOUT, Box::pin(self.tls.accept(tokio::io::join(reader, writer)))).await??;
+                timeout(OPEN_TIMEOUT, self.handshakes.run(self.tls.accept(tokio::io::join(reader, writer))))
+                    .await??;
             self.relay.adopt(stream, source, StreamKind::Tls).await;
             Ok(())
         } else {
@@ -125,6 +125,9 @@ impl Shared {
     fn health(&self, request: &Request<Incoming>) -> Response {
         let (status, detail) = match request.uri().path() {
             "/healthz" => (StatusCode::OK, "the seed runs"),
+            "/readyz" if self.controls.drain().is_on() => {
+                (StatusCode::SERVICE_UNAVAILABLE, "the seed is draining")
+            }
             "/readyz" if self.home.opener().is_some() => {
                 (StatusCode::OK, "the seed has a link to its home server")
             }
@@ -143,7 +146,7 @@ impl Shared {
 
     /// Upgrades the home server's request, and serves the link. Its handshake checks the cluster.
     async fn link(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> io::Result<()> {
-        let stream = timeout(OPEN_TIMEOUT, self.tls.accept(stream)).await??;
+        let stream = timeout(OPEN_TIMEOUT, self.handshakes.run(self.tls.accept(stream))).await??;
         let upgrade = Mutex::new(None);
         let accept = service_fn(|request: Request<Incoming>| {
             *upgrade.lock() = Some(hyper::upgrade::on(request));

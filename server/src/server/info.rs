@@ -12,7 +12,6 @@ use tracing::{info, warn};
 use super::sockets::Sockets;
 use super::start::{NetworkDecision, own_seed};
 use crate::config::{Secret, ServeConfig};
-use crate::http::status::StunPorts;
 use crate::identity::Identity;
 use crate::listen::listening_ips;
 use crate::relay::ListenAddrs;
@@ -152,11 +151,4 @@ pub(crate) fn probe_address(listen_addrs: &ListenAddrs) -> SocketAddr {
         IpAddr::V4(_) => SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port())),
         IpAddr::V6(_) => SocketAddr::from((Ipv6Addr::LOCALHOST, addr.port())),
     }
-}
-
-/// The ports that answer STUN; the first of each kind.
-pub(super) fn stun_ports(info: &Info) -> StunPorts {
-    let first = |addrs: &[SocketAddr]| addrs.first().map(SocketAddr::port);
-    let udp = info.stun.first().map_or(0, |stun| stun.primary.port());
-    StunPorts { udp, tcp: first(&info.stun_tcp), tls: first(&info.stun_tls) }
 }

@@ -4,6 +4,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use crate::addons;
+use crate::controls::Controls;
 use crate::http::raft_group::RaftGroup;
 use crate::relay::RunningTurn;
 use crate::store::Replicas;
@@ -20,4 +21,5 @@ pub(crate) struct LeaderContext {
     pub(crate) metrics: Option<Arc<TcpListener>>,
     pub(crate) addons: addons::Sockets,
     pub(crate) turn: RunningTurn,
+    pub(crate) controls: Controls,
 }

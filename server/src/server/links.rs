@@ -30,7 +30,7 @@ pub(super) fn linker(
         service: Arc::clone(service),
         broker: broker.clone(),
         sites: Arc::new(Sites::new(Arc::clone(&keys.seed_identity), listen_addrs.clone())),
-        proxies: Arc::clone(&access.proxies),
+        proxies: Arc::clone(&access.gate.proxies),
         accept_client: accept_client(raft_group.handoff.clone()),
         outages: Mutex::default(),
     }

@@ -50,10 +50,15 @@ pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
     if data.join(files::RAFT_FOLDER).exists() {
         return Err(ConfigError::OneOfSeveral(data.into()).into());
     }
-    check_files(data)?;
-    // Completing an interrupted restore comes first, because it replaces a damaged registry.
-    restore::finish_unfinished(data)?;
+    prepare_files(data)?;
     Ok(store::check_at_start(&data.join(files::REGISTRY), DAMAGE_ADVICE).await?)
+}
+
+/// Checks that the files are accessible, and completes an interrupted restore. This must precede
+/// the check of the registry, because the restore may replace a damaged one.
+pub(crate) fn prepare_files(data: &Path) -> Result<(), StartError> {
+    check_files(data)?;
+    Ok(restore::finish_unfinished(data)?)
 }
 
 /// Decides the cluster's type, and derives its effective type from the seeds. The type in an existing

@@ -1,7 +1,5 @@
 //! Ownership of the server's tasks: supervision while it runs, and the two stages of its shutdown.
 
-use std::time::Instant;
-
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -9,7 +7,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::RunError;
-use crate::drain::Drain;
 use crate::http::state::Lifecycle;
 
 /// The server's tasks, and the tokens that tell them to end.
@@ -26,15 +23,9 @@ pub(crate) struct Tasks {
 }
 
 impl Tasks {
-    /// The handles that HTTP handlers and listeners get. The uptime counts from this call.
-    pub(super) fn lifecycle(&self, drain: Drain) -> Lifecycle {
-        Lifecycle {
-            started: Instant::now(),
-            drain,
-            tasks: self.work.clone(),
-            shutdown: self.soft.clone(),
-            halt: self.hard.clone(),
-        }
+    /// The handles that HTTP handlers and listeners get.
+    pub(super) fn lifecycle(&self) -> Lifecycle {
+        Lifecycle { tasks: self.work.clone(), shutdown: self.soft.clone(), halt: self.hard.clone() }
     }
 }
 

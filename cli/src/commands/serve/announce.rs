@@ -1,7 +1,10 @@
 //! `--announce`: announces the server on the LAN.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use meetpoint::sources::{Announcement, Announcer};
-use meetpoint_server::Info;
+use meetpoint_server::Controls;
 use tokio::task::JoinSet;
 
 use crate::args::{AnnounceArgs, AnnounceBy};
@@ -9,29 +12,49 @@ use crate::log::target;
 
 /// The services in the announcement.
 const CAPABILITIES: [&str; 3] = ["rendezvous", "stun", "turn"];
+/// How often the announced fingerprint is compared with the one in use.
+const FINGERPRINT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Announces the server in background tasks, until the returned set is dropped. Errors are only logged: the server
 /// works without announcements.
-pub(super) fn start(args: &AnnounceArgs, info: &Info) -> JoinSet<()> {
+pub(super) fn start(args: &AnnounceArgs, http: SocketAddr, controls: &Controls) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    let announcement =
-        Announcement::new(info.fingerprint.to_string(), args.announce_name.as_str(), info.http.port())
-            .capabilities(CAPABILITIES.map(str::to_owned));
-    let mut announcer =
-        Announcer::new(announcement).group(args.announce_group).interval(args.announce_interval);
-    if !info.http.ip().is_unspecified() {
-        announcer = announcer.only(info.http.ip());
-    }
     for by in &args.announce {
-        let (announcer, by) = (announcer.clone(), *by);
-        tasks.spawn(async move {
-            // Both announcers run until they fail.
-            let Err(error) = match by {
-                AnnounceBy::Mdns => announcer.mdns().await,
-                AnnounceBy::Multicast => announcer.multicast().await,
-            };
-            tracing::warn!(target: target::SERVE_ANNOUNCE, ?by, %error, "the server can't be announced on the LAN");
-        });
+        tasks.spawn(announce(args.clone(), *by, http, controls.clone()));
     }
     tasks
+}
+
+/// Announces the server until that fails. Starts over when the server's key changes.
+async fn announce(args: AnnounceArgs, by: AnnounceBy, http: SocketAddr, controls: Controls) {
+    loop {
+        let fingerprint = controls.fingerprint();
+        let announcement =
+            Announcement::new(fingerprint.to_string(), args.announce_name.as_str(), http.port())
+                .capabilities(CAPABILITIES.map(str::to_owned));
+        let mut announcer =
+            Announcer::new(announcement).group(args.announce_group).interval(args.announce_interval);
+        if !http.ip().is_unspecified() {
+            announcer = announcer.only(http.ip());
+        }
+
+        let announcing = async {
+            match by {
+                AnnounceBy::Mdns => announcer.mdns().await,
+                AnnounceBy::Multicast => announcer.multicast().await,
+            }
+        };
+        let rekeyed = async {
+            while controls.fingerprint() == fingerprint {
+                tokio::time::sleep(FINGERPRINT_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            Err(error) = announcing => {
+                tracing::warn!(target: target::SERVE_ANNOUNCE, ?by, %error, "the server can't be announced on the LAN");
+                return;
+            }
+            () = rekeyed => {}
+        }
+    }
 }

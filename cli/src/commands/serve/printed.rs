@@ -12,7 +12,6 @@ use meetpoint_proto::shell;
 use meetpoint_server::{Info, ServeConfig};
 
 use crate::log::LogFormat;
-use crate::output;
 
 /// The defaults with which the operator's commands find a server and its admin token.
 const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
@@ -36,33 +35,15 @@ impl TokenFiles {
     }
 }
 
-/// Prints the listening addresses, one per line, and on a terminal the next steps.
-pub(super) fn print(info: &Info, files: &TokenFiles, log: LogFormat) {
-    let mut lines = listening(info);
+/// The lines after the listening addresses: the fingerprint, and on a terminal the next steps.
+pub(super) fn notes(info: &Info, files: &TokenFiles, log: LogFormat) -> Vec<String> {
+    let mut lines = vec![format!("fingerprint {}", info.fingerprint)];
     if std::io::stdout().is_terminal() {
         lines.extend(tokens(info));
         if matches!(log, LogFormat::Text) {
             lines.extend(next_steps(info, files));
         }
     }
-    // The server continues if its output has no reader.
-    let _ = output::print(lines.join("\n"));
-}
-
-fn listening(info: &Info) -> Vec<String> {
-    let mut lines = vec![format!("listening http {}", info.http)];
-    for stun in &info.stun {
-        let addresses = std::iter::once(stun.primary.ip()).chain(stun.alternate);
-        let ports = std::iter::once(stun.primary.port()).chain(stun.alternate_port);
-        let (addresses, ports): (Vec<String>, Vec<String>) =
-            (addresses.map(|ip| ip.to_string()).collect(), ports.map(|port| port.to_string()).collect());
-        lines.push(format!("listening stun {} port {}", addresses.join(" and "), ports.join(" and ")));
-    }
-    lines.extend(info.stun_tcp.iter().map(|addr| format!("listening stun-tcp {addr}")));
-    lines.extend(info.stun_tls.iter().map(|addr| format!("listening stun-tls {addr}")));
-    lines.extend(info.public_https.map(|addr| format!("listening public-https {addr}")));
-    lines.extend(info.public_http.map(|addr| format!("listening public-http {addr}")));
-    lines.push(format!("fingerprint {}", info.fingerprint));
     lines
 }
 

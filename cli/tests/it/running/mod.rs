@@ -5,8 +5,11 @@
 mod access;
 mod backup;
 mod ca;
+mod deployment;
 mod drain;
 mod kill;
+mod lifecycle;
+mod listeners;
 mod live;
 mod logs;
 mod node;

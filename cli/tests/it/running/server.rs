@@ -30,8 +30,10 @@ pub(crate) fn run(args: &[&str]) -> Output {
 pub(crate) struct Server {
     pub(crate) process: Process,
     pub(crate) http: SocketAddr,
+    pub(crate) raft: Option<SocketAddr>,
     pub(crate) stun: SocketAddr,
     pub(crate) stun_tls: SocketAddr,
+    /// Empty for a replicated server, which does not print it.
     pub(crate) fingerprint: String,
     pub(crate) data: PathBuf,
 }
@@ -47,19 +49,22 @@ impl Server {
         let addr = format!("127.0.0.1:{port}");
         let listen = ["--http", &addr, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
         let relay = ["--stun-threads", "1", "--relay-ip", "127.0.0.1"];
-        // All writers are one caller to the rate limit.
-        let args = [&listen[..], &relay, &["--limit-rest", "4000000000/1s"], flags].concat();
+        let is_replicated = flags.contains(&"--raft-addr");
+        // All writers are one caller to the rate limit. Replicated servers read it from their file.
+        let limit: &[&str] = if is_replicated { &[] } else { &["--limit-rest", "4000000000/1s"] };
+        let args = [&listen[..], &relay, limit, flags].concat();
         let binary::Server { mut process, http, data } = binary::Server::start(meetpoint(), data, &args);
         let mut line = |what: &'static str| {
             let of = |line: &str| line.strip_prefix(what).map(str::to_owned);
             process.expect_line(what, STEP_TIMEOUT, of).unwrap_or_else(|error| panic!("{error}"))
         };
+        let raft = is_replicated.then(|| line("listening raft ").parse().expect("an address"));
         // The second port is for NAT behavior discovery.
         let stun = line("listening stun ").replace(" port ", ":");
         let stun = stun.split(' ').next().expect("a word").parse().expect("an address");
         let stun_tls = line("listening stun-tls ").parse().expect("an address");
-        let fingerprint = line("fingerprint ");
-        Self { process, http, stun, stun_tls, fingerprint, data }
+        let fingerprint = if is_replicated { String::new() } else { line("fingerprint ") };
+        Self { process, http, raft, stun, stun_tls, fingerprint, data }
     }
 
     pub(crate) fn signal(&self, signal: Signal) {

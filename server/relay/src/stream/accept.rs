@@ -11,10 +11,9 @@ use parking_lot::Mutex;
 use rustls::{AlertDescription, ServerConfig};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -24,16 +23,14 @@ use super::connection::{self, ConnectionInfo};
 use super::limiter::{StreamLimiter, StreamLimits, StreamPermit};
 use super::{ListenerContext, TLS_HANDSHAKE};
 use crate::adopted::Adopted;
+use crate::handshake_queue::HandshakeQueue;
+use crate::listener::next_connection;
 use crate::proxy_protocol;
 use crate::sockets::StreamKind;
 use crate::udp::Inboxes;
 
-/// The most TLS handshakes at once. Signing takes about a millisecond of processor time for each.
-const MAX_HANDSHAKES: usize = 256;
 /// The longest time from accept to the end of the TLS handshake, or to the first byte of a client without TLS.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after accept failed because there were no file descriptors left.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// After this time without data TCP checks whether the client is still there. So a client that has disappeared, or whose NAT has
 /// forgotten the connection, is noticed after some minutes and not only when its allocation expires.
 const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
@@ -48,7 +45,7 @@ pub(super) struct Shared {
     tls: TlsAcceptor,
     trusted_proxies: Vec<Cidr>,
     limiter: Arc<StreamLimiter>,
-    handshakes: Semaphore,
+    handshakes: HandshakeQueue,
     tasks: TaskTracker,
     stop: CancellationToken,
     certificate_log: Mutex<TokenBucket>,
@@ -91,7 +88,7 @@ impl Shared {
             tls: TlsAcceptor::from(tls),
             trusted_proxies,
             limiter: StreamLimiter::new(limits),
-            handshakes: Semaphore::new(MAX_HANDSHAKES),
+            handshakes: HandshakeQueue::default(),
             tasks,
             stop,
             certificate_log: Mutex::new(TokenBucket::new(1, CERTIFICATE_LOG_INTERVAL)),
@@ -103,23 +100,15 @@ impl Acceptor {
     /// Accepts until told to stop.
     pub(super) async fn run(self) {
         loop {
-            let accepted = tokio::select! {
+            let (stream, source) = tokio::select! {
                 () = self.shared.stop.cancelled() => return,
-                accepted = self.socket.accept() => accepted,
+                accepted = next_connection(&self.socket) => accepted,
             };
-            match accepted {
-                Ok((stream, source)) if self.shared.is_trusted_proxy(source) => {
-                    self.shared
-                        .tasks
-                        .spawn(Arc::clone(&self.shared).admit_behind_proxy(stream, source, self.port));
-                }
-                Ok((stream, source)) => self.shared.admit(stream, source, self.port),
-                // This concerns one connection only, and the next one can be fine.
-                Err(error) if is_of_one_connection(&error) => trace!(%error, "a connection broke"),
-                Err(error) => {
-                    warn!(%error, "accepting a STUN connection failed");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
+            if self.shared.is_trusted_proxy(source) {
+                let shared = Arc::clone(&self.shared);
+                self.shared.tasks.spawn(shared.admit_behind_proxy(stream, source, self.port));
+            } else {
+                self.shared.admit(stream, source, self.port);
             }
         }
     }
@@ -144,7 +133,7 @@ impl Shared {
         let Some(permit) = self.permit(port.listener, source) else { return };
         let shared = Arc::clone(self);
         self.tasks.spawn(async move {
-            if let Err(error) = shared.open(stream, source, port, &permit).await {
+            if let Err(error) = shared.open(stream, source, port).await {
                 trace!(%source, %error, "a connection failed before its first frame");
                 shared.log_refused_certificate(source, &error);
             }
@@ -178,13 +167,7 @@ impl Shared {
     }
 
     /// Serves a connection, after a TLS handshake if the client begins one.
-    async fn open(
-        &self,
-        stream: TcpStream,
-        source: SocketAddr,
-        port: Port,
-        permit: &StreamPermit,
-    ) -> io::Result<()> {
+    async fn open(&self, stream: TcpStream, source: SocketAddr, port: Port) -> io::Result<()> {
         set_options(&stream)?;
         let opening = async {
             let mut first = [0];
@@ -195,7 +178,10 @@ impl Shared {
             let listener = port.listener(kind).ok_or(io::ErrorKind::Unsupported)?;
             let stream = match kind {
                 StreamKind::Tcp => Either::Left(stream),
-                StreamKind::Tls => Either::Right(self.accept_tls(stream, permit).await?),
+                StreamKind::Tls => {
+                    let handshake = async { self.tls.accept(stream).await.map(Box::new) };
+                    Either::Right(self.handshakes.run(handshake).await?)
+                }
             };
             io::Result::Ok((stream, ConnectionInfo { listener, source, kind }))
         };
@@ -205,17 +191,6 @@ impl Shared {
         };
         self.serve(stream, info).await;
         Ok(())
-    }
-
-    /// Waits for the source's own permit first, so that a source that stalls its handshakes delays only itself.
-    async fn accept_tls(
-        &self,
-        stream: TcpStream,
-        permit: &StreamPermit,
-    ) -> io::Result<Box<TlsStream<TcpStream>>> {
-        let _of_source = permit.handshakes.acquire().await.map_err(io::Error::other)?;
-        let _of_all = self.handshakes.acquire().await.map_err(io::Error::other)?;
-        self.tls.accept(stream).await.map(Box::new)
     }
 
     /// Tells the operator that clients refuse the certificate. A browser tells its user only that there is no relayed candidate.
@@ -259,9 +234,4 @@ fn set_options(stream: &TcpStream) -> io::Result<()> {
     // Windows sends ten probes, and its early versions refuse another number.
     let keepalive = if cfg!(windows) { keepalive } else { keepalive.with_retries(KEEPALIVE_RETRIES) };
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
-}
-
-fn is_of_one_connection(error: &io::Error) -> bool {
-    use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
-    matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
 }

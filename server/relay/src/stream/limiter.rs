@@ -1,16 +1,14 @@
-//! The limits of STUN and TURN connections: a [`ConnectionLimiter`], and two rules that only these connections need. A source has few TLS
-//! handshakes at once, and a listener has one connection from an address and port at a time.
+//! The limits of STUN and TURN connections: a [`ConnectionLimiter`], and one rule that only these
+//! connections need. A listener has one connection from an address and port at a time.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use meetpoint_turn::ListenerId;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, LimitReached};
-use crate::source::Source;
 
 /// The most connections at once: as many as the relay's allocations by default, and a reserve for clients without one. Each takes
 /// a file descriptor and some kilobytes.
@@ -18,8 +16,6 @@ const MAX_CONNECTIONS: usize = 10_000;
 /// The most connections of one source, which is an IPv4 address or an IPv6 /64: as many as the allocations that it may have, for
 /// the clients behind a carrier's NAT.
 const MAX_CONNECTIONS_PER_SOURCE: usize = 512;
-/// The most TLS handshakes of one source at once; others of that source wait. So one source alone cannot use up all handshakes.
-const MAX_HANDSHAKES_PER_SOURCE: usize = 32;
 
 /// Why a connection is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -45,23 +41,10 @@ impl Default for StreamLimits {
     }
 }
 
-/// Limits the connections of all listeners, and the TLS handshakes of each source.
+/// Limits the connections of all listeners.
 pub(super) struct StreamLimiter {
     connections: Arc<ConnectionLimiter>,
-    /// The sources that have at least one connection.
-    sources: Mutex<HashMap<Source, SourceState>>,
-}
-
-struct SourceState {
-    connections: BTreeSet<(ListenerId, SocketAddr)>,
-    handshakes: Arc<Semaphore>,
-}
-
-impl Default for SourceState {
-    fn default() -> Self {
-        let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES_PER_SOURCE));
-        Self { connections: BTreeSet::new(), handshakes }
-    }
+    open: Mutex<BTreeSet<(ListenerId, SocketAddr)>>,
 }
 
 /// The permission for one connection. Dropping it makes room for another one.
@@ -69,15 +52,13 @@ pub(super) struct StreamPermit {
     limiter: Arc<StreamLimiter>,
     listener: ListenerId,
     source: SocketAddr,
-    /// The handshake permits of the connection's source.
-    pub(super) handshakes: Arc<Semaphore>,
     _counted: ConnectionPermit,
 }
 
 impl StreamLimiter {
     pub(super) fn new(limits: StreamLimits) -> Arc<Self> {
         let connections = ConnectionLimiter::new(limits.total, limits.per_source);
-        Arc::new(Self { connections, sources: Mutex::default() })
+        Arc::new(Self { connections, open: Mutex::default() })
     }
 
     pub(super) fn acquire(
@@ -86,26 +67,16 @@ impl StreamLimiter {
         source: SocketAddr,
     ) -> Result<StreamPermit, Refused> {
         let counted = self.connections.acquire(Some(source.ip()))?;
-        let mut sources = self.sources.lock();
-        let state = sources.entry(Source::of(source.ip())).or_default();
-        if !state.connections.insert((listener, source)) {
+        if !self.open.lock().insert((listener, source)) {
             return Err(Refused::Lingering);
         }
-        let handshakes = Arc::clone(&state.handshakes);
-        Ok(StreamPermit { limiter: Arc::clone(self), listener, source, handshakes, _counted: counted })
+        Ok(StreamPermit { limiter: Arc::clone(self), listener, source, _counted: counted })
     }
 }
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
-        let source = Source::of(self.source.ip());
-        let mut sources = self.limiter.sources.lock();
-        if let Some(state) = sources.get_mut(&source) {
-            state.connections.remove(&(self.listener, self.source));
-            if state.connections.is_empty() {
-                sources.remove(&source);
-            }
-        }
+        self.limiter.open.lock().remove(&(self.listener, self.source));
     }
 }
 
@@ -120,12 +91,8 @@ mod tests {
         let first = acquire(0).unwrap();
         assert_eq!(acquire(0).err(), Some(Refused::Lingering));
         let second = acquire(1).unwrap();
-        assert!(
-            Arc::ptr_eq(&first.handshakes, &second.handshakes),
-            "a source has one set of handshake permits"
-        );
         drop(first);
         drop((acquire(0).unwrap(), second));
-        assert!(limiter.sources.lock().is_empty());
+        assert!(limiter.open.lock().is_empty());
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
     if app.raft_group.leaderless_since.is_some() {
         return;
     }
-    let drain = app.lifecycle.drain.clone();
+    let drain = app.controls.drain().clone();
     let sources = Sources {
         broker: app.broker.clone(),
         data: app.addons.notify.data.clone(),

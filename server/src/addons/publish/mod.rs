@@ -39,7 +39,7 @@ impl App {
 
 pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
     if let Some(publishing) = app.publishing().cloned() {
-        supervisor.spawn("ingress", publishing.run(Arc::clone(&app.access.proxies)));
+        supervisor.spawn("ingress", publishing.run(Arc::clone(&app.access.gate.proxies)));
     }
 }
 

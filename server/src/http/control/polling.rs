@@ -151,7 +151,7 @@ pub(in crate::http) async fn open(
 ) -> Result<(HeaderMap, Json<OpenedChannel>), Response> {
     let opening = opening_headers(&app, source, binding, &headers).await?;
     let source = addr::unmap(source);
-    let opened = match admit(&app, source) {
+    let opened = match admit(&app, source, via.as_deref()) {
         Ok(permit) => {
             // A client that disconnects now must not leave the broker with a connection that has no task.
             let token = app.finish(start(app.clone(), source, Route::new(via, hop), permit)).await;

@@ -7,9 +7,10 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::signed::Caller;
-use crate::clock::{UnixMs, millis};
+use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::problem::Problem;
+use crate::http::process_summary::ProcessSummary;
 use crate::http::status::StunPorts;
 use crate::service::DEFAULT_CLUSTER;
 
@@ -27,7 +28,7 @@ pub(super) struct NodeInfo {
     name: Option<String>,
     /// The software version.
     #[schema(example = "0.1.0")]
-    version: &'static str,
+    version: String,
     /// The services that the server offers: `blocks`, `registry`, `relay`, `stun`.
     capabilities: Vec<&'static str>,
     /// The time since the server's start.
@@ -73,10 +74,6 @@ async fn identity(app: &App, caller: Option<NodeId>) -> Result<(String, Option<S
     })
 }
 
-fn uptime_ms(app: &App) -> u64 {
-    millis(app.lifecycle.started.elapsed())
-}
-
 /// Describes this server.
 ///
 /// A server that runs inside a member describes that member. A node of the cluster `default` authenticates as for a block.
@@ -84,7 +81,11 @@ fn uptime_ms(app: &App) -> u64 {
     get, path = "/node/info", tag = "blocks", operation_id = "get_node_info", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = NodeInfo, description = "The description"))
 )]
-pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Result<Json<NodeInfo>, Problem> {
+pub(super) async fn info(
+    Caller(caller): Caller,
+    State(app): State<App>,
+    process: ProcessSummary,
+) -> Result<Json<NodeInfo>, Problem> {
     let (node_id, name) = identity(&app, caller).await?;
     let relay = app.stun.is_relaying.then_some("relay");
     let mut capabilities: Vec<_> = CAPABILITIES.into_iter().chain(relay).collect();
@@ -92,10 +93,10 @@ pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Resu
     Ok(Json(NodeInfo {
         node_id,
         name,
-        version: env!("CARGO_PKG_VERSION"),
+        version: process.version,
         capabilities,
-        uptime_ms: uptime_ms(&app),
-        ports: Ports { http: app.keys.seed_identity.http.port(), stun: app.stun.ports },
+        uptime_ms: process.uptime_ms,
+        ports: Ports { http: process.http_port, stun: process.stun },
     }))
 }
 
@@ -109,12 +110,13 @@ pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Resu
 pub(super) async fn status(
     Caller(caller): Caller,
     State(app): State<App>,
+    process: ProcessSummary,
 ) -> Result<Json<NodeStatus>, Problem> {
     let (node_id, _) = identity(&app, caller).await?;
     Ok(Json(NodeStatus {
         node_id,
-        status: if app.lifecycle.drain.is_on() { "draining" } else { "running" },
-        uptime_ms: uptime_ms(&app),
+        status: if process.is_draining { "draining" } else { "running" },
+        uptime_ms: process.uptime_ms,
         now: UnixMs::now().0,
         active_nodes: app.blocks().active_nodes(DEFAULT_CLUSTER).await?,
     }))

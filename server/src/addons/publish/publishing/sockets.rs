@@ -10,10 +10,10 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, FuturesUnordered};
 use meetpoint_ingress::{Ends, Entrypoint, Front, tune_visitor_socket};
-use meetpoint_relay::has_ipv6;
+use meetpoint_relay::{has_ipv6, next_connection};
 use rustls::ContentType;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::warn;
 
 use crate::addons::publish::config::{PublicProxy, PublicSettings};
@@ -21,8 +21,6 @@ use crate::config::{ConfigError, ServeConfig};
 use crate::listen::bind_http;
 use crate::trusted_proxies::TrustedProxies;
 
-/// The pause after `accept` has failed, usually for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Timeout for the PROXY header of a trusted proxy.
 const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The connections of trusted proxies whose header has not arrived yet.
@@ -116,15 +114,9 @@ type Arrival = (Entrypoint, TcpStream, Ends);
 
 async fn next_arrival(listener: &(Entrypoint, TcpListener)) -> Option<(Arrival, &(Entrypoint, TcpListener))> {
     loop {
-        match listener.1.accept().await {
-            Ok((tcp, visitor)) => {
-                let Ok(ingress) = tcp.local_addr() else { continue };
-                return Some(((listener.0, tcp, Ends::new(visitor, ingress)), listener));
-            }
-            Err(error) => {
-                warn!(%error, "accepting a visitor failed");
-                sleep(ACCEPT_PAUSE).await;
-            }
+        let (tcp, visitor) = next_connection(&listener.1).await;
+        if let Ok(ingress) = tcp.local_addr() {
+            return Some(((listener.0, tcp, Ends::new(visitor, ingress)), listener));
         }
     }
 }

@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use meetpoint_broker::{ConnId, Disconnect, KeepaliveTiming};
 use meetpoint_proto::secret::channel::ChannelBinding;
-use meetpoint_proto::wire::DecodeError;
-use meetpoint_proto::{NodeId, PresenceId};
+use meetpoint_proto::wire::{DecodeError, Refusal, ServerMessage, encode};
+use meetpoint_proto::{Code, NodeId, PresenceId};
 use meetpoint_raft::Channel;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
 use crate::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing, queue};
+use crate::clock::millis;
 use crate::http::control::Inbox;
 use crate::http::control::secret_proof::Verdict;
 
@@ -140,6 +141,29 @@ impl HeldConnections {
     /// Closes all connections, because no leader resumes them.
     pub(crate) fn close_all(&self) {
         self.state.lock().held.values_mut().for_each(Held::close);
+    }
+
+    /// The number of open connections.
+    pub(crate) fn count(&self) -> usize {
+        self.state.lock().held.len()
+    }
+
+    /// Tells the members that this server will shut down at `until`.
+    pub(crate) fn announce_drain(&self, until: std::time::Instant) {
+        let in_ms = millis(until.saturating_duration_since(std::time::Instant::now()));
+        let text: Arc<str> = encode(&ServerMessage::Draining { in_ms }).into();
+        for held in self.state.lock().held.values_mut().filter(|held| held.record.is_some()) {
+            held.deliver(Arc::clone(&text));
+        }
+    }
+
+    /// Closes all connections, and tells their nodes that this server shuts down.
+    pub(crate) fn shut_down(&self) {
+        let text: Arc<str> = encode(&ServerMessage::Closing(Refusal::new(Code::Shutdown))).into();
+        for held in self.state.lock().held.values_mut() {
+            held.deliver(Arc::clone(&text));
+            held.close();
+        }
     }
 
     /// Closes all connections whenever there has been no link for [`HOLD_TIMEOUT`]. Never returns.

@@ -159,11 +159,11 @@ impl Link {
                 }
             }
             Up::Resume { id, source, record } => match serde_json::from_str(&record) {
-                Ok(record) if self.app.lifecycle.drain.until().is_none() => {
+                Ok(record) => {
                     let conn = self.open(id, source, conns).await?;
                     broker.tell(vec![Input::Resume { conn, record }]).await?;
                 }
-                _ => self.push(id, Linked::Close),
+                Err(_) => self.push(id, Linked::Close),
             },
             Up::Text { id, text } if let Some(conn) = conns.get(&id) => broker.text(*conn, &text).await?,
             Up::TooLarge { id, len } if let Some(conn) = conns.get(&id) => {
@@ -209,7 +209,7 @@ impl Link {
 
     /// Takes a permit for a new connection, or refuses it.
     fn admit(&self, id: u64, source: SocketAddr) -> bool {
-        match admit(&self.app, source) {
+        match admit(&self.app, source, self.via.as_ref()) {
             Ok(permit) => {
                 self.joining.lock().insert(id, permit);
                 true

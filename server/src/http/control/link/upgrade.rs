@@ -26,9 +26,11 @@ use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use super::HeldConnections;
+use crate::controls::Controls;
+use crate::drain::Drain;
 use crate::hop::Hop;
 use crate::http::arrival::{ByteStream, Security};
-use crate::http::control::{Route, Socket, Upgrade, converse, secret_proof};
+use crate::http::control::{Route, Socket, Upgrade, converse, refuse, secret_proof};
 use crate::http::problem::{self, Problem, ProblemCode};
 use crate::http::serve::MAX_HEAD_BYTES;
 use crate::http::{forwarded, limit, turn_socket};
@@ -56,6 +58,7 @@ struct Holder {
     held: HeldConnections,
     tasks: Tasks,
     relay: RelayHandle,
+    drain: Drain,
 }
 
 /// The facts of the connection on which a request has come.
@@ -71,16 +74,17 @@ impl ControlUpgrade {
         held: HeldConnections,
         tasks: Tasks,
         relay: RelayHandle,
-        proxies: Arc<TrustedProxies>,
+        controls: &Controls,
         head_timeout: Duration,
     ) -> Self {
+        let proxies = Arc::clone(&controls.gate().proxies);
         let router = Router::new()
             .route(CONTROL_PATH, get(upgrade))
             .layer(from_fn_with_state(Arc::clone(&proxies), forwarded::resolve))
             .layer(from_fn(limit::head))
             .layer(from_fn(problem::normalise))
             .layer(map_response(close_after_refusal))
-            .with_state(Holder { held, tasks, relay });
+            .with_state(Holder { held, tasks, relay, drain: controls.drain().clone() });
         Self { router, proxies, head_timeout }
     }
 
@@ -120,7 +124,7 @@ async fn close_after_refusal(mut response: Response) -> Response {
 }
 
 async fn upgrade(
-    State(Holder { held, tasks, relay }): State<Holder>,
+    State(Holder { held, tasks, relay, drain }): State<Holder>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Extension(Transport { binding, is_exposed }): Extension<Transport>,
     hop: Option<Extension<Hop>>,
@@ -148,13 +152,24 @@ async fn upgrade(
     let (response, pending) = upgrade.accept(proof);
     tasks.spawn(
         "control connection",
-        Box::pin(hold(pending, held, source, is_exposed, Route::new(None, hop))),
+        Box::pin(hold(pending, held, drain, source, is_exposed, Route::new(None, hop))),
     );
     Ok(response)
 }
 
-async fn hold(pending: OnUpgrade, held: HeldConnections, source: SocketAddr, is_exposed: bool, route: Route) {
+async fn hold(
+    pending: OnUpgrade,
+    held: HeldConnections,
+    drain: Drain,
+    source: SocketAddr,
+    is_exposed: bool,
+    route: Route,
+) {
     let Some(socket) = Socket::open(pending).await else { return };
+    if let Err(refusal) = drain.check_join() {
+        return Box::pin(refuse(&socket, refusal)).await;
+    }
+
     let Ok(connection) = Box::pin(held.open(source, is_exposed)).await else { return };
     let id = connection.id;
 

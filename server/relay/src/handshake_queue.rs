@@ -1,0 +1,90 @@
+//! Paces the TLS handshakes of a listener.
+//!
+//! The expensive step of a handshake is the response to the ClientHello. Only a few of these steps
+//! are runnable at a time, so a burst of new clients cannot starve the established connections.
+//!
+//! A handshake never holds its turn while it waits for the client. Stalled handshakes therefore
+//! delay nobody, however many addresses they come from. The listener's
+//! [`ConnectionLimiter`](crate::ConnectionLimiter) bounds their number.
+
+use std::future::poll_fn;
+use std::io;
+use std::task::Poll;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+/// The handshakes that are runnable at a time. Each takes up to a millisecond of CPU time.
+const MAX_RUNNABLE: usize = 32;
+/// A client that has waited this long is disconnected before any work is spent on it, because it
+/// would probably time out before it is served.
+const MAX_WAIT: Duration = Duration::from_secs(3);
+
+/// The queue in which TLS handshakes wait for CPU time.
+pub struct HandshakeQueue {
+    turns: Semaphore,
+}
+
+impl Default for HandshakeQueue {
+    fn default() -> Self {
+        Self { turns: Semaphore::new(MAX_RUNNABLE) }
+    }
+}
+
+impl HandshakeQueue {
+    /// Runs `handshake` when it is its turn. Call this once the client's first bytes have arrived.
+    ///
+    /// # Errors
+    /// The error of the handshake, or `TimedOut` if the listener is overloaded.
+    pub async fn run<T>(&self, handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        let mut handshake = Box::pin(handshake);
+        let turn = timeout(MAX_WAIT, self.turns.acquire()).await?.map_err(io::Error::other)?;
+
+        // Without this, a task would take and return its turn in one poll, and none would queue.
+        yield_now().await;
+        let first_step = poll_fn(|cx| Poll::Ready(handshake.as_mut().poll(cx))).await;
+        drop(turn);
+
+        match first_step {
+            Poll::Ready(result) => result,
+            Poll::Pending => handshake.await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::sync::Arc;
+
+    use tokio::task::JoinSet;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_handshakes_delay_nobody() {
+        let queue = Arc::new(HandshakeQueue::default());
+        let mut stalled = JoinSet::new();
+        for _ in 0..MAX_RUNNABLE * 10 {
+            let queue = Arc::clone(&queue);
+            stalled.spawn(async move { queue.run(pending::<io::Result<()>>()).await });
+        }
+        sleep(Duration::from_millis(1)).await;
+
+        let begun = Instant::now();
+        queue.run(async { Ok(()) }).await.unwrap();
+        assert_eq!(begun.elapsed(), Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_work_is_spent_on_a_client_that_has_waited_too_long() {
+        let queue = HandshakeQueue::default();
+        let _busy = queue.turns.acquire_many(MAX_RUNNABLE.try_into().unwrap()).await.unwrap();
+
+        let error = queue.run(async { Ok(()) }).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
+}
