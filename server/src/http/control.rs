@@ -35,7 +35,6 @@ use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
     DecodeError, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode,
 };
-use meetpoint_relay::ConnectionPermit;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::{Error as SocketError, Message};
 use tracing::debug;
@@ -47,6 +46,7 @@ use super::turn_socket;
 use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via, queue};
 use crate::clock::millis;
 use crate::hop::Hop;
+use crate::http::join_limiter::JoinPermit;
 
 /// How long one batch of messages may take to reach the kernel.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -158,7 +158,7 @@ impl Route {
 
 async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     let Some(socket) = Socket::open(pending).await else { return };
-    let permit = match admit(&app, source, via.as_ref()) {
+    let permit = match admit(&app, source, route.via.as_ref()) {
         Ok(permit) => permit,
         Err(refusal) => return Box::pin(refuse(&socket, refusal)).await,
     };
@@ -176,7 +176,7 @@ async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
 /// Reads and writes messages until the node or the broker ends the connection. The permit is released when the node has joined.
 async fn converse(
     socket: &Socket,
-    mut permit: Option<ConnectionPermit>,
+    mut permit: Option<JoinPermit>,
     connection: Connection,
     inbox: &impl Inbox,
 ) -> Disconnect {
@@ -206,14 +206,13 @@ async fn converse(
 
 /// Takes a permit for a connection that has not joined yet, or returns the refusal. A source with too many failed joins is not refused
 /// here: whether the node is a member is known only after it has signed.
-fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<ConnectionPermit, Refusal> {
+fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit, Refusal> {
     // A leader that drains still serves the nodes of the other servers.
     if via.is_none() {
         app.controls.drain().check_join()?;
     }
-    app.access.joining_connections.acquire(Some(source.ip())).map_err(|_| {
-        let wait_ms = millis(app.access.retry_after.next(Instant::now()));
-        Refusal::new(Code::ServerFull).retry_after_ms(wait_ms).detail("too many joins at once")
+    app.access.joining_connections.acquire(Instant::now(), source.ip()).map_err(|wait| {
+        Refusal::new(Code::ServerFull).retry_after_ms(millis(wait)).detail("too many joins at once")
     })
 }
 
@@ -236,14 +235,16 @@ async fn flush(socket: &Socket, within: Duration) -> bool {
 async fn write_messages(
     socket: &Socket,
     mut outbound: queue::Receiver<Outgoing>,
-    permit: &mut Option<ConnectionPermit>,
+    permit: &mut Option<JoinPermit>,
 ) {
     while let Some(first) = outbound.recv().await {
         for outgoing in std::iter::once(first).chain(std::iter::from_fn(|| outbound.pop())) {
             let has_room = match &outgoing {
                 Outgoing::Message(message) => {
-                    if matches!(**message, ServerMessage::Welcome(_)) {
-                        *permit = None;
+                    if matches!(**message, ServerMessage::Welcome(_))
+                        && let Some(permit) = permit.take()
+                    {
+                        permit.complete();
                     }
                     socket.push(&encode(message))
                 }

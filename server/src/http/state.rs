@@ -8,12 +8,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::control::polling::PollingChannels;
+use super::join_limiter::JoinLimiter;
 use super::member::Member;
 use super::problem::{Problem, ProblemCode};
 use super::raft_group::RaftGroup;
 use super::seed_links::Links;
 use super::status::StunPorts;
-use super::{events, health, limit, plain, retry_after};
+use super::{events, health, limit, plain};
 use crate::addons::Addons;
 use crate::addresses::AddressWatch;
 use crate::api_tokens::ApiTokens;
@@ -97,12 +98,10 @@ pub(crate) struct Access {
     /// Limits the HTTP connections of all listeners.
     pub(crate) gate: Gate,
     /// Limits the control connections whose nodes have not joined yet.
-    pub(super) joining_connections: Arc<ConnectionLimiter>,
+    pub(super) joining_connections: JoinLimiter,
     pub(super) polling: PollingChannels,
     /// Limits the downloads of programs.
     pub(super) downloads: Arc<ConnectionLimiter>,
-    /// Spreads the retries of the nodes that `joining_connections` refuses.
-    pub(super) retry_after: retry_after::RetryScheduler,
     pub(super) rest: limit::RestLimiter,
     /// Limits the signatures that are made and verified for callers that have not authenticated.
     pub(crate) unauthenticated: limit::UnauthenticatedLimiter,
@@ -170,10 +169,9 @@ impl Access {
             max_nodes: limits.max_nodes,
             max_connections: limits.max_connections,
             gate,
-            joining_connections: ConnectionLimiter::new(max_joining, limits.joins_per_source),
+            joining_connections: JoinLimiter::new(max_joining, limits.joins_per_source),
             polling: PollingChannels::default(),
             downloads: ConnectionLimiter::new(MAX_DOWNLOADS, MAX_DOWNLOADS_PER_SOURCE),
-            retry_after: retry_after::RetryScheduler::default(),
             rest: limit::RestLimiter::new(limits),
             unauthenticated: limit::UnauthenticatedLimiter::default(),
             streams: events::Streams::new(),

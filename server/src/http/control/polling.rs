@@ -21,7 +21,6 @@ use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::polling::{CHANNEL_HEADER, MAX_WAIT_MS};
 use meetpoint_proto::wire::{ServerMessage, encode};
-use meetpoint_relay::ConnectionPermit;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -34,6 +33,7 @@ use crate::broker_channel::{Gone, Via};
 use crate::hop::Hop;
 use crate::http::App;
 use crate::http::extract::Body;
+use crate::http::join_limiter::JoinPermit;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::util::random;
 
@@ -165,12 +165,7 @@ pub(in crate::http) async fn open(
 }
 
 /// Registers a channel with the broker and starts its task. Returns its token.
-async fn start(
-    app: App,
-    source: SocketAddr,
-    route: Route,
-    permit: ConnectionPermit,
-) -> Result<String, Problem> {
+async fn start(app: App, source: SocketAddr, route: Route, permit: JoinPermit) -> Result<String, Problem> {
     let token = random::text().map_err(|_| Problem::new(ProblemCode::Internal, "no randomness"))?;
     let connection = app.broker.open(source, route.via.clone()).await?;
     let conn = connection.id;

@@ -13,7 +13,6 @@ use meetpoint_proto::NodeId;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{DecodeError, ServerMessage, encode};
 use meetpoint_raft::Channel;
-use meetpoint_relay::ConnectionPermit;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{broadcast, mpsc};
@@ -27,6 +26,7 @@ use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHAR
 use crate::broker_channel::{Gone, Linked, Outbox, Outgoing, Via};
 use crate::http::App;
 use crate::http::control::{Inbox as _, admit, secret_proof};
+use crate::http::join_limiter::JoinPermit;
 
 /// Outputs that wait for one link: some 32 MB. A server with more is not reading, and its link
 /// ends.
@@ -111,7 +111,7 @@ struct Link {
     outputs: mpsc::Sender<(u64, Linked)>,
     verdicts: mpsc::Sender<Down>,
     /// The permits of the connections whose nodes have not joined yet.
-    joining: Mutex<HashMap<u64, ConnectionPermit>>,
+    joining: Mutex<HashMap<u64, JoinPermit>>,
     /// The holding server has sent [`TAKES_ORDERS`].
     takes_orders: AtomicBool,
 }
@@ -290,8 +290,10 @@ impl Link {
     fn encode(&self, id: u64, output: Linked, shared: &mut SharedTexts, batch: &mut Vec<Down>) -> Down {
         match output {
             Linked::Send(Outgoing::Message(message)) => {
-                if matches!(*message, ServerMessage::Welcome(_)) {
-                    self.joining.lock().remove(&id);
+                if matches!(*message, ServerMessage::Welcome(_))
+                    && let Some(permit) = self.joining.lock().remove(&id)
+                {
+                    permit.complete();
                 }
                 Down::Text { id, text: encode(&message) }
             }

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use meetpoint_broker::Disconnect;
 use meetpoint_proto::wire::polling::FULL_BATCH_BYTES;
 use meetpoint_proto::wire::{ServerMessage, encode};
-use meetpoint_relay::ConnectionPermit;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -19,6 +18,7 @@ use tracing::info;
 use super::ServerMessages;
 use crate::broker_channel::{Connection, MAX_WAITING_MESSAGES, Outgoing};
 use crate::clock::sleep_until;
+use crate::http::join_limiter::JoinPermit;
 use crate::http::problem::{Problem, ProblemCode};
 
 /// How long a channel waits for the repetition of a disconnected poll.
@@ -77,14 +77,14 @@ impl Unacknowledged {
 pub(super) struct Delivery {
     source: SocketAddr,
     /// Released when the node has joined.
-    permit: Option<ConnectionPermit>,
+    permit: Option<JoinPermit>,
     unacknowledged: Unacknowledged,
     waiting: Option<Poll>,
     ends_at: Option<Instant>,
 }
 
 impl Delivery {
-    pub(super) fn new(source: SocketAddr, permit: ConnectionPermit) -> Self {
+    pub(super) fn new(source: SocketAddr, permit: JoinPermit) -> Self {
         let unacknowledged = Unacknowledged::default();
         Self { source, permit: Some(permit), unacknowledged, waiting: None, ends_at: None }
     }
@@ -146,8 +146,8 @@ impl Delivery {
     fn push(&mut self, outgoing: Outgoing) {
         self.unacknowledged.messages.push_back(match outgoing {
             Outgoing::Message(message) => {
-                if let ServerMessage::Welcome(welcome) = &*message {
-                    self.permit = None;
+                if let ServerMessage::Welcome(welcome) = &*message && let Some(permit) = self.permit.take() {
+                    permit.complete();
                     let (name, source) = (&welcome.certificate.name, self.source.ip());
                     info!(%name, %source, "the node uses HTTP long polling: no WebSocket passes between it and this server");
                 }
