@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use meetpoint_proto::addr;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::vouch::LinkKey;
+use meetpoint_proto::{SeedAddr, addr};
 use meetpoint_relay::machine_ips;
 use parking_lot::Mutex;
 use tokio::time::sleep;
@@ -18,7 +18,7 @@ use crate::seed_link::failures::Failures;
 use crate::seed_link::handshake::Enrolment;
 use crate::seed_link::homes::Homes;
 use crate::seed_link::invitation::SeedInvitation;
-use crate::seed_link::transport::{Transport, dial, path_at_home};
+use crate::seed_link::transport::{Transport, dial, path_at_home, redial_delay};
 
 /// How long the home server has to dial, before the seed does.
 const DIAL_DELAY: Duration = Duration::from_secs(5);
@@ -50,33 +50,39 @@ impl Home {
         // A home server that knows no address of the seed does not dial.
         let mut is_due = self.invitation.port.is_none();
         loop {
-            if is_due && self.opener().is_none() {
-                match dial(home, &path_at_home(self.invitation.cluster.as_str())).await {
-                    Ok((transport, _)) => self.serve(transport).await,
-                    Err(error) => self.log_failure(&format!("{}:{}: {error}", home.host, home.port)),
-                }
-            }
-            is_due = self.opener().is_none();
-            sleep(DIAL_DELAY).await;
+            let is_unlinked = self.opener().is_none();
+            let delay = if is_due && is_unlinked { redial_delay(&self.dial(home).await) } else { DIAL_DELAY };
+            is_due = is_unlinked;
+            sleep(delay).await;
         }
     }
 
-    /// Serves a link until it ends.
-    pub(super) async fn serve(&self, transport: Transport) {
+    async fn dial(&self, home: &SeedAddr) -> Result<(), LinkError> {
+        let dialled = dial(home, &path_at_home(self.invitation.cluster.as_str())).await;
+        let (transport, _) = dialled
+            .inspect_err(|error| self.log_failure(&format!("{}:{}: {error}", home.host, home.port)))?;
+
+        self.serve(transport).await
+    }
+
+    /// Serves a link until it closes. Returns an error if its handshake fails.
+    pub(super) async fn serve(&self, transport: Transport) -> Result<(), LinkError> {
         let SeedInvitation { cluster, cluster_key, name, .. } = &self.invitation;
         let greeted =
-            match self.homes.greet(transport, *cluster_key, |binding| Some(self.enrolment(binding))).await {
-                Ok(greeted) => greeted,
-                Err(error @ LinkError::Refused(_)) => return self.log_failure(&error.to_string()),
-                // Anybody can cause these.
-                Err(LinkError::Io(_)) => return,
-            };
+            self.homes.greet(transport, *cluster_key, |binding| Some(self.enrolment(binding))).await;
+        // Anybody can cause the other errors, so they are not logged.
+        if let Err(error @ LinkError::Refused(_)) = &greeted {
+            self.log_failure(&error.to_string());
+        }
+        let greeted = greeted?;
+
         *self.failures.lock() = Failures::default();
         self.learn_address(greeted.seen_at);
         info!(%cluster, %name, address = %greeted.seen_at, "linked to the home server");
         if let Err(error) = self.homes.serve(greeted).await {
             warn!(%error, "the link to the home server is lost");
         }
+        Ok(())
     }
 
     fn enrolment(&self, binding: &ChannelBinding) -> Enrolment {

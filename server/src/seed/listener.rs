@@ -155,8 +155,7 @@ impl Shared {
         let served = http1::Builder::new().serve_connection(TokioIo::new(stream), accept).with_upgrades();
         timeout(OPEN_TIMEOUT, served).await?.map_err(io::Error::other)?;
         let upgrade = upgrade.into_inner().ok_or(io::ErrorKind::UnexpectedEof)?;
-        self.home.serve(upgraded(upgrade).await?).await;
-        Ok(())
+        self.home.serve(upgraded(upgrade).await?).await.map_err(io::Error::other)
     }
 
     /// Copies between a client and the home server. The home server has the timeouts, so its end is the connection's.

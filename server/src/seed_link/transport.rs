@@ -18,6 +18,7 @@ use meetpoint_proto::{SeedAddr, addr};
 use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 
+use super::LinkError;
 use crate::seed_facts::lookup;
 use crate::unverified_tls::unverified_connector;
 
@@ -28,6 +29,11 @@ pub(crate) const PROTOCOL: &str = "meetpoint-seed/1";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for TLS and the upgrade together.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The delay before a lost link is dialled again. Nodes and their connections are waiting for it.
+const REDIAL_DELAY: Duration = Duration::from_millis(750);
+/// The same after a rejection, which usually lasts until an operator intervenes.
+const REJECTED_REDIAL_DELAY: Duration = Duration::from_secs(4);
 
 /// An upgraded connection. Nothing is known about its other end.
 pub(crate) type Transport = TokioIo<Upgraded>;
@@ -40,6 +46,11 @@ pub(crate) fn path_at_seed(cluster: &str) -> String {
 /// The path at which a home server takes the link of a seed.
 pub(crate) fn path_at_home(cluster: &str) -> String {
     format!("/v1/clusters/{cluster}/seed-link")
+}
+
+/// Returns how long either side waits before it dials again.
+pub(crate) fn redial_delay(outcome: &Result<(), LinkError>) -> Duration {
+    if matches!(outcome, Err(LinkError::Refused(_))) { REJECTED_REDIAL_DELAY } else { REDIAL_DELAY }
 }
 
 /// Connects to a public address of a host, preferring IPv4. Also returns the host's address.

@@ -24,11 +24,6 @@ use crate::service::Service;
 use crate::store::seeds::SeedRow;
 use crate::trusted_proxies::TrustedProxies;
 
-/// The delay before a seed is dialled again. It doubles with each failure.
-const MIN_REDIAL_DELAY: Duration = Duration::from_millis(500);
-/// The upper bound of that delay: nodes outside wait for the link.
-const MAX_REDIAL_DELAY: Duration = Duration::from_secs(4);
-
 /// Gives the HTTP listener a connection that a seed has passed on, with the client's address.
 pub(crate) type AcceptClient = Box<dyn Fn(Stream, SocketAddr, Hop) -> BoxFuture<'static, ()> + Send + Sync>;
 
@@ -107,12 +102,11 @@ impl Linker {
     }
 
     async fn keep_linked(&self, cluster: &ClusterName, name: &SeedName) {
-        let mut delay = MIN_REDIAL_DELAY;
         while let Some(seed) = self.wanted(cluster, name) {
             // The seed may have dialled.
             let outcome =
                 if self.sites.links.has(cluster, name) { Ok(()) } else { self.dial(cluster, &seed).await };
-            delay = if outcome.is_ok() { MIN_REDIAL_DELAY } else { MAX_REDIAL_DELAY.min(delay * 2) };
+            let delay = transport::redial_delay(&outcome);
             self.report(cluster, seed, outcome).await;
             sleep(delay).await;
         }
