@@ -14,8 +14,14 @@ use super::world::{Route, World, echo_through};
 /// G3: data flows again within this time of a usable path existing.
 const FLOW_BOUND: Duration = Duration::from_secs(5);
 
-/// G3: an idle node is reachable again within this time of a failure of the infrastructure.
+/// G3: an idle node is reachable through another server within this time of a stop or a crash.
 const IDLE_NODE_BOUND: Duration = Duration::from_secs(15);
+
+/// G3: the same after a silent failure, which an idle node notices only at its next keepalive.
+const SILENT_FAILURE_BOUND: Duration = Duration::from_secs(30);
+
+/// G3: an idle node retries its only server at least every 30 s, and then has to join.
+const RETRY_BOUND: Duration = Duration::from_secs(30).saturating_add(FLOW_BOUND);
 
 /// G4: connections move to a better path within this time.
 const BETTER_PATH_BOUND: Duration = Duration::from_secs(30);
@@ -118,8 +124,8 @@ pub(crate) mod g2 {
     }
 }
 
-/// Data flows again within 5 s of a usable path existing. An idle node whose seed has died is
-/// reachable again within 15 s, and callers wait for it.
+/// Data flows again within 5 s of a usable path existing. An idle node whose seed has died
+/// becomes reachable again, and callers wait for it.
 pub(crate) mod g3 {
     use super::*;
 
@@ -149,13 +155,15 @@ pub(crate) mod g3 {
     pub(crate) fn caller_waits_for_idle_node(world: &World, fault: &Fault) {
         let server = world.infrastructure.server_except(fault.component);
         let echo = echo_through(&world.caller(server, "pipe nas:echo"));
-        Bound::new(world, fault.began, IDLE_NODE_BOUND).judge("G3: one call reaches the idle node", echo);
+        let is_silent = matches!(fault.event.action, Action::PowerOff | Action::Cut);
+        let limit = if is_silent { SILENT_FAILURE_BOUND } else { IDLE_NODE_BOUND };
+        Bound::new(world, fault.began, limit).judge("G3: one call reaches the idle node", echo);
     }
 
     pub(crate) fn idle_node_is_reachable_again(world: &World, fault: &Fault, recovered: Instant) {
         // The bound is for failures of the infrastructure. An idle node cannot notice a change of its
         // own network before its next keep-alive.
-        let limit = if fault.component.is_some() { IDLE_NODE_BOUND } else { EVENTUAL_BOUND };
+        let limit = if fault.component.is_some() { RETRY_BOUND } else { EVENTUAL_BOUND };
         let pipe = world.caller(world.infrastructure.server_except(None), "pipe nas:echo");
         Bound::new(world, recovered, limit).expect_echo("G3: the idle node is reachable again", &pipe);
     }
