@@ -24,6 +24,7 @@ impl Agent {
             && !self.repairs.contains_key(&peer)
         {
             self.ask_anew(now, peer);
+            self.want_relay(now);
         }
     }
 

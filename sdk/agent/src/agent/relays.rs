@@ -9,6 +9,7 @@ use super::{Agent, Peer};
 use crate::api::{CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
 use crate::relay::{self, Demand, News, RelaySet, Relays, Use};
+use crate::requests::Purpose;
 use crate::small::SmallMap;
 use crate::stun::{Class, Datagram, Method};
 
@@ -33,6 +34,7 @@ impl Agent {
                     self.feed_paths(now, || path::Input::Allocated(id));
                     self.replace_relays(now);
                 }
+                News::Restored => self.repeat_repairs(now),
                 News::Moved(id) => self.feed_paths(now, || path::Input::AllocationMoved(id)),
                 News::Lost(id) => self.feed_paths(now, || path::Input::AllocationLost(id)),
                 News::Channel { pair, channel } => {
@@ -78,6 +80,15 @@ impl Agent {
         }
     }
 
+    /// Requests new tickets for the paths that are being repaired.
+    fn repeat_repairs(&mut self, now: Instant) {
+        let repairs =
+            self.requests.detach(|request| matches!(request.purpose, Purpose::Repair(_) | Purpose::Roam(_)));
+        for number in repairs {
+            self.send_request(now, number);
+        }
+    }
+
     fn is_idle(&self) -> bool {
         self.peers.is_empty()
             && self.requests.is_empty()
@@ -108,7 +119,7 @@ impl Agent {
         let mut paths =
             self.peers.values().map(|peer| &peer.path).filter(|path| relays.is_home() || is_chosen(path));
         let needs_stream = paths.clone().any(PathAgent::needs_stream);
-        let is_asked = relays.is_home() && !self.requests.is_empty();
+        let is_asked = relays.is_home() && !(self.requests.is_empty() && self.stranded.is_empty());
         let is_sought = |path: &PathAgent| {
             (relays.is_home() && path.needs_allocation()) || relays.key().is_some_and(|key| path.seeks(key))
         };
@@ -132,8 +143,6 @@ impl Agent {
         self.relays(now, |relays, cx| {
             relays.all_mut().for_each(|relays| relays.verify(now, cx.env));
             relays.home.want(now, cx);
-            // This covers an allocation that was requested just now.
-            relays.home.verify(now, cx.env);
         });
     }
 

@@ -482,7 +482,7 @@ impl PathAgent {
         let change = self.pairs.select();
         let is_alone = change == Change::None;
         self.changed(cx, change);
-        self.grown_silent(unanswered, is_alone);
+        self.grown_silent(now, unanswered, is_alone);
     }
 
     /// Reports a change of the selected pair.

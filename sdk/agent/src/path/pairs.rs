@@ -378,6 +378,15 @@ impl Pairs {
         }
     }
 
+    /// While data flows, checks all pairs that have no unanswered check yet.
+    pub(super) fn check_spares(&mut self, now: Instant) {
+        if self.is_busy(now) {
+            for (pair, _) in self.valid.iter().filter(|(_, valid)| valid.unanswered == 0) {
+                self.consent.set(*pair, Some(now));
+            }
+        }
+    }
+
     /// Has the selected pair checked now.
     pub(super) fn check_selected(&mut self, now: Instant) {
         if let Some(pair) = self.selected {

@@ -97,8 +97,12 @@ impl PathAgent {
     /// Handles unanswered checks on the selected pair. First the node checks whether its own NAT has changed the mapping. Then, if
     /// there is no other pair, it asks for a new introduction, which makes the peer check too. Either side does so, because either
     /// side's NAT may be the cause, and an introduction costs less than further checks.
-    pub(super) fn grown_silent(&mut self, unanswered: u32, is_alone: bool) {
+    pub(super) fn grown_silent(&mut self, now: Instant, unanswered: u32, is_alone: bool) {
+        // Other pairs usually share the cause of the silence, so they are not tried one by one.
+        let is_alone = is_alone || self.pairs.selected().is_some_and(|pair| self.pairs.is_silent(pair));
+
         if unanswered == SUSPICIOUS_UNANSWERED {
+            self.pairs.check_spares(now);
             self.push(Output::Observe { since: None });
         } else if unanswered == DOUBTFUL_UNANSWERED && is_alone {
             self.push(Output::Introduce(Reason::Roam));

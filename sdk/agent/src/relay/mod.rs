@@ -91,6 +91,8 @@ pub(crate) struct Context<'a> {
 pub(crate) enum News {
     /// There are relayed addresses.
     Granted(AllocationId),
+    /// The relay works again after a failure. It may have restarted and forgotten the running tickets.
+    Restored,
     /// An allocation has followed this node to another mapping.
     Moved(AllocationId),
     /// An allocation is gone, or peers are to leave it.
@@ -238,6 +240,7 @@ impl Relays {
         let access =
             Access { socket: Socket::Main, server, relay: access.relay.clone(), username, password, others };
         self.add_client(now, cx.env, access, credential);
+        self.watch_clients(now, cx.env);
         if matches!(self.udp, Udp::Waiting { .. }) {
             // Both at once, in the spirit of RFC 8305.
             self.open_streams(now, cx.env);
@@ -480,6 +483,9 @@ impl Relays {
                         self.asked_at = None;
                         self.is_port_suspect = false;
                         self.news.push_back(News::Granted(id));
+                        if std::mem::take(&mut self.recovery.is_interrupted) {
+                            self.news.push_back(News::Restored);
+                        }
                     }
                     client::News::Followed => {
                         env.counters.allocations_moved += 1;

@@ -36,6 +36,8 @@ pub(super) struct Recovery {
     /// When the last attempt failed, unless the relay rejected it.
     failed_at: Option<Instant>,
     dialled_at: Option<Instant>,
+    /// The relay has been unreachable or has lost an allocation since the last one was granted.
+    pub(super) is_interrupted: bool,
     /// UDP counts as blocked unless the STUN server responds by then.
     pub(super) udp_until: Option<Instant>,
 }
@@ -53,6 +55,7 @@ impl Recovery {
     /// the node is not in a hurry.
     pub(super) fn retry_at(&mut self, now: Instant, delay: Duration, is_rejected: bool) -> Instant {
         self.failed_at = (!is_rejected).then_some(now);
+        self.is_interrupted = true;
         let is_shortened = !is_rejected && self.hurry_until.is_some();
         now + if is_shortened { delay.min(HURRIED_RETRY_DELAY) } else { delay }
     }
@@ -64,6 +67,15 @@ impl Relays {
         self.recovery.hurry(now);
         if let Some(failed_at) = self.recovery.failed_at {
             self.retry = self.retry.map(|at| at.min(failed_at + HURRIED_RETRY_DELAY));
+        }
+
+        self.watch_clients(now, env);
+    }
+
+    /// Sets a short deadline for each client's next response, if the node is in a hurry.
+    pub(super) fn watch_clients(&mut self, now: Instant, env: &mut Env) {
+        if self.recovery.hurry_until.is_none() {
+            return;
         }
 
         let control_trip = self.control_trip();
@@ -116,6 +128,7 @@ impl Relays {
 
         if self.redial_at().is_some_and(|at| at <= now) {
             self.is_port_suspect = false;
+            self.recovery.is_interrupted = true;
             self.open_streams(now, cx.env);
             if self.udp == Udp::Blocked || self.clients.values().any(Client::is_silent) {
                 self.news.push_back(News::Unreachable);

@@ -10,6 +10,8 @@ use super::*;
 const TICK: Duration = Duration::from_millis(500);
 const RECOVERY_LIMIT: Duration = Duration::from_secs(5);
 const NATS: [Nat; 3] = [Nat::PortRestricted, Nat::Random, Nat::UdpBlocked];
+/// No direct path exists between any two of these.
+const RELAYED_NATS: [Nat; 2] = [Nat::Random, Nat::UdpBlocked];
 
 /// The changes at both nodes, which explain a late recovery.
 #[derive(Default)]
@@ -56,6 +58,11 @@ fn watch_echo(world: &mut World, limit: Duration, mut watch: impl FnMut(&World))
     };
 
     for tick in 1_u32.. {
+        for node in 0..2 {
+            let is_stranded = world.nodes[node].paths.is_empty();
+            world.input(node, Input::Stranded { peer: ids[1 - node], is_stranded });
+        }
+
         let end = start + TICK * tick;
         if arrives(world, 1, end) && arrives(world, 0, end) {
             return Some(world.now() - start);
@@ -99,7 +106,6 @@ fn settled(mut world: World, is_busy: bool) -> World {
 fn with_seeds(pair: [Nat; 2], count: usize) -> World {
     let mut world = equal_world(pair);
     world.relay_by_seeds_only();
-    world.block_between(true);
     for _ in 0..count {
         world.add_seed(&[20, 20], Some(RelayState::Open));
     }
@@ -108,9 +114,9 @@ fn with_seeds(pair: [Nat; 2], count: usize) -> World {
 
 /// Runs `case` for all pairs of NATs, on a busy and on an idle connection. `case` returns when a
 /// usable path exists again.
-fn recovers(world: impl Fn([Nat; 2]) -> World, case: impl Fn(&mut World)) {
+fn recovers(nats: &[Nat], world: impl Fn([Nat; 2]) -> World, case: impl Fn(&mut World)) {
     let mut late = Vec::new();
-    for pair in NATS.into_iter().flat_map(|own| NATS.map(|other| [own, other])) {
+    for pair in nats.iter().flat_map(|own| nats.iter().map(move |other| [*own, *other])) {
         for is_busy in [true, false] {
             let name = format!("{pair:?}, busy: {is_busy}");
             let mut world = settled(world(pair), is_busy);
@@ -129,22 +135,23 @@ fn recovers(world: impl Fn([Nat; 2]) -> World, case: impl Fn(&mut World)) {
 
 #[test]
 fn the_sender_loses_udp() {
-    recovers(equal_world, |world| world.block_udp(0, true));
+    recovers(&NATS, equal_world, |world| world.block_udp(0, true));
 }
 
 #[test]
 fn the_receiver_loses_udp() {
-    recovers(equal_world, |world| world.block_udp(1, true));
+    recovers(&NATS, equal_world, |world| world.block_udp(1, true));
 }
 
 #[test]
 fn streams_die_without_being_closed() {
-    recovers(equal_world, World::forget_streams);
+    recovers(&NATS, equal_world, World::forget_streams);
 }
 
 #[test]
 fn the_relay_in_use_loses_power() {
     recovers(
+        &RELAYED_NATS,
         |pair| with_seeds(pair, 2),
         |world| {
             let seed = world.seed_between(0, 1).expect("a relayed path");
@@ -155,6 +162,7 @@ fn the_relay_in_use_loses_power() {
 
 fn the_only_relay_returns_after(outage: Duration) {
     recovers(
+        &RELAYED_NATS,
         |pair| with_seeds(pair, 1),
         |world| {
             world.seeds[0].fault = Some(Fault::Silent);
