@@ -715,7 +715,9 @@ paths:
       tags:
       - health
       summary: Readiness probe.
-      description: Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.
+      description: |-
+        Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space. A
+        replicated server must also have caught up with the leader.
       operationId: readyz
       responses:
         '200':
@@ -6911,6 +6913,8 @@ paths:
                   $ref: '#/components/examples/foreign_cluster'
                 known_secret:
                   $ref: '#/components/examples/known_secret'
+                raft_secret:
+                  $ref: '#/components/examples/raft_secret'
         '413':
           $ref: '#/components/responses/body_too_large'
         '415':
@@ -8981,6 +8985,8 @@ paths:
               examples:
                 known_relay_secret:
                   $ref: '#/components/examples/known_relay_secret'
+                raft_secret:
+                  $ref: '#/components/examples/raft_secret'
                 relay_full:
                   $ref: '#/components/examples/relay_full'
                 relay_off:
@@ -9449,6 +9455,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Problem'
               examples:
+                raft_secret:
+                  $ref: '#/components/examples/raft_secret'
                 relay_full:
                   $ref: '#/components/examples/relay_full'
                 relay_off:
@@ -9821,6 +9829,7 @@ paths:
               example:
                 items:
                 - behind: 0
+                  caught_up: true
                   name: a
                   raft_addr: 10.0.1.1:8081
                   role: leader
@@ -9850,7 +9859,9 @@ paths:
       tags:
       - server
       summary: Removes a server for good, for example one that is broken.
-      description: It can join again with an empty data directory.
+      description: |-
+        The server exits. It can rejoin with an empty data directory: move the old one aside, and keep it
+        until the server has caught up.
       operationId: remove_server
       parameters:
       - name: server
@@ -13996,6 +14007,7 @@ components:
       - name
       - raft_addr
       - role
+      - caught_up
       - warnings
       properties:
         behind:
@@ -14003,8 +14015,15 @@ components:
           - integer
           - 'null'
           format: int64
-          description: The number of changes that the server does not have yet. `null` if it does not answer.
+          description: |-
+            The number of changes to the registry, the logs and the block directory that the server lacks.
+            `null` if it does not respond.
           minimum: 0
+        caught_up:
+          type: boolean
+          description: |-
+            Whether the server has all data except the changes of the last five seconds. It is not ready
+            until then.
         name:
           type: string
           description: 'The server''s name: that of its first seed, or its address.'
@@ -14015,7 +14034,7 @@ components:
           example: 10.0.1.1:8081
         role:
           type: string
-          description: '`leader`, `follower`, `edge` if it does not vote, or `learner` until it has all changes.'
+          description: '`leader`, `follower`, `edge` if it does not vote, or `learner` until it votes in all Raft groups.'
           example: follower
         started_unix_ms:
           type:
@@ -14027,7 +14046,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/StatusWarning'
-          description: 'The server''s troubles: `disk_hung` or `diverged`.'
+          description: 'The server''s troubles: `disk_hung`, `diverged` or `server_behind`.'
     ServiceView:
       type: object
       description: The calls of a service at one member.
@@ -15510,11 +15529,11 @@ components:
         title: Unprocessable Entity
         type: /problems/invalid
     known_cluster:
-      summary: 'choose another name, or remove the cluster first: its type never changes'
+      summary: 'a cluster''s type never changes: choose another name, or run `meetpoint backup` and then remove the cluster'
       value:
         code: known_cluster
         detail: the particulars of the case
-        hint: 'choose another name, or remove the cluster first: its type never changes'
+        hint: 'a cluster''s type never changes: choose another name, or run `meetpoint backup` and then remove the cluster'
         status: 409
         title: Conflict
         type: /problems/known_cluster
@@ -15564,11 +15583,11 @@ components:
         title: Forbidden
         type: /problems/locked_out
     log_full:
-      summary: set a retention, remove entries, or raise the limit that the detail names
+      summary: raise the limit that the detail names, or run `meetpoint backup` and then set a retention or remove entries
       value:
         code: log_full
         detail: the particulars of the case
-        hint: set a retention, remove entries, or raise the limit that the detail names
+        hint: raise the limit that the detail names, or run `meetpoint backup` and then set a retention or remove entries
         status: 409
         title: Conflict
         type: /problems/log_full
@@ -15779,6 +15798,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/publishing_off
+    raft_secret:
+      summary: use a different value, or omit it to have one generated
+      value:
+        code: raft_secret
+        detail: the particulars of the case
+        hint: use a different value, or omit it to have one generated
+        status: 409
+        title: Conflict
+        type: /problems/raft_secret
     rate_limited:
       summary: wait as many seconds as Retry-After says; RateLimit-Policy says how many requests are allowed
       value:
