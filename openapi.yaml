@@ -14046,7 +14046,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/StatusWarning'
-          description: 'The server''s troubles: `disk_hung`, `diverged` or `server_behind`.'
+          description: 'The server''s troubles: `disk_hung`, `diverged`, `server_behind` or `server_down`.'
     ServiceView:
       type: object
       description: The calls of a service at one member.

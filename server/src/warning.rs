@@ -52,12 +52,12 @@ pub enum Warning {
     RegistryDamaged(String),
     /// The server with this name, one of several, has a trouble.
     Server(String, Trouble),
-    /// One of several servers has not caught up with the leader.
+    /// One of several servers has not caught up with the leader, or does not respond to it.
     ServerBehind {
         /// The server's name.
         name: String,
-        /// The number of changes that it lacks.
-        changes: u64,
+        /// The number of changes that it lacks, or `None` if it does not respond.
+        changes: Option<u64>,
     },
     /// A limit will soon refuse nodes.
     Capacity(CapacityWarning),
@@ -125,6 +125,7 @@ impl Warning {
             Self::RegistryDamaged(_) => "registry_damaged",
             Self::Server(_, Trouble::DiskHung) => "disk_hung",
             Self::Server(_, Trouble::Diverged { .. }) => "diverged",
+            Self::ServerBehind { changes: None, .. } => "server_down",
             Self::ServerBehind { .. } => "server_behind",
             Self::Capacity(warning) => warning.code(),
             Self::Certificate(warning) => warning.code(),
@@ -218,7 +219,12 @@ impl fmt::Display for Warning {
     }
 }
 
-fn server_behind(f: &mut fmt::Formatter<'_>, name: &str, changes: u64) -> fmt::Result {
+fn server_behind(f: &mut fmt::Formatter<'_>, name: &str, changes: Option<u64>) -> fmt::Result {
+    let Some(changes) = changes else {
+        write!(f, "server {name} does not respond to the leader; ")?;
+        return f.write_str("check that it is running and that its --raft-addr is reachable");
+    };
+
     write!(f, "server {name} has not caught up (changes behind: {changes}); ")?;
     f.write_str("do not stop or replace another server until it has")
 }

@@ -35,12 +35,19 @@ impl RaftGroup {
     pub(super) fn list(&self) -> Vec<ServerState> {
         self.servers.as_ref().map(|servers| servers.list()).unwrap_or_default()
     }
-}
 
-/// The warning about a server that responds but has not caught up.
-pub(super) fn lag_warning(server: &ServerState) -> Option<Warning> {
-    let lag = server.lag.filter(|lag| !lag.is_caught_up && lag.changes > 0)?;
-    Some(Warning::ServerBehind { name: server.name.clone(), changes: lag.changes })
+    /// Returns the warning about a server that does not respond or has not caught up.
+    pub(super) fn lag_warning(&self, server: &ServerState) -> Option<Warning> {
+        let changes = match server.lag {
+            Some(lag) if lag.is_caught_up || lag.changes == 0 => return None,
+            Some(lag) => Some(lag.changes),
+            // Only a leader hears from the other servers.
+            None if self.leaderless_since.is_some() => return None,
+            None => None,
+        };
+
+        Some(Warning::ServerBehind { name: server.name.clone(), changes })
+    }
 }
 
 /// The operator's view of the servers, and the changes that an operator can make. Only the leader has the full view.

@@ -24,7 +24,7 @@ use super::problem::{Problem, ProblemCode};
 use super::status::StatusWarning;
 use crate::broker_channel::Via;
 use crate::clock::UnixMs;
-use crate::http::raft_group::{RemoveError, ServerState, Servers, lag_warning};
+use crate::http::raft_group::{RemoveError, ServerState, Servers};
 use crate::service::{Action, Actor};
 use crate::store::StoreError;
 use crate::warning::Warning;
@@ -149,7 +149,7 @@ pub(super) struct ServerView {
     caught_up: bool,
     /// When the server's process was started, in milliseconds since 1970. `null` if not known yet.
     started_unix_ms: Option<i64>,
-    /// The server's troubles: `disk_hung`, `diverged` or `server_behind`.
+    /// The server's troubles: `disk_hung`, `diverged`, `server_behind` or `server_down`.
     warnings: Vec<StatusWarning>,
 }
 
@@ -169,7 +169,9 @@ pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> 
     let troubles = app.raft_group.troubles.of_all.lock().clone();
     let view = |server: ServerState| {
         let own = troubles.iter().filter(|(name, _)| *name == server.name).cloned();
-        let warnings = own.map(|(name, trouble)| Warning::Server(name, trouble)).chain(lag_warning(&server));
+        let warnings = own
+            .map(|(name, trouble)| Warning::Server(name, trouble))
+            .chain(app.raft_group.lag_warning(&server));
         ServerView {
             warnings: warnings.map(|warning| (&warning).into()).collect(),
             name: server.name,

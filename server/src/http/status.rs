@@ -161,7 +161,7 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
     let found: Vec<Warning> = damage
         .into_iter()
         .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
-        .chain(app.raft_group.list().iter().filter_map(super::raft_group::lag_warning))
+        .chain(app.raft_group.list().iter().filter_map(|server| app.raft_group.lag_warning(server)))
         .chain(app.access.gate.proxies.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
         .chain(app.service.issuer_warnings())
