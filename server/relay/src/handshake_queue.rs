@@ -9,18 +9,22 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::num::NonZeroUsize;
 use std::task::Poll;
+use std::thread::available_parallelism;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-/// The handshakes that are runnable at a time. Each takes up to a millisecond of CPU time.
-const MAX_RUNNABLE: usize = 32;
-/// A client that has waited this long is disconnected before any work is spent on it, because it
-/// would probably time out before it is served.
-const MAX_WAIT: Duration = Duration::from_secs(3);
+/// The handshakes that are runnable at a time, for each core. Every step of an established
+/// connection may wait behind all of them, so there are just enough to keep the cores busy.
+const RUNNABLE_PER_CORE: usize = 2;
+/// A client that has waited this long is disconnected before any work is spent on it, because the
+/// listeners' timeout of 10 seconds would interrupt its handshake. A shorter wait would only make
+/// it retry more often.
+const MAX_WAIT: Duration = Duration::from_secs(7);
 
 /// The queue in which TLS handshakes wait for CPU time.
 pub struct HandshakeQueue {
@@ -29,7 +33,8 @@ pub struct HandshakeQueue {
 
 impl Default for HandshakeQueue {
     fn default() -> Self {
-        Self { turns: Semaphore::new(MAX_RUNNABLE) }
+        let cores = available_parallelism().map_or(1, NonZeroUsize::get);
+        Self { turns: Semaphore::new(cores * RUNNABLE_PER_CORE) }
     }
 }
 
@@ -68,7 +73,7 @@ mod tests {
     async fn stalled_handshakes_delay_nobody() {
         let queue = Arc::new(HandshakeQueue::default());
         let mut stalled = JoinSet::new();
-        for _ in 0..MAX_RUNNABLE * 10 {
+        for _ in 0..queue.turns.available_permits() * 10 {
             let queue = Arc::clone(&queue);
             stalled.spawn(async move { queue.run(pending::<io::Result<()>>()).await });
         }
@@ -82,7 +87,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn no_work_is_spent_on_a_client_that_has_waited_too_long() {
         let queue = HandshakeQueue::default();
-        let _busy = queue.turns.acquire_many(MAX_RUNNABLE.try_into().unwrap()).await.unwrap();
+        queue.turns.forget_permits(usize::MAX);
 
         let error = queue.run(async { Ok(()) }).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
