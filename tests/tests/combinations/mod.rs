@@ -53,7 +53,6 @@ fn pace() -> Pace {
 }
 
 #[test]
-#[ignore = "the product does not meet all guarantees yet"]
 fn subset() {
     let cases = SUBSET.map(|name| Case::parse(name).expect("a valid case"));
     Runner::new("combinations::subset", SUBSET_ALLOWANCE, Pace::Fixed(SUBSET.len())).run(cases.into());
