@@ -24,12 +24,17 @@ pub(super) async fn first_outcome(
     let mut is_absence_told = false;
     let mut is_limit_told = false;
     let mut is_approval_told = false;
+    let mut was_behind_portal = false;
     loop {
         let stage = stages.borrow_and_update().clone();
         let failures = match &stage {
-            Stage::Starting(failures) if failures.hopeless().is_none() => failures,
+            // The user may sign in at a portal just after it has intercepted an attempt. That attempt
+            // then looks like an untrusted certificate, so the next one decides.
+            Stage::Starting(failures) if was_behind_portal || failures.hopeless().is_none() => failures,
             _ => return Some(stage),
         };
+        was_behind_portal = failures.has_portal();
+
         if failures.are_refusals() && !std::mem::replace(&mut is_absence_told, true) {
             tracing::warn!("no server yet, so the node tries again: {failures}");
         }
