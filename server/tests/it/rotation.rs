@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use hyper::Method;
+use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use meetpoint_proto::{ClusterSecret, JoinToken};
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
@@ -111,6 +112,19 @@ async fn every_secret_is_replaced_and_no_node_is_dropped() {
     // A node that stays connected: rotation must not disturb it either.
     let mut witness = Node::new(200, "witness", &server.join_token()).joins(server.info.http).await;
     let mut nodes = JoinSet::new();
+    let watched = Arc::clone(&crowd);
+    nodes.spawn(async move {
+        // The pings also keep the server from closing the connection as idle on a slow machine.
+        loop {
+            let is_last = watched.stop.load(Ordering::Relaxed);
+            witness.send(&ClientMessage::Ping { seq: 99 }).await;
+            witness.until(|message| matches!(message, ServerMessage::Pong { seq: 99 }).then_some(())).await;
+            if is_last {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+    });
     for n in 0..NODES {
         nodes.spawn(Arc::clone(&crowd).node(server.info.http, n));
     }
@@ -167,9 +181,5 @@ async fn every_secret_is_replaced_and_no_node_is_dropped() {
     while let Some(ended) = nodes.join_next().await {
         ended.expect("a node was dropped");
     }
-    witness.send(&meetpoint_proto::wire::ClientMessage::Ping { seq: 99 }).await;
-    let answered =
-        |message| matches!(message, meetpoint_proto::wire::ServerMessage::Pong { seq: 99 }).then_some(());
-    witness.until(answered).await;
     server.stop().await.unwrap();
 }

@@ -69,6 +69,8 @@ impl Deployment {
     /// Files that a deployment expects are in `etc`.
     fn new() -> Self {
         static NEXT: AtomicU8 = AtomicU8::new(1);
+        super::turns::wait_for_turn();
+
         let process = std::process::id() % 250 + 1;
         let network = format!("127.{process}.{}.", NEXT.fetch_add(1, Ordering::Relaxed));
         let folder = tempfile::tempdir().expect("a directory");

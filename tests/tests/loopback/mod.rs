@@ -25,5 +25,6 @@ mod seeds;
 mod servers;
 mod survival;
 mod trace;
+mod turns;
 mod udp;
 mod webrtc;

@@ -49,6 +49,8 @@ struct Servers {
 impl Servers {
     /// A group in which no server runs yet.
     fn new(flags: &[&str]) -> Self {
+        super::turns::wait_for_turn();
+
         let folder = tempfile::tempdir().expect("a directory");
         std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
         let ip = format!("127.0.2.{}", COUNT.fetch_add(1, Ordering::Relaxed));
