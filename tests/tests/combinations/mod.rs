@@ -42,8 +42,8 @@ const SUBSET: [&str; 6] = [
     "nginx/proxy/stop-nginx-2s",
 ];
 
-/// Added to each time bound in the default run, where other tests saturate the processors and a
-/// process may not be scheduled for seconds. The other modes run alone, and get no allowance.
+/// Added to each time bound in the default run, which must also pass on slow and shared machines.
+/// The other modes get no allowance.
 const SUBSET_ALLOWANCE: Duration = Duration::from_secs(20);
 
 const DEFAULT_SEQUENCES: u64 = 200;
@@ -53,6 +53,7 @@ fn pace() -> Pace {
 }
 
 #[test]
+#[ignore = "would starve the other tests, so tests/run starts it after them"]
 fn subset() {
     let cases = SUBSET.map(|name| Case::parse(name).expect("a valid case"));
     Runner::new("combinations::subset", SUBSET_ALLOWANCE, Pace::Fixed(SUBSET.len())).run(cases.into());

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::io::Write as _;
 use std::panic::{self, AssertUnwindSafe};
-use std::process::Command;
 use std::str::FromStr;
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
@@ -27,7 +26,7 @@ pub(crate) struct Runner {
 }
 
 impl Runner {
-    /// `allowance` is added to each time bound. It is zero unless other tests run at the same time.
+    /// `allowance` is added to each time bound.
     pub(crate) fn new(test: &'static str, allowance: Duration, pace: Pace) -> Self {
         Self { test, allowance, pace, failures: Mutex::default() }
     }
@@ -72,10 +71,6 @@ impl Runner {
     }
 
     fn run_case(&self, case: &Case, position: &str) {
-        if !self.allowance.is_zero() {
-            raise_priority();
-        }
-
         let started = Instant::now();
         let record = Record::new();
         if let Err(panic) = panic::catch_unwind(AssertUnwindSafe(|| play(case, &record, self.allowance))) {
@@ -99,14 +94,6 @@ impl Runner {
         // The test harness would hold back the output of the print macros until the end.
         let _ = std::io::stderr().write_all(text.as_bytes());
     }
-}
-
-/// Gives the calling thread, and all threads and processes that it starts, a larger share of a busy
-/// machine. Three unoptimised servers cannot even keep a leader if they are starved.
-fn raise_priority() {
-    let Ok(thread) = std::fs::read_link("/proc/thread-self") else { return };
-    // A container may forbid this, and then the allowance has to suffice.
-    let _ = Command::new("renice").args(["-n", "-5", "-p"]).args(thread.file_name()).output();
 }
 
 /// The value of an environment variable, if it is set.
