@@ -132,7 +132,7 @@ codes! {
     /// The server contacts no seed of this cluster at such an address.
     SeedAddressRefused = "seed_address_refused", "the server does not contact this seed's address: an effectively PUBLIC cluster has seeds at public addresses, a PRIVATE one at private ones; correct the address";
     /// No proof came from a seed's address.
-    SeedUnreachable = "seed_unreachable", "this server cannot reach the seed at its address. If the seed is another machine, start it and allow inbound TCP to its HTTP port. If the address leads to this server through a router without hairpinning, connect a node from outside once, or start the server with that address as `external-ip`";
+    SeedUnreachable = "seed_unreachable", "this server cannot reach the seed at its address; if the seed is another machine, start it and allow inbound TCP to its HTTP port. If the address leads to this server through a router without hairpinning, connect a node from outside once, or start the server with that address as `external-ip`";
     /// A server with another key than the pinned one answered at a seed's address.
     SeedWrongKey = "seed_wrong_key", "a server with another key answered at the seed's address; compare the key with `seed_key` in that server's /v1/status, and put the seed again if its key has changed";
     /// The server at a seed's address says that the address is not its own.

@@ -103,6 +103,7 @@ async fn public_seed_makes_a_dynamic_cluster_public_while_nodes_are_connected() 
         "approved": true, "network_type": "PUBLIC", "public_key": null, "status": "unverified",
         "reason": null, "hint": null, "verified_unix_ms": null, "created_unix_ms": seed["created_unix_ms"],
         "region": null, "capacity": null, "draining": false, "state": "down", "allocations": null,
+        "link_error": null,
     });
     assert_eq!((seed, &reply.json()["warning"]), (&expect, &Value::Null));
     assert_eq!((effective(&server).await.as_str(), warned().await), ("PUBLIC", false));

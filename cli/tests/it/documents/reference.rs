@@ -62,6 +62,8 @@ Every setting is a flag, and nearly every flag has an environment variable. The 
 * The variable of a flag without a value is `true` or `false`: `MEETPOINT_OPEN_JOIN=true`.
 * An empty value counts as not set. So do the values that Kubernetes sets for a service called `meetpoint` (`tcp://10.0.0.1:8080`).
 * White space and quotes around a variable's value are removed, because `docker run --env-file` passes them on.
+* `MEETPOINT_SECRET_FILE` is deprecated, because it set `--secret-file` for three different secrets. It applies if the command's own variable is not set.
+  `secrets create` and `relay secrets add` ignore it, with a warning, if `MEETPOINT_RAFT_ADDR` is set or the file contains the servers' secret.
 * An unknown `MEETPOINT_*` variable gets a warning with the nearest name.
 * A leading `~` in a path is the user's home. A path in a variable or in the file is refused if it does not exist and has a comment, an unexpanded
   variable or a stray quote. In TOML, put a path with backslashes in single quotes.

@@ -67,6 +67,7 @@ pub(crate) fn seed(home: &Server, data: &Path) -> (Process, SocketAddr) {
     let mut command = meetpoint();
     command.args(["seed", created["invitation"].as_str().expect("an invitation"), "--data", text(data)]);
     command.args(["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0"]);
+    command.args(["--relay-ip", "127.0.0.1"]);
     let mut seed = Process::spawn("seed", &mut command).expect("it starts");
     let listening = |line: &str| line.strip_prefix("listening http ")?.parse().ok();
     let http = seed.expect_line("its address", STEP_TIMEOUT, listening).expect("it listens");

@@ -142,7 +142,8 @@ fn validation_alone_breaks_no_path() {
     assert!(!a.paths().contains(&None));
     let checks = a.sent.iter().filter(|(socket, to, _)| *socket == Socket::Main && *to == b.main()).count();
     assert!(checks <= 12, "a few checks, and consent's: {checks}");
-    a.advance(3 * CONSENT_TIMEOUT);
+    // The next consent check of an idle path is up to 20 s away.
+    a.advance(Duration::from_secs(20) + CONSENT_TIMEOUT);
     assert_eq!(a.paths(), [None]);
 }
 

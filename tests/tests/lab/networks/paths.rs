@@ -50,6 +50,9 @@ fn a_network_specific_prefix_leads_to_private_servers_and_peers() {
     printer.event("joined");
 
     let _tayga = rig.site.nat64("fd64:1::");
+    // A private cluster introduces only nodes that have a private address.
+    shell(&rig.site.router, "ip addr add fd00:2::1/64 dev lan nodad");
+    shell(&rig.site.host, "ip addr add fd00:2::2/64 dev wan nodad");
     let _names = EtcFiles::of(&rig.site.host, &[("hosts", "fd64:1::192.0.0.170 ipv4only.arpa.\n")]);
     let mut ping = rig.command(url, &["ping", "printer", "--count", "1", "--timeout", "20s"]);
     prints(ping.env("MEETPOINT_JOIN_TOKEN", token), "1 answered");

@@ -2,6 +2,7 @@
 
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, meetpoint};
+use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 use meetpoint_tests::networks::{Site, without_proxy};
 
@@ -80,6 +81,11 @@ fn a_refused_node_returns_to_the_server_when_that_has_room() {
     let mut alice = site.node(&home, lab.server(), "alice", &["--connect", "bob"]);
     connects(&mut alice, "relayed");
     let _seed = home.add_seed("cloud", &rented);
+    // The seed keeps its link, but no stream reaches its relay.
+    shell(
+        &rented,
+        "nft 'table ip shut { chain in { type filter hook input priority 0; tcp flags == syn reject with tcp reset; }; }'",
+    );
     home.wait_for("/v1/sites", |sites| sites["items"][0]["state"] == "full");
     let _carol = site.node(&home, lab.server(), "carol", &["--echo"]);
     home.server.process.expect_log("makes no more (508)", STEP_TIMEOUT).expect("a refusal");
