@@ -61,7 +61,9 @@ impl Consensus {
             .iter()
             .filter(|group| has_groups && !group.awaits_upgrade())
             .filter(|group| group.settings.is_at_edges || !address.is_edge)
-            .map(|group| group.current().map_or(UNKNOWN, |now| now.participant.lag_of(server, address)));
+            .map(|group| group.current().map_or(UNKNOWN, |now| now.participant.lag_of(server, address)))
+            // A busy store always has changes in flight, and operators wait for a lag of zero.
+            .map(|lag| if lag.is_caught_up { NONE } else { lag });
         Some(stores.fold(self.registry.lag_of(server, address), |sum, lag| Lag {
             changes: sum.changes.saturating_add(lag.changes),
             is_caught_up: sum.is_caught_up && lag.is_caught_up,
