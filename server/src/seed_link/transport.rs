@@ -50,7 +50,11 @@ pub(crate) fn path_at_home(cluster: &str) -> String {
 
 /// Returns how long either side waits before it dials again.
 pub(crate) fn redial_delay(outcome: &Result<(), LinkError>) -> Duration {
-    if matches!(outcome, Err(LinkError::Refused(_))) { REJECTED_REDIAL_DELAY } else { REDIAL_DELAY }
+    match outcome {
+        Err(LinkError::Refused(_)) => REJECTED_REDIAL_DELAY,
+        Err(LinkError::Io(error)) if error.kind() == io::ErrorKind::Unsupported => REJECTED_REDIAL_DELAY,
+        Ok(()) | Err(LinkError::Io(_)) => REDIAL_DELAY,
+    }
 }
 
 /// Connects to a public address of a host, preferring IPv4. Also returns the host's address.
@@ -110,7 +114,11 @@ async fn upgrade(to: &SeedAddr, tcp: impl ByteStream + 'static, path: &str) -> i
         let response = sender.send_request(request).await.map_err(io::Error::other)?;
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => upgraded(hyper::upgrade::on(response)).await,
-            status => Err(io::Error::other(format!("the request for a link is answered with {status}"))),
+            StatusCode::NOT_FOUND => Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "the server at this address does not accept a link for this cluster (404 Not Found)",
+            )),
+            status => Err(io::Error::other(format!("the request for a link failed with {status}"))),
         }
     };
     // The exchange gets the errors of the connection too.
