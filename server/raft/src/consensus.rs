@@ -84,8 +84,9 @@ pub enum Ended {
 
 /// One server's part in the consensus. Clones share their state.
 ///
-/// After [`start`](Self::start), call [`listen`](Self::listen), and poll [`run`](Self::run) beside [`join`](Self::join) and all further
-/// work. End with [`shutdown`](Self::shutdown).
+/// After [`start`](Self::start), pass incoming connections to [`accept`](Self::accept), and poll
+/// [`run`](Self::run) concurrently with [`join`](Self::join) and all further work. Finally, call
+/// [`shutdown`](Self::shutdown).
 #[derive(Clone)]
 pub struct Consensus {
     pub(crate) raft: Raft,
