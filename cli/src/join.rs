@@ -1,7 +1,6 @@
 //! Joining a cluster: the temporary nodes of commands. Submodules store the login, call the home server and log its outages.
 
 pub(crate) mod home_server;
-mod loopback;
 pub(crate) mod outage;
 pub(crate) mod own_token;
 pub(crate) mod stored_login;
@@ -47,10 +46,6 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
         builder = builder.cluster(cluster);
     }
     builder = rendezvous.iter().fold(builder, Builder::server);
-    builder = rendezvous
-        .iter()
-        .filter_map(|url| loopback::alternative(url))
-        .fold(builder, Builder::fallback_server);
     builder = fingerprints.into_iter().fold(builder, Builder::fingerprint);
     let token = match join_token {
         Some(token) => Some(token),

@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use meetpoint_agent::{Agent, DataLoss, Ended, Input, Power, Socket, Trial};
-use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::wire::{Pass, ServerMessage};
-use meetpoint_proto::{NodeId, SeedAddr, addr};
+use meetpoint_proto::{NodeId, addr};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +24,7 @@ mod power;
 mod probe;
 mod relay_stream;
 mod routes;
+mod servers;
 mod usage;
 
 use crate::api::command::{Command, ConnectReply};
@@ -44,7 +44,7 @@ use crate::server::polling_session::ClosesConnections;
 use crate::server::stream::OpenError;
 use crate::socket::demux::StunDatagram;
 use crate::socket::mux::Mux;
-use crate::sources::pool::{ConnectFailure, ConnectFailures, Pool, PoolChange};
+use crate::sources::pool::{ConnectFailure, ConnectFailures, Pool};
 use crate::sources::{SourceEvent, Sources};
 use crate::tasks::{TaskFailure, Tasks};
 use connects::{Connects, Target};
@@ -459,6 +459,7 @@ impl Driver {
         match message {
             ServerMessage::Welcome(welcome) => self.welcome_seeds.clone_from(&welcome.seeds),
             ServerMessage::Seeds { seeds } if self.parts.agent.is_at_home() => self.replace_servers(seeds),
+            ServerMessage::Redirect { seeds } => self.follow_redirect(seeds),
             ServerMessage::PassRefused(refusal) => {
                 tracing::warn!(?refusal, "the server has refused the next pass");
             }
@@ -592,29 +593,6 @@ impl Driver {
         if !seeds.is_empty() {
             self.replace_servers(&seeds);
         }
-    }
-
-    /// Takes these seeds in place of those that the server has named before.
-    fn replace_servers(&mut self, seeds: &[String]) {
-        let Some(current) = self.parts.servers.get(self.server) else { return };
-        let seeds = seeds.iter().take(MAX_SEEDS).filter_map(|seed| seed.parse::<SeedAddr>().ok());
-        let urls: Vec<String> = seeds.map(|seed| current.server.sibling(&seed).to_string()).collect();
-        let former = self.parts.shared.replace_known_servers(urls.clone());
-        for url in former.into_iter().filter(|url| !urls.contains(url)) {
-            self.heard_of(&SourceEvent::left_out_of_welcome(url));
-        }
-        urls.into_iter().for_each(|url| self.heard_of(&SourceEvent::of_welcome(url)));
-    }
-
-    /// A source tells of a server.
-    fn heard_of(&mut self, event: &SourceEvent) {
-        let Some(PoolChange { server, rank, label }) = self.parts.servers.apply(event, self.server) else {
-            return;
-        };
-        if let Some(label) = label {
-            self.parts.failures.add(server, label);
-        }
-        self.feed(Input::Server { server, rank });
     }
 
     /// Starts a task that is cancelled with the node. The agent waits for its results, so its panic ends the node.

@@ -328,6 +328,7 @@ impl BrokerTask {
                 Output::Search { conn, request, cluster, peer } => {
                     self.look_up(Lookup { cluster, peer, request: Some((conn, request)) });
                 }
+                Output::Redirect { conn, cluster } => self.redirect(conn, &cluster),
                 Output::EndAllocations { cluster, presence } => {
                     self.tell_relays(&cluster, StunRequest::removed(presence));
                 }

@@ -458,7 +458,8 @@ impl Control {
                 presence.hear(now);
                 presence.message(env, message)
             }
-            (State::Handshake { .. }, ServerMessage::Unknown) => Step::Quiet,
+            // The shell keeps the list of servers, so a redirect is for it.
+            (State::Handshake { .. }, ServerMessage::Redirect { .. } | ServerMessage::Unknown) => Step::Quiet,
             (State::Handshake { .. }, _) => self.distrust(env, now, Refusal::new(Code::OutOfOrder)),
         }
     }

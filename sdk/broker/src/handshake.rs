@@ -39,6 +39,12 @@ impl Broker {
     pub(crate) fn hello(&mut self, now: Instant, conn: ConnId, hello: Hello) {
         match self.check_hello(conn, &hello) {
             Err(refusal) => {
+                if refusal.code == Code::LoopbackInPublicCluster
+                    && let Ok(cluster) = hello.cluster.parse()
+                {
+                    self.outputs.push_back(Output::Redirect { conn, cluster });
+                }
+
                 self.hello_refused(now, conn, &hello, &refusal);
                 self.refuse(now, conn, refusal);
             }

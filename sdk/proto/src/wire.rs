@@ -322,6 +322,11 @@ pub enum ServerMessage {
         /// As in [`Welcome::seeds`].
         seeds: Vec<String>,
     },
+    /// Precedes the rejection of a node that has connected over loopback.
+    Redirect {
+        /// The addresses that a node on the server's machine can use instead, as `name@host:port`.
+        seeds: Vec<String>,
+    },
     /// Asks a publicly reachable node to send another node a dial-back. Only for nodes from [`TAKES_WITNESSES`] on.
     Witness {
         /// An address at which the server has observed the other node.

@@ -187,13 +187,6 @@ impl Builder {
         self
     }
 
-    /// Adds a server that is tried after the others. Unlike a known server, it is never dropped.
-    #[doc(hidden)]
-    pub fn fallback_server(mut self, url: crate::ServerUrl) -> Self {
-        self.servers.push(ConfiguredServer::Fallback(url));
-        self
-    }
-
     /// The servers that the SRV records `_meetpoint._tcp.DOMAIN` name, by priority and weight (RFC 2782). They are looked up by
     /// [`Builder::start`] and again every five minutes; servers that are no longer named are not tried again. Their
     /// certificates have to be for the domain, or of a known fingerprint.

@@ -1,5 +1,7 @@
 //! The address of a rendezvous server.
 
+use std::net::IpAddr;
+
 use meetpoint_proto::SeedAddr;
 use meetpoint_proto::seed::Host;
 use thiserror::Error;
@@ -72,16 +74,23 @@ impl std::fmt::Display for ServerUrl {
 impl ServerUrl {
     /// The URL of a seed. It has plain HTTP only on this machine, unless the user allows more.
     pub(crate) fn of_seed(seed: &SeedAddr, insecure_http: bool) -> Self {
-        let (host, is_here) = match &seed.host {
-            Host::Ip(ip) => (ip.to_string(), ip.to_canonical().is_loopback()),
-            Host::Dns(name) => (name.clone(), name == "localhost"),
+        let host = match &seed.host {
+            Host::Ip(ip) => ip.to_string(),
+            Host::Dns(name) => name.clone(),
         };
-        Self::of_host(!is_here && !insecure_http, host, seed.port)
+        let plain = Self::of_host(false, host, seed.port);
+        Self { tls: !plain.is_loopback() && !insecure_http, ..plain }
     }
 
     /// The URL of another server of this one's cluster, with the same scheme.
     pub(crate) fn sibling(&self, seed: &SeedAddr) -> Self {
         Self { tls: self.tls, ..Self::of_seed(seed, false) }
+    }
+
+    /// Whether the URL names this machine by `localhost` or a loopback address.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.host.eq_ignore_ascii_case("localhost")
+            || self.host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
     }
 
     /// A URL from parts that are already checked.

@@ -23,8 +23,6 @@ use crate::server::url::{MAX_SERVERS, ServerUrl};
 pub(crate) enum ConfiguredServer {
     /// A URL.
     Url(String),
-    /// A server that is tried after the others.
-    Fallback(ServerUrl),
     /// `name@host:port`.
     Seed(String),
     /// A domain whose SRV records name them.
@@ -75,10 +73,6 @@ pub(crate) async fn all(
             ConfiguredServer::Url(text) => {
                 let url = text.parse().map_err(|source| ServerError::Url { given: text.clone(), source })?;
                 known.servers.push(Server::of_user(url, None));
-            }
-            ConfiguredServer::Fallback(url) => {
-                let rank = ServerRank { priority: 1, ..ServerRank::default() };
-                known.servers.push(Server { rank, ..Server::of_user(url.clone(), None) });
             }
             ConfiguredServer::Seed(text) => {
                 let seed: SeedAddr =

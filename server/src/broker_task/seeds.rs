@@ -88,4 +88,13 @@ impl BrokerTask {
         let seeds = self.sites.names_for(&cluster, source);
         self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Seeds { seeds })));
     }
+
+    /// Sends a node on loopback the addresses at which the cluster would admit it.
+    pub(super) fn redirect(&mut self, conn: ConnId, cluster: &ClusterName) {
+        let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
+        let seeds = self.sites.instead_of_loopback(&cluster);
+        if !seeds.is_empty() {
+            self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Redirect { seeds })));
+        }
+    }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use if_addrs::{IfAddr, Interface};
 use meetpoint_broker::Seeds;
+use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::wire::{StunAccess, relay_key};
 use meetpoint_proto::{EffectiveNetwork, SeedAddr, SeedStatus, addr};
@@ -211,17 +212,30 @@ impl Sites {
             .find(|seed| seed.addr.port == at.port() && self.public_ips(seed).any(|ip| ip == at.ip()))
     }
 
-    /// The seeds to send to a member at `source`. An effectively PUBLIC cluster refuses joins over loopback,
-    /// so a member on loopback gets another address of this machine instead.
+    /// The seeds to send to a member at `source`.
     pub(crate) fn names_for(&self, cluster: &Cluster, source: IpAddr) -> Vec<String> {
-        if cluster.effective == EffectiveNetwork::Private || !source.is_loopback() {
-            return cluster.seeds_for(source);
+        if cluster.effective == EffectiveNetwork::Public && source.is_loopback() {
+            self.instead_of_loopback(cluster)
+        } else {
+            cluster.seeds_for(source)
         }
+    }
+
+    /// The addresses for nodes on this machine, because a public cluster rejects them on loopback.
+    ///
+    /// That is another address of the listener. If it has none, for example behind a reverse proxy,
+    /// the nodes have to use the public seeds.
+    pub(crate) fn instead_of_loopback(&self, cluster: &Cluster) -> Vec<String> {
         let machine = self.machine.lock();
         let of_seeds = public_seeds(cluster).flat_map(|seed| self.public_ips(seed));
         let listening = listening_ips(self.identity.http, &machine.ips);
         let ip = of_seeds.chain(machine.uplinks.iter().copied()).find(|ip| listening.contains(ip));
-        ip.map(|ip| format!("local@{}", SocketAddr::new(ip, self.identity.http.port()))).into_iter().collect()
+        if let Some(ip) = ip {
+            return vec![format!("local@{}", SocketAddr::new(ip, self.identity.http.port()))];
+        }
+
+        let seeds = public_seeds(cluster).filter(|seed| seed.status == SeedStatus::Up);
+        seeds.take(MAX_SEEDS).map(|seed| seed.addr.to_string()).collect()
     }
 }
 

@@ -181,6 +181,8 @@ impl World {
                 Out::Record { .. } | Out::Holder { .. } => {
                     self.violations.push("a record that nobody has asked for".to_owned());
                 }
+                // The simulated server has no other address.
+                Out::Redirect { .. } => {}
                 Out::Admit(request) => self.admit(*request),
                 Out::Mint { conn, presence: session } => {
                     let credential = Some(self.credential(&session));

@@ -286,7 +286,9 @@ impl Topology {
         let host = self.host(*from, *at);
         let port = addr.rsplit(':').next().expect("a port");
         let url = if *from == From::Loopback {
-            format!("https://127.0.0.1:{port}")
+            // This address also leads to loopback. A node that is given 127.0.0.1 would follow the
+            // server's redirect, and so hide the rejection.
+            format!("https://0.0.0.0:{port}")
         } else {
             format!("https://{addr}")
         };

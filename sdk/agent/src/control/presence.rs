@@ -143,6 +143,7 @@ impl Presence {
             | ServerMessage::Welcome(_)
             | ServerMessage::Certificate(_)
             | ServerMessage::Left
+            | ServerMessage::Redirect { .. }
             | ServerMessage::Draining { .. } => {
                 env.counters.control_refused += 1;
                 Step::Quiet

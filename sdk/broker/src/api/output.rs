@@ -85,6 +85,14 @@ pub enum Output {
         /// The members' presences.
         presences: [PresenceId; 2],
     },
+    /// A node is about to be rejected for connecting over loopback. Send it a
+    /// [`ServerMessage::Redirect`] if the server has another address.
+    Redirect {
+        /// The connection.
+        conn: ConnId,
+        /// The cluster that the node wants to join.
+        cluster: ClusterName,
+    },
     /// Have all relays end the allocations of a node that has lost its right to be a member.
     EndAllocations {
         /// The cluster.

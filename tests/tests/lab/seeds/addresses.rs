@@ -85,6 +85,7 @@ fn commands_work_on_the_machine_of_a_public_server() {
             let printed = home.run(&format!("ping here --count 1 --timeout 20s{flags}"));
             assert!(printed.contains("1 answered"), "{printed}");
         }
+        home.node(host, "127.0.0.1", "embedded", &[]).event("classified");
     }
 }
 
