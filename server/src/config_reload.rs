@@ -25,7 +25,7 @@ use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
 use crate::config::{AccessLimits, RelaySettings, ServeConfig, Setting};
 use crate::data_dir::DataDir;
-use crate::identity::{Identity, ReloadError, Reloaded, repin};
+use crate::identity::{Identity, ReloadError, Reloaded, Watched, repin};
 use crate::service::{Action, Actor, Service, ServiceError};
 
 /// The flags whose settings can be reloaded.
@@ -209,6 +209,17 @@ impl ConfigReloader {
     /// The service, while this process runs it.
     pub(crate) fn service(&self) -> Option<Arc<ServiceTargets>> {
         self.service.lock().upgrade()
+    }
+
+    /// The certificates in use. The service of a replicated server loads a copy of its own.
+    pub(crate) fn certificates(&self) -> Vec<Watched> {
+        let mut certificates = vec![Watched { identity: Arc::clone(&self.process.identity), data: None }];
+        if let Some(service) = self.service() {
+            certificates.retain(|other| !Arc::ptr_eq(&other.identity, &service.identity));
+            let identity = Arc::clone(&service.identity);
+            certificates.push(Watched { identity, data: Some(Arc::clone(&service.data)) });
+        }
+        certificates
     }
 
     /// Includes the service in reloads, until `service` is dropped.

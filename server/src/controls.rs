@@ -18,7 +18,7 @@ use crate::config::ServeConfig;
 use crate::config_reload::{ConfigReloader, ConfigSource, ProcessTargets};
 use crate::drain::{self, Drain};
 use crate::gate::Gate;
-use crate::identity::Identity;
+use crate::identity::{self, Identity};
 use crate::reload_handle::ReloadHandle;
 use crate::service::Actor;
 
@@ -107,8 +107,8 @@ impl Controls {
         self.started.elapsed()
     }
 
-    /// Performs the requested reloads, and returns when the process must stop: at `shutdown`, or
-    /// when it has drained.
+    /// Performs the requested reloads and watches the certificate. Returns when the process must
+    /// stop: at `shutdown`, or when it has drained.
     ///
     /// `held` counts the control connections that this process holds for a broker elsewhere.
     pub(crate) async fn run(&self, shutdown: &CancellationToken, held: impl Fn() -> usize) {
@@ -116,6 +116,7 @@ impl Controls {
             () = shutdown.cancelled() => {}
             () = drain::run(&self.drain, &self.reloader, held) => {}
             never = Box::pin(self.reload_on_request()) => match never {},
+            never = identity::watch(|| self.reloader.certificates()) => match never {},
         }
         info!("shutting down");
     }

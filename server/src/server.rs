@@ -173,7 +173,7 @@ impl Server {
             keys,
         });
         let listeners = listeners(&app, http, metrics_socket, &config.access_limits)?;
-        let background = Background::new(&config, &app, &decision.verdict, listen_addrs, &data, started);
+        let background = Background::new(&config, &app, &decision.verdict, listen_addrs, started);
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         missing_relay::log(&app);
         info.log();

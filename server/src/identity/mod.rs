@@ -38,7 +38,7 @@ use crate::data_dir::files::{TLS_CERT, TLS_FOLDER, TLS_KEY};
 use crate::data_dir::{DataDir, DataError, details_of};
 use crate::warning::{CertificateWarning, Warning};
 
-pub(crate) use reload::{Reloader, repin};
+pub(crate) use reload::{Watched, repin, watch};
 
 /// The server's TLS identity: the current certificate and key, and their files.
 pub(crate) struct Identity {

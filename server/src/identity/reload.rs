@@ -1,67 +1,71 @@
 //! Reads the certificate again when its files have changed, because tools that renew certificates only replace the files, and logs the
 //! warnings about it. A reload that the operator asks for is in [`crate::config_reload`].
 
+use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{MissedTickBehavior, interval};
-use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 use super::{Identity, Reloaded};
 use crate::clock::UnixMs;
 use crate::data_dir::DataDir;
 use crate::secrets;
+use crate::warning::Warning;
 
 /// How often the files' stamps are checked. Certificates are renewed days before they expire; the interval is this
 /// short for operators who replace one by hand and wait to see the result.
 const WATCH_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The task that reads changed certificate files.
-pub(crate) struct Reloader {
+/// A certificate that a process uses.
+pub(crate) struct Watched {
     pub(crate) identity: Arc<Identity>,
-    pub(crate) data: Arc<DataDir>,
+    /// The data directory whose join token pins this certificate, if the process writes that token.
+    pub(crate) data: Option<Arc<DataDir>>,
 }
 
-impl Reloader {
-    /// Runs until `stop`.
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        let mut logged: Vec<String> = Vec::new();
-        let mut ticks = interval(WATCH_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                _ = ticks.tick() => {}
+impl Watched {
+    /// Reloads the files if they have changed, and returns the warnings about the certificate.
+    fn check(&self) -> Vec<Warning> {
+        // If the files are rejected, the warnings say so.
+        if self.identity.is_outdated()
+            && let Ok(reloaded) = self.identity.reload()
+        {
+            match (reloaded, &self.data) {
+                (Reloaded::Same, _) => {}
+                (Reloaded::Rekeyed { .. }, Some(data)) => repin(reloaded, data),
+                _ => info!("the certificate was renewed; new connections get the new one"),
             }
-            let (identity, data) = (Arc::clone(&self.identity), Arc::clone(&self.data));
-            // The files may be on a slow disk.
-            let work = move || {
-                // If the files are refused, the warnings say so.
-                if identity.is_outdated()
-                    && let Ok(reloaded) = identity.reload()
-                {
-                    log_change(reloaded, &data);
-                }
-                identity.warnings(UnixMs::now())
-            };
-            let Ok(warnings) = tokio::task::spawn_blocking(work).await else { return };
-            // A text with a number of days changes daily, and so is logged daily.
-            let texts: Vec<String> = warnings.iter().map(ToString::to_string).collect();
-            for (warning, text) in warnings.iter().zip(&texts).filter(|(_, text)| !logged.contains(text)) {
-                warn!(code = warning.code(), "{text}");
-            }
-            logged = texts;
         }
+        self.identity.warnings(UnixMs::now())
     }
 }
 
-/// Logs the result of a reload, and updates the join token if the key has changed.
-fn log_change(reloaded: Reloaded, data: &DataDir) {
-    match reloaded {
-        Reloaded::Same => {}
-        Reloaded::Renewed => info!("the certificate was renewed; new connections get the new one"),
-        Reloaded::Rekeyed { .. } => repin(reloaded, data),
+/// Checks the certificates that `in_use` returns at regular intervals.
+pub(crate) async fn watch(in_use: impl Fn() -> Vec<Watched>) -> Infallible {
+    let mut logged = BTreeSet::new();
+    let mut ticks = interval(WATCH_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
+    loop {
+        ticks.tick().await;
+
+        // The files may be on a slow disk.
+        let certificates = in_use();
+        let check = move || certificates.iter().flat_map(Watched::check).collect::<Vec<_>>();
+        let Ok(warnings) = tokio::task::spawn_blocking(check).await else { continue };
+
+        // A text with a number of days changes daily, and so is logged daily.
+        let mut texts = BTreeSet::new();
+        for warning in warnings {
+            let text = warning.to_string();
+            if texts.insert(text.clone()) && !logged.contains(&text) {
+                warn!(code = warning.code(), "{text}");
+            }
+        }
+        logged = texts;
     }
 }
 
@@ -180,9 +184,10 @@ mod tests {
         let (files, _) = write_pair(dir.path());
         let identity = Arc::new(Identity::load(&files).unwrap());
         let data = Arc::new(DataDir::open(&dir.path().join("data")).unwrap());
-        let stop = CancellationToken::new();
-        let reloader = Reloader { identity: Arc::clone(&identity), data };
-        let running = tokio::spawn(reloader.run(stop.clone()));
+        let watched = Arc::clone(&identity);
+        tokio::spawn(watch(move || {
+            vec![Watched { identity: Arc::clone(&watched), data: Some(Arc::clone(&data)) }]
+        }));
         let before = identity.fingerprint();
         tokio::time::sleep(Duration::from_secs(1)).await;
         let changed = tokio::time::Instant::now();
@@ -196,7 +201,5 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(1)).await;
             assert!(changed.elapsed() < 3 * WATCH_INTERVAL);
         }
-        stop.cancel();
-        running.await.unwrap();
     }
 }

@@ -236,17 +236,17 @@ impl RaftServer {
             .spawn_essential("writer of deferred joins", stop.run_until_cancelled_owned(apply).map(drop));
         let stopping = CancellationToken::new();
         let outcome = tokio::select! {
-                    outcome = self.serve(&stopping) => outcome,
-                    never = self.follow_controls(&shutdown, &stopping) => match never {},
-                    ended = self.consensus.run() => Err(match ended {
-                        Ended::Failed => RunError::TaskEnded("part in the consensus"),
-                        Ended::Diverged => RunError::Diverged,
-        Ended::Removed => RunError::Removed,
-                        Ended::SecondService => RunError::SecondService,
-                    }),
-                    task = self.tasks.ended() => Err(RunError::TaskEnded(task)),
-                    () = self.relay.watch_certificate() => Ok(()),
-                };
+            outcome = self.serve(&stopping) => outcome,
+            never = self.follow_controls(&shutdown, &stopping) => match never {},
+            ended = self.consensus.run() => Err(match ended {
+                Ended::Failed => RunError::TaskEnded("part in the consensus"),
+                Ended::Diverged => RunError::Diverged,
+                Ended::Removed => RunError::Removed,
+                Ended::SecondService => RunError::SecondService,
+            }),
+            task = self.tasks.ended() => Err(RunError::TaskEnded(task)),
+        };
+
         self.held.shut_down();
         self.consensus.shutdown().await;
         self.tasks.shutdown().await;

@@ -2,12 +2,10 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use meetpoint_raft::Tasks;
 use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 use tracing::{error, warn};
 
@@ -21,9 +19,6 @@ use crate::relay::{self, RunningTurn, TurnEnds, TurnServer, TurnSockets};
 use crate::server::StartError;
 use crate::service::relay_keys;
 use crate::store;
-
-/// The interval for reloading the certificate, which other tools may renew.
-const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The STUN and TURN server of one of several servers.
 pub(super) struct Relay {
@@ -107,14 +102,6 @@ impl Relay {
     pub(super) fn renew_certificate(&self) {
         if let Err(error) = self.identity.reload() {
             warn!(%error, "this server goes on with the certificate that it has");
-        }
-    }
-
-    /// Reloads the certificate periodically. Never returns.
-    pub(super) async fn watch_certificate(&self) {
-        loop {
-            sleep(POLL_INTERVAL).await;
-            self.renew_certificate();
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The server's background tasks, which serve no client: they watch addresses, certificate and seeds, and remove expired data.
+//! The server's background tasks, which serve no client: they watch addresses and seeds, and remove expired data.
 
 use std::sync::Arc;
 
@@ -12,9 +12,7 @@ use super::tasks::Supervisor;
 use super::upkeep::Upkeep;
 use crate::clock::UnixMs;
 use crate::config::{SeedTiming, ServeConfig};
-use crate::data_dir::DataDir;
 use crate::http::App;
-use crate::identity::Reloader;
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
 use crate::seeds::linker::Linker;
@@ -27,7 +25,6 @@ pub(super) struct Background {
     address_notifier: AddressNotifier,
     upkeep: Upkeep,
     relays: ServerRelays,
-    certificate_reloader: Reloader,
     verifier: Verifier,
     linker: Arc<Linker>,
     seed_timing: SeedTiming,
@@ -41,7 +38,6 @@ impl Background {
         app: &App,
         verdict: &Verdict,
         listen_addrs: ListenAddrs,
-        data: &Arc<DataDir>,
         started: UnixMs,
     ) -> Self {
         let service = &app.service;
@@ -57,10 +53,6 @@ impl Background {
             },
             upkeep: Upkeep { app: app.clone(), started, audit_retention: config.audit_retention },
             relays: ServerRelays::new(app),
-            certificate_reloader: Reloader {
-                identity: Arc::clone(&app.keys.identity),
-                data: Arc::clone(data),
-            },
             linker: Arc::clone(&app.links.linker),
             seed_timing: config.seed_timing,
             verifier: Verifier::new(
@@ -79,7 +71,6 @@ impl Background {
         let history = crate::http::history::sampler::run(self.upkeep.app.clone());
         supervisor.spawn("history", stop.clone().run_until_cancelled_owned(history).map(drop));
         supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
-        supervisor.spawn("watch over the certificate", self.certificate_reloader.run(stop.clone()));
         supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));
         let relays = stop.clone().run_until_cancelled_owned(self.relays.run());
         supervisor.spawn("watch over the relays", relays.map(drop));
