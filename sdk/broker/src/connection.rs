@@ -31,16 +31,6 @@ pub(crate) enum Departure {
     CutOff,
 }
 
-impl From<Disconnect> for Departure {
-    fn from(cause: Disconnect) -> Self {
-        match cause {
-            Disconnect::Exited => Self::Exited,
-            Disconnect::Unknown => Self::Silent,
-            Disconnect::CutOff => Self::CutOff,
-        }
-    }
-}
-
 impl Broker {
     /// Whether one more member would be too many.
     pub(crate) fn is_full(&self) -> bool {
@@ -193,6 +183,21 @@ impl Broker {
         for conn in all {
             self.close(now, conn, Refusal::new(Code::Shutdown));
         }
+    }
+
+    /// Handles a connection that has closed without a `leave` message.
+    pub(crate) fn closed(&mut self, now: Instant, conn: ConnId, cause: Disconnect) {
+        // A proxy or a firewall that fails closes the connection just as an exiting process does.
+        // Peers notice the difference by probing their paths, but only if those paths use UDP.
+        let may_lack_udp =
+            self.presence(conn).is_some_and(|presence| presence.class.is_none_or(|found| found.relayed));
+
+        let departure = match cause {
+            Disconnect::Exited if !may_lack_udp => Departure::Exited,
+            Disconnect::Exited | Disconnect::Unknown => Departure::Silent,
+            Disconnect::CutOff => Departure::CutOff,
+        };
+        self.drop_conn(now, conn, departure);
     }
 
     /// Forgets a connection. If it was a member's, its requests and tickets end, and the other members are told.

@@ -185,7 +185,7 @@ impl Broker {
             Input::Resume { conn, record } => self.resume(now, conn, *record),
             Input::Message { conn, message } => self.message(now, conn, message),
             Input::Malformed { conn, error } => self.refuse(now, conn, error.refusal()),
-            Input::Closed { conn, cause } => self.drop_conn(now, conn, cause.into()),
+            Input::Closed { conn, cause } => self.closed(now, conn, cause),
             Input::Admitted { conn, credential, .. } if self.is_resuming(conn) => {
                 self.resumed(now, conn, credential);
             }

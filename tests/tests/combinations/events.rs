@@ -36,6 +36,8 @@ pub(crate) enum Action {
     Cable,
     /// The router drops all UDP.
     BlockUdp,
+    /// SIGKILL for the HTTP proxy of the node network, and a restart.
+    KillProxy,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -62,7 +64,7 @@ const fn event(action: Action, target: Target, seconds: u64) -> Event {
     Event { action, target, seconds }
 }
 
-pub(crate) const EVENTS: [Event; 24] = [
+pub(crate) const EVENTS: [Event; 25] = [
     event(Action::Stop, Target::Server, 2),
     event(Action::Stop, Target::Partner, 2),
     event(Action::Kill, Target::Server, 20),
@@ -87,6 +89,7 @@ pub(crate) const EVENTS: [Event; 24] = [
     event(Action::Remove, Target::Partner, 5),
     event(Action::Cable, Target::Node, 0),
     event(Action::BlockUdp, Target::Node, 20),
+    event(Action::KillProxy, Target::Node, 20),
 ];
 
 impl Event {
@@ -95,6 +98,7 @@ impl Event {
         match (self.action, self.target) {
             (Action::Remove, _) => partner == Some(Role::Server),
             (Action::BlockUdp, _) => network.has_udp && deployment.has_udp,
+            (Action::KillProxy, _) => network.has_proxy(),
             // Nodes know a public server only by its address, so only a seed can hide a change.
             (Action::Readdress, Target::Server) => partner == Some(Role::Seed),
             (Action::Stop | Action::Kill, Target::Partner) => partner.is_some(),
@@ -118,6 +122,7 @@ impl Event {
             Action::Remove => "remove",
             Action::Cable => "cable",
             Action::BlockUdp => "block-udp",
+            Action::KillProxy => "kill-proxy",
         };
         let target = match (self.target, deployment.partner()) {
             (Target::Server, Some(Role::Server)) => "leader",
@@ -175,6 +180,7 @@ impl<'a> Fault<'a> {
             Action::Reload | Action::Cable | Action::BlockUdp => return Remains::Everything,
             Action::Drain if self.is_of(Role::Seed) => return Remains::Everything,
             Action::Cut | Action::Readdress if self.affects_line_of_nodes() => return Remains::Nothing,
+            Action::KillProxy => return Remains::Nothing,
             _ => {}
         }
 
@@ -222,6 +228,7 @@ impl<'a> Fault<'a> {
             Action::BlockUdp => {
                 shell(&world.site.router, "nft delete table inet no_udp");
             }
+            Action::KillProxy => world.access.restart_proxy(&world.site),
         }
         world.record.note(format_args!("END {}", self.event.name(world.case.deployment)));
     }
@@ -267,6 +274,7 @@ impl<'a> Fault<'a> {
                 self.victim().program.signal(Signal::SIGHUP);
             }
             Action::Remove => self.remove_and_restart(),
+            Action::KillProxy => world.access.kill_proxy(),
             Action::Cable => link_privately([&world.site.host, world.peer()], CABLE),
             Action::BlockUdp => {
                 shell(

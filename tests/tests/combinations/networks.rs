@@ -19,6 +19,12 @@ pub(crate) struct Network {
     pub(crate) build: fn(&Site) -> Access,
 }
 
+impl Network {
+    pub(crate) fn has_proxy(&self) -> bool {
+        self.name == "proxy"
+    }
+}
+
 /// How programs get out of a network.
 #[derive(Default)]
 pub(crate) struct Access {
@@ -26,7 +32,17 @@ pub(crate) struct Access {
     /// The prefix that `curl` needs before an IPv4 address.
     pub(crate) nat64_prefix: Option<&'static str>,
     /// The proxy or the translator on the router.
-    _service: Option<Mutex<Process>>,
+    service: Option<Mutex<Process>>,
+}
+
+impl Access {
+    pub(crate) fn kill_proxy(&self) {
+        self.service.as_ref().expect("a proxy").lock().kill().expect("SIGKILL");
+    }
+
+    pub(crate) fn restart_proxy(&self, site: &Site) {
+        *self.service.as_ref().expect("a proxy").lock() = start_proxy(site);
+    }
 }
 
 pub(crate) static NETWORKS: [Network; 6] = [
@@ -60,15 +76,19 @@ fn proxy(site: &Site) -> Access {
     site.filter("drop");
     Access {
         env: vec![("HTTPS_PROXY", format!("http://{}:{PROXY_PORT}", site.router.addr()))],
-        _service: Some(Mutex::new(site.tinyproxy("ConnectPort 443\nLogLevel Error"))),
+        service: Some(Mutex::new(start_proxy(site))),
         ..Access::default()
     }
+}
+
+fn start_proxy(site: &Site) -> Process {
+    site.tinyproxy("ConnectPort 443\nLogLevel Error")
 }
 
 fn nat64(site: &Site) -> Access {
     Access {
         nat64_prefix: Some(NAT64_PREFIX),
-        _service: Some(Mutex::new(site.nat64(NAT64_PREFIX))),
+        service: Some(Mutex::new(site.nat64(NAT64_PREFIX))),
         ..Access::default()
     }
 }

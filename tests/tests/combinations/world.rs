@@ -58,7 +58,7 @@ pub(crate) struct World<'a> {
     pub(crate) nodes: [Program; 4],
     /// The node network.
     pub(crate) site: Site,
-    access: Access,
+    pub(crate) access: Access,
     next_address: AtomicU8,
     _echo_services: Mutex<[Process; 2]>,
     pub(crate) infrastructure: Infrastructure<'a>,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use meetpoint_broker::{ConnId, Disconnect, Input, Limits, Output};
+use meetpoint_broker::{ClusterConfig, ConnId, Disconnect, Input, Limits, Output};
 use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use meetpoint_proto::{Code, EffectiveNetwork, NodeId};
 
-use crate::rig::{Rig, addr, connect, key};
+use crate::rig::{Rig, addr, config, connect, key};
 
 const MOMENT: Duration = Duration::from_millis(1);
 
@@ -82,6 +82,25 @@ fn the_cause_of_a_disconnect_decides_what_peers_are_told_and_whether_callers_wai
         });
 
         assert_eq!(rig.connect_failure(asker), (!waits).then_some(Code::PeerOffline), "{cause:?}");
+    }
+}
+
+#[test]
+fn peers_wait_for_a_node_without_udp_because_its_proxy_may_have_failed() {
+    for has_udp in [true, false] {
+        let config = ClusterConfig { admit_relayed: true, ..config(EffectiveNetwork::Public) };
+        let mut rig = Rig::with(Limits::default(), config);
+        let watcher = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
+        let conn = rig.join(2, "20.0.0.12:5000", "10.0.2.2");
+        if has_udp {
+            rig.observe(conn, "20.0.0.12:7000");
+        }
+        rig.live(Duration::from_secs(11));
+
+        rig.exit(conn);
+
+        let left = ServerMessage::PeerLeft { id: NodeId::from(&key(2)), silent: !has_udp };
+        assert!(rig.sent(watcher).any(|message| *message == left), "has_udp: {has_udp}");
     }
 }
 
