@@ -238,7 +238,7 @@ impl HeldConnections {
         let mut shared: Vec<Option<Arc<str>>> = vec![None; SHARED_SLOTS];
         let no_slot = || io::Error::new(io::ErrorKind::InvalidData, "the leader names no shared text");
         loop {
-            let batch = frames::receive(&mut channel).await?;
+            let batch = frames::receive(&mut channel, frames::SILENT_LEADER_TIMEOUT).await?;
             let state = &mut *self.state.lock();
             state.leader_heard = Some(Instant::now());
             for message in batch {

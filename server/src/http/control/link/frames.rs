@@ -29,8 +29,11 @@ pub(super) const SHARED_SLOTS: usize = 64;
 
 /// The longest time in which an end sends nothing.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
-/// The silence after which a link is given up. Nodes wait for 45 s.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The silence of the leader after which a link is given up. Nodes wait for 45 s.
+pub(super) const SILENT_LEADER_TIMEOUT: Duration = Duration::from_secs(15);
+/// The same for a holding server. It is shorter than a ticket, so a node that is connecting to a peer
+/// at a dead server learns the cause before its attempt fails.
+pub(super) const SILENT_HOLDER_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Frames that may follow each other at once.
 const FRAME_BURST: u32 = 64;
@@ -63,8 +66,9 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
 /// Receives the messages of one frame.
 pub(super) async fn receive<T: DeserializeOwned>(
     channel: &mut Channel<impl AsyncRead + Unpin>,
+    silence_timeout: Duration,
 ) -> io::Result<Vec<T>> {
-    timeout(SILENCE_TIMEOUT, channel.receive()).await?
+    timeout(silence_timeout, channel.receive()).await?
 }
 
 /// A message of the holding server.

@@ -138,7 +138,7 @@ impl Link {
         conns: &mut HashMap<u64, ConnId>,
     ) -> io::Result<()> {
         loop {
-            for message in frames::receive(&mut channel).await? {
+            for message in frames::receive(&mut channel, frames::SILENT_HOLDER_TIMEOUT).await? {
                 self.take(message, conns).await.map_err(broker_ended)?;
             }
         }
