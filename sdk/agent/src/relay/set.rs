@@ -68,8 +68,9 @@ impl RelaySet {
         let listed = |key: Option<IpAddr>| all.iter().find(|server| key.is_some() && server.key() == key);
         let key = home.as_ref().and_then(Server::key);
         let known = self.others.iter().position(|other| key.is_some() && other.relays.key() == key);
-        let stays = listed(self.home.key()).is_some()
-            && (!self.home.clients.is_empty() || self.home.dial.is_running());
+        // Streams that are being opened lead to the former relay, so the new one must not wait for them.
+        let stays = self.home.dial.is_running()
+            || (listed(self.home.key()).is_some() && !self.home.clients.is_empty());
         if key != self.home.key() && (stays || known.is_some()) {
             let mut relays = known.map(|at| self.others.remove(at).relays).unwrap_or_default();
             relays.udp = self.home.udp;

@@ -99,6 +99,20 @@ fn wanted_node_opens_a_stream_while_udp_is_unknown() {
     assert_eq!((streams(&rig.take()), allocates(&rig)), (vec![], vec![]));
 }
 
+#[test]
+fn wanted_node_does_not_wait_for_a_stream_to_a_relay_that_is_gone() {
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.stun = Some(access(true)));
+    rig.advance(50 * MS);
+    assert_eq!(streams(&rig.take()).len(), 1, "it dials the first relay");
+
+    let other = StunAccess { relay: vec![[20, 0, 1, 2].into()], ..access(true) };
+    rig.tell(ServerMessage::Cluster { effective: EffectiveNetwork::Public, stun: Some(other) });
+    rig.tell(ServerMessage::Wanted);
+
+    assert_eq!(streams(&rig.take()).len(), 1, "it dials the other relay");
+}
+
 /// The welcome's nonce goes with the first request on a stream, and with none of a datagram.
 #[test]
 fn a_stream_is_asked_with_the_welcomes_nonce() {
