@@ -63,6 +63,9 @@ const IPV4_HANDICAP: Duration = Duration::from_millis(1);
 const PUBLIC_HANDICAP: Duration = Duration::from_millis(5);
 /// Weight of a new round trip in the smoothed one, as in RFC 6298: 1/8.
 const RTT_SHIFT: u32 = 3;
+/// The first round trips of a pair, of which the shortest counts. The very first one may include
+/// address resolution or a radio's wake-up, and smoothing would take minutes to forget it.
+const EARLY_SAMPLES: u8 = 5;
 
 #[derive(Debug)]
 struct Valid {
@@ -74,6 +77,8 @@ struct Valid {
     place: usize,
     smoothed: Duration,
     newest: Duration,
+    /// The number of measured round trips.
+    samples: u8,
     /// Where the peer sees this node's checks come from.
     seen_at: Option<SocketAddr>,
     unanswered: u32,
@@ -89,6 +94,13 @@ struct Valid {
 }
 
 impl Valid {
+    fn measured(&mut self, rtt: Duration) {
+        let is_early_minimum = self.samples < EARLY_SAMPLES && rtt < self.smoothed;
+        self.smoothed = if is_early_minimum { rtt } else { smooth(self.smoothed, rtt) };
+        self.newest = rtt;
+        self.samples = self.samples.saturating_add(1);
+    }
+
     /// The order of pairs, before round trips decide.
     fn rank(&self) -> (bool, Penalty, PathKind, usize, bool) {
         (self.unanswered >= DOUBTFUL_UNANSWERED, self.penalty(), self.kind, self.place, self.is_double)
@@ -275,6 +287,7 @@ impl Pairs {
                 place: 0,
                 smoothed: rtt,
                 newest: rtt,
+                samples: 0,
                 seen_at: None,
                 unanswered: 0,
                 quicker_since: None,
@@ -292,8 +305,7 @@ impl Pairs {
             pair.place = pair.via.place(&self.chosen);
         }
         pair.is_ready |= answer.is_ready;
-        pair.smoothed = smooth(pair.smoothed, rtt);
-        pair.newest = rtt;
+        pair.measured(rtt);
         pair.unanswered = 0;
         let part = f64::from(answer.random) / f64::from(u32::MAX);
         let wait = if self.is_busy(now) {

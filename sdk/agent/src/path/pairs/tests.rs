@@ -36,6 +36,7 @@ fn only_a_clearly_quicker_pair_is_selected_at_once() {
         (&[(1, 40), (2, 2)], 2),
         (&[(1, 4), (2, 1)], 1),
         (&[(1, 40), (2, 2), (1, 30)], 2),
+        (&[(1, 40), (2, 1000), (2, 2)], 2),
     ];
     for (answers, expect) in cases {
         let (mut pairs, now) = (pairs(), start_of_time());
