@@ -59,6 +59,8 @@ pub enum Warning {
         /// The number of changes that it lacks, or `None` if it does not respond.
         changes: Option<u64>,
     },
+    /// This is one of several servers, and it cannot reach a majority of them.
+    NoLeader,
     /// A limit will soon refuse nodes.
     Capacity(CapacityWarning),
     /// The certificate of `--tls-cert` has to be replaced.
@@ -85,6 +87,13 @@ pub enum Warning {
     RelayIpMissing(IpAddr),
     /// This cluster admits nodes that can only be relayed, but has no relay.
     NoRelay(ClusterName),
+    /// This cluster is public, but its only relay has a private address.
+    RelayPrivate {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The relay's address.
+        ip: IpAddr,
+    },
     /// The server has no link to this seed of a cluster.
     SeedDown {
         /// The cluster.
@@ -125,6 +134,7 @@ impl Warning {
             Self::RegistryDamaged(_) => "registry_damaged",
             Self::Server(_, Trouble::DiskHung) => "disk_hung",
             Self::Server(_, Trouble::Diverged { .. }) => "diverged",
+            Self::NoLeader => "no_leader",
             Self::ServerBehind { changes: None, .. } => "server_down",
             Self::ServerBehind { .. } => "server_behind",
             Self::Capacity(warning) => warning.code(),
@@ -133,6 +143,7 @@ impl Warning {
             Self::ExternalIpUnresolved { .. } => "external_ip_unresolved",
             Self::RelayIpMissing(_) => "relay_ip_missing",
             Self::NoRelay(_) => "no_relay",
+            Self::RelayPrivate { .. } => "relay_private",
             Self::SeedDown { .. } => "seed_down",
             Self::IssuerWithoutRules(_) => "issuer_without_rules",
             Self::SeedElsewhere { .. } => "seed_elsewhere",
@@ -190,6 +201,7 @@ impl fmt::Display for Warning {
             ),
             Self::Server(name, trouble) => write!(f, "server {name}: {trouble}"),
             Self::ServerBehind { name, changes } => server_behind(f, name, *changes),
+            Self::NoLeader => no_leader(f),
             Self::Capacity(warning) => warning.fmt(f),
             Self::Certificate(warning) => warning.fmt(f),
             Self::NoIpv6 { flag, addr, reason } => write!(
@@ -199,11 +211,7 @@ impl fmt::Display for Warning {
                 addr.port(),
             ),
             Self::ExternalIpUnresolved { name, reason, used } => external_ip_unresolved(f, name, reason, *used),
-            Self::RelayIpMissing(ip) => write!(
-                f,
-                "this machine does not have the address {ip} of --relay-ip any more, so NOTHING NEW CAN BE RELAYED; restart the \
-                 server with an address that it has, or with --relay-ip auto, which follows it",
-            ),
+            Self::RelayIpMissing(ip) => relay_ip_missing(f, *ip),
             Self::NoRelay(cluster) => write!(
                 f,
                 "the cluster {cluster} admits nodes that can only be relayed, but THERE IS NO RELAY; start the server with --public \
@@ -213,6 +221,7 @@ impl fmt::Display for Warning {
                 f,
                 "the cluster {cluster} has an issuer but no access rules, so EVERY USER REACHES EVERY NODE; run `meetpoint rules set FILE`",
             ),
+            Self::RelayPrivate { cluster, ip } => relay_private(f, cluster, *ip),
             Self::SeedDown { cluster, seed, is_unverified } => seed_down(f, cluster, seed, *is_unverified),
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
         }
@@ -240,6 +249,24 @@ fn external_ip_unresolved(
         Some(ip) => write!(f, "nodes are still sent to {ip}"),
         None => f.write_str("nodes outside are told no public address until it does"),
     }
+}
+
+fn no_leader(f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    f.write_str("NO SERVER LEADS, because this server cannot reach a majority of the servers, ")?;
+    f.write_str("so changes and new nodes are rejected; ")?;
+    f.write_str("`meetpoint servers` lists the servers that do not respond")
+}
+
+fn relay_ip_missing(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
+    write!(f, "this machine does not have the address {ip} of --relay-ip any more, ")?;
+    f.write_str("so NOTHING NEW CAN BE RELAYED; restart the server with an address that it has, ")?;
+    f.write_str("or with --relay-ip auto, which follows it")
+}
+
+fn relay_private(f: &mut fmt::Formatter<'_>, cluster: &ClusterName, ip: IpAddr) -> fmt::Result {
+    write!(f, "the cluster {cluster} is public, but nodes in other networks cannot use its relay, ")?;
+    write!(f, "which has the private address {ip}; ")?;
+    f.write_str("set --external-ip to the router's public address, and forward the relay's ports")
 }
 
 fn seed_down(

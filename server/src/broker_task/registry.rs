@@ -15,6 +15,7 @@ use super::lookups::Lookup;
 use crate::clock::UnixMs;
 use crate::limits::{Key, Verdict};
 use crate::service::{Admission, CERTIFICATE_LIFETIME_S, Service, ServiceError};
+use crate::store::StoreError;
 use crate::store::attestations::Attestation;
 
 /// An answer of the registry.
@@ -213,7 +214,10 @@ impl BrokerTask {
                 }
                 if code == Code::Storage {
                     warn!(%cluster, %node, %error, "a join could not be stored");
-                    Input::Refused { conn, code, detail: None }
+                    // Other causes may contain file names, so they are only logged.
+                    let has_no_leader =
+                        matches!(error, ServiceError::Store(StoreError::NotLeading | StoreError::NoLeader));
+                    Input::Refused { conn, code, detail: has_no_leader.then(|| error.to_string()) }
                 } else {
                     // Strangers must not learn the holder's address.
                     let is_trusted = !has_pass && self.service.rules(cluster.as_str()).is_none();

@@ -1,6 +1,8 @@
 //! Finds the clusters that lack a relay, either because none is configured or because a seed is down.
 
-use meetpoint_proto::ClusterName;
+use std::net::IpAddr;
+
+use meetpoint_proto::{AddressClass, ClusterName, EffectiveNetwork, addr};
 use tracing::warn;
 
 use super::App;
@@ -9,8 +11,23 @@ use crate::warning::Warning;
 
 /// Whether a cluster's nodes can be relayed, by this server or by a linked seed.
 pub(super) fn has_relay(app: &App, cluster: &ClusterName) -> bool {
+    app.stun.is_relaying || has_relay_at_seed(app, cluster)
+}
+
+fn has_relay_at_seed(app: &App, cluster: &ClusterName) -> bool {
     let seeds = app.links.linker.sites.links.seeds(cluster);
-    app.stun.is_relaying || seeds.iter().any(|seed| !seed.site.relay.ips.is_empty())
+    seeds.iter().any(|seed| !seed.site.relay.ips.is_empty())
+}
+
+/// Returns a warning if only nodes in the server's own network can use a public cluster's relay.
+fn private_relay(app: &App, cluster: &ClusterName) -> Option<Warning> {
+    let relay_ips = app.stun.addresses.now().relay_ips();
+    let ips: Vec<IpAddr> = relay_ips.into_iter().flatten().map(|ip| ip.seen).collect();
+    let ip = *ips.first()?;
+
+    let is_private = ips.iter().all(|ip| addr::classify(*ip) == AddressClass::Private);
+    (is_private && !has_relay_at_seed(app, cluster))
+        .then(|| Warning::RelayPrivate { cluster: cluster.clone(), ip })
 }
 
 /// Returns a warning for each seed that is down, and for each cluster that needs a relay and has none.
@@ -41,6 +58,9 @@ fn of_cluster(app: &App, cluster: &Cluster) -> Vec<Warning> {
 
     if cluster.limits.admit_relayed && !awaits_seed && !has_relay(app, &cluster.name) {
         warnings.push(Warning::NoRelay(cluster.name.clone()));
+    }
+    if cluster.effective == EffectiveNetwork::Public && !awaits_seed {
+        warnings.extend(private_relay(app, &cluster.name));
     }
     warnings
 }

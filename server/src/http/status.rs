@@ -160,6 +160,7 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
     let troubles = app.raft_group.troubles.of_all.lock().clone();
     let found: Vec<Warning> = damage
         .into_iter()
+        .chain(app.raft_group.leaderless_since.map(|_| Warning::NoLeader))
         .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
         .chain(app.raft_group.list().iter().filter_map(|server| app.raft_group.lag_warning(server)))
         .chain(app.access.gate.proxies.warning())

@@ -111,6 +111,27 @@ fn the_servers_own_address_works_as_a_seed_without_hairpinning() {
     assert!(seed["status"] == "up" && seed["public_key"].is_null(), "{seed}");
 }
 
+#[test]
+fn status_warns_if_the_relay_of_a_public_cluster_has_a_private_address() {
+    let Some(mut lab) = lab_or_skip("status_warns_if_the_relay_has_a_private_address") else { return };
+
+    for has_external_ip in [false, true] {
+        let mut router = lab.gateway(NatKind::PortRestricted).expect("a gateway");
+        let host = lab.host_behind(&mut router).expect("a host");
+        let public = router.addr().to_string();
+        let mut flags = vec!["--relay-ip", "auto"];
+        if has_external_ip {
+            flags.extend(["--external-ip", &public]);
+        }
+        let home = Home::start(&host, &flags);
+        let warns = || home.get("/v1/status")["warnings"].to_string().contains("relay_private");
+
+        assert!(!warns(), "a private cluster needs no public relay");
+        home.run(&format!("seeds put main@{public}:8080"));
+        assert_eq!(warns(), !has_external_ip);
+    }
+}
+
 /// The server has no flag that names its public address, as in a cloud. A branch reaches it through a tunnel.
 #[test]
 fn a_seed_in_front_of_the_servers_nat_upgrades_nodes() {

@@ -150,6 +150,10 @@ fn a_server_without_a_majority_is_read_only() {
         silent == 2 && servers.iter().all(|server| server["role"] == "follower")
     });
     let authorization = format!("authorization: Bearer {}\r\n", servers.admin_token());
+    let stream = TcpStream::connect(left.http).expect("it listens");
+    let status = raw_request(stream, &authorization, "GET", "/v1/status", "").expect("a response");
+    assert!(status.contains("no_leader"), "{status}");
+
     let ask = |method: &str, header: &str| {
         let stream = TcpStream::connect(left.http).expect("it listens");
         let answer = raw_request(stream, &format!("{authorization}{header}"), method, JOIN_TOKENS_PATH, "");
