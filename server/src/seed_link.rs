@@ -36,6 +36,13 @@ pub(crate) enum LinkError {
     Io(#[from] io::Error),
 }
 
+impl LinkError {
+    /// Whether a server has responded that does not accept links for the cluster.
+    pub(crate) fn is_unsupported(&self) -> bool {
+        matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::Unsupported)
+    }
+}
+
 /// The multiplexer's settings: a stream for each client, and some that are closing. All buffers together stay below 1 GiB.
 pub(crate) fn mux_config() -> yamux::Config {
     let mut config = yamux::Config::default();

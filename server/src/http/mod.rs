@@ -86,6 +86,7 @@ use meetpoint_proto::wire::{CONTROL_PATH, polling};
 use tower::ServiceBuilder;
 use tower::limit::GlobalConcurrencyLimitLayer;
 use tower_http::catch_panic::CatchPanicLayer;
+use tower_http::classify::ServerErrorsFailureClass;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::request_id::{MakeRequestUuid, PropagateRequestIdLayer, RequestId, SetRequestIdLayer};
 use tower_http::set_header::SetResponseHeaderLayer;
@@ -246,7 +247,7 @@ fn router(app: App) -> Router {
     let outer = ServiceBuilder::new()
         .layer(from_fn_with_state(app.clone(), metrics::count))
         .layer(SetRequestIdLayer::x_request_id(MakeRequestUuid))
-        .layer(TraceLayer::new_for_http().make_span_with(span))
+        .layer(TraceLayer::new_for_http().make_span_with(span).on_failure(log_failure))
         .layer(PropagateRequestIdLayer::x_request_id())
         .layer(header(X_CONTENT_TYPE_OPTIONS, "nosniff"))
         .layer(from_fn(relay::credentials::allow_pages))
@@ -315,6 +316,16 @@ fn span(request: &Request) -> tracing::Span {
     let id = request.extensions().get::<RequestId>();
     let id = id.and_then(|id| id.header_value().to_str().ok()).unwrap_or_default();
     tracing::debug_span!("http", method = %request.method(), path = request.uri().path(), request_id = id)
+}
+
+/// A 503 is the normal response of a server that is starting or draining, so it is not an error.
+#[allow(clippy::needless_pass_by_value, reason = "tower-http prescribes the signature")]
+fn log_failure(failure: ServerErrorsFailureClass, latency: Duration, _: &tracing::Span) {
+    if matches!(failure, ServerErrorsFailureClass::StatusCode(StatusCode::SERVICE_UNAVAILABLE)) {
+        tracing::debug!(%failure, ?latency, "a request failed");
+    } else {
+        tracing::error!(%failure, ?latency, "a request failed");
+    }
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub(crate) fn path_at_home(cluster: &str) -> String {
 pub(crate) fn redial_delay(outcome: &Result<(), LinkError>) -> Duration {
     match outcome {
         Err(LinkError::Refused(_)) => REJECTED_REDIAL_DELAY,
-        Err(LinkError::Io(error)) if error.kind() == io::ErrorKind::Unsupported => REJECTED_REDIAL_DELAY,
+        Err(error) if error.is_unsupported() => REJECTED_REDIAL_DELAY,
         Ok(()) | Err(LinkError::Io(_)) => REDIAL_DELAY,
     }
 }

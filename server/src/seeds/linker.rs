@@ -120,9 +120,14 @@ impl Linker {
     /// Logs each cause of failure once, and stores a rejection.
     async fn report(&self, cluster: &ClusterName, seed: SeedRow, outcome: Result<(), LinkError>) {
         let key = (cluster.clone(), seed.addr.name.clone());
+        // Replicated servers list each other as seeds, and accept no links. Only the verifier can
+        // tell them from other servers.
+        let may_be_sibling = |error: &LinkError| {
+            error.is_unsupported() && seed.public_key.is_none() && self.service.is_replicated()
+        };
         let error = match outcome {
             // The seed may have dialled during a failed attempt.
-            Err(error) if !self.sites.links.has(cluster, &seed.addr.name) => error,
+            Err(error) if !may_be_sibling(&error) && !self.sites.links.has(cluster, &seed.addr.name) => error,
             _ => {
                 self.outages.lock().remove(&key);
                 return;

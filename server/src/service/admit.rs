@@ -138,6 +138,11 @@ impl Service {
         self.is_leaderless
     }
 
+    /// Whether this server shares its registry with others.
+    pub(crate) const fn is_replicated(&self) -> bool {
+        self.store.is_replicated()
+    }
+
     /// While no server leads, nodes that are registered can come back, and no new ones can join.
     async fn check_leaderless(&self, request: &AdmitRequest) -> Result<(), ServiceError> {
         if !self.is_leaderless {

@@ -21,7 +21,7 @@ use sqlx::{ConnectOptions, Connection, SqliteConnection};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
-use tracing::{error, warn};
+use tracing::{error, info, warn};
 
 use super::changeset::{self, Capture, Changeset};
 use super::{Rows, StoreError, Tx};
@@ -213,7 +213,12 @@ impl Loop {
             let mut batch = Vec::with_capacity(MAX_JOBS_PER_COMMIT);
             let outcome = self.batch(first, &mut batch).await;
             if let Err(failure) = &outcome {
-                error!(error = %failure, jobs = batch.len(), "a batch of writes failed, nothing of it was stored");
+                let jobs = batch.len();
+                if matches!(failure, StoreError::NotLeading | StoreError::NoLeader) {
+                    info!(error = %failure, jobs, "a batch of writes was interrupted");
+                } else {
+                    error!(error = %failure, jobs, "a batch of writes failed, nothing of it was stored");
+                }
                 self.recover().await;
             }
             let failure = outcome.err();
