@@ -67,5 +67,6 @@ fn cpu_ticks() -> CpuTicks {
     // The first line is `cpu user nice system idle iowait irq softirq steal`; see proc_stat(5).
     let stat = fs::read_to_string("/proc/stat").expect("/proc/stat");
     let ticks: Vec<u64> = stat.split_whitespace().skip(1).take(8).flat_map(str::parse).collect();
-    CpuTicks { idle: ticks[3] + ticks[4], total: ticks.iter().sum() }
+    // Processes with a lowered priority yield to the cases, so their time counts as idle.
+    CpuTicks { idle: ticks[1] + ticks[3] + ticks[4], total: ticks.iter().sum() }
 }
