@@ -15709,11 +15709,11 @@ components:
         title: Misdirected Request
         type: /problems/not_here
     not_leading:
-      summary: 'another server takes over: ask again; after a change, look first whether it was made'
+      summary: retry once a server leads, which takes a majority of the servers. Before you repeat a change, check whether it was made
       value:
         code: not_leading
         detail: the particulars of the case
-        hint: 'another server takes over: ask again; after a change, look first whether it was made'
+        hint: retry once a server leads, which takes a majority of the servers. Before you repeat a change, check whether it was made
         status: 503
         title: Service Unavailable
         type: /problems/not_leading

@@ -127,7 +127,18 @@ pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
         .any(|known| known.name.eq_ignore_ascii_case(peer) || known.id.to_string() == peer);
     let why = match node.server_error() {
         Some(error) => format!("this node is disconnected from its server: {error}"),
-        None if is_there => node.explain(peer),
+        None if is_there && node.class().is_none() && !node.has_relay() => {
+            "no UDP from this node has reached the server, and no relay is available. Allow UDP to the server's STUN port, \
+             or add a relay"
+                .to_owned()
+        }
+        None if is_there && !node.has_relay() => {
+            format!("{peer} has not responded on a direct path yet, and no relay is available")
+        }
+        None if is_there => format!(
+            "{peer} has not responded yet, although the server lists it as online. The search for a path takes up to \
+             10 s, and a node whose seed or server has just failed needs up to 30 s to reconnect"
+        ),
         None => "the server has not listed it as online".to_owned(),
     };
     format!("no path to {peer} in {after:?}: {why}")

@@ -633,7 +633,7 @@ problems! {
     NotLeading = SERVICE_UNAVAILABLE, "not_leading" {
         meaning: "Several servers have one registry, and the one that leads them has just changed.",
         causes: ["A server was stopped, or has failed.", "Too few of the servers reach each other."],
-        hint: "another server takes over: ask again; after a change, look first whether it was made",
+        hint: "retry once a server leads, which takes a majority of the servers. Before you repeat a change, check whether it was made",
     }
     NotReady = SERVICE_UNAVAILABLE, "not_ready" {
         meaning: "The server is running, but a part of it does not work.",

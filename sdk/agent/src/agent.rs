@@ -227,6 +227,12 @@ impl Agent {
         self.relays.home.blocked_udp_port()
     }
 
+    /// Whether the server has listed a relay that this node can use.
+    #[must_use]
+    pub fn has_relay(&self) -> bool {
+        self.relays.home.server().is_some()
+    }
+
     /// When the peer last asked for a path to this node, if there still is one or may soon be.
     #[must_use]
     pub fn last_connect_request(&self, peer: &NodeId) -> Option<Instant> {

@@ -164,7 +164,7 @@ codes! {
     /// A certificate is not the wanted member's, or not signed by the cluster's key.
     BadCertificate = "bad_certificate", "the certificate is not the wanted member's, or not signed by the cluster's key; check that both nodes are in the same cluster, and their clocks";
     /// The ticket ended without a direct path.
-    NoPath = "no_path", "no direct path between the two nodes was found, and no relay was available; `meetpoint status` shows the operator whether a seed is down or the server has no relay (`relay-ip`). Otherwise check the relay's ports and quotas";
+    NoPath = "no_path", "the peer did not respond, neither directly nor through a relay; check that it is still online. `meetpoint status` shows the operator whether a seed is down or the server has no relay (`relay-ip`). Otherwise check the relay's ports and quotas";
     /// The pass is not valid for this node and cluster.
     BadPass = "bad_pass", "the pass is not valid for this node and cluster; check its claims, and that its issuer and key are registered (`meetpoint issuers list`)";
     /// The pass has ended. The node may come back with a new one.

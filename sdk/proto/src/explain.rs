@@ -215,6 +215,12 @@ fn place(party: &Party<'_>) -> &'static str {
         Some(NetworkClass::Unreachable) => "no UDP gets through",
         Some(NetworkClass::PublicReachable) => "reachable by everybody",
         Some(NetworkClass::PublicOpen) => "open to everybody",
+        // Such a node may well be behind a NAT, which it shares with the server.
+        Some(NetworkClass::Private)
+            if party.behavior.is_some_and(|nat| nat.mapping == Some(Mapping::None)) =>
+        {
+            "no NAT between it and the server"
+        }
         Some(NetworkClass::Private | NetworkClass::PublicUndefined) | None => nat(party.behavior),
     }
 }
@@ -243,6 +249,9 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
         (None, Some(Attempt { ago_ms, outcome })) => match outcome {
             Outcome::Direct { elapsed_ms } => {
                 write!(text, "they met directly {} ago, after {elapsed_ms} ms", span(*ago_ms))
+            }
+            Outcome::Pending if attempts.get(1).is_some_and(|last| last.outcome == Outcome::Relayed) => {
+                write!(text, "they were connected through the relay, and are looking for a direct path")
             }
             Outcome::Pending => write!(text, "they are being introduced"),
             Outcome::Relayed => write!(text, "they were connected through the relay {} ago", span(*ago_ms)),
@@ -394,6 +403,9 @@ mod tests {
         let blocked = Party { class: Some(NetworkClass::Unreachable), ..party("bob", None) };
         let away = Party { present: false, ..party("bob", None) };
         let open = Party { class: Some(NetworkClass::PublicOpen), ..party("bob", None) };
+        let relayed = Attempt { ago_ms: 20_000, outcome: Outcome::Relayed };
+        let untranslated = behavior(Mapping::None, Filtering::EndpointIndependent);
+        let beside_server = Party { class: Some(NetworkClass::Private), ..party("bob", untranslated) };
         let bob = |behavior| party("bob", behavior);
         type Case<'a> = (Option<NatBehavior>, Party<'a>, &'a [Attempt], Option<CurrentPath<'a>>, &'a str);
         let cases: &[Case<'_>] = &[
@@ -453,6 +465,14 @@ mod tests {
             ),
             (CONE, away, &[], None, "bob: an unknown NAT, not present; they were not introduced lately"),
             (CONE, open, &[pending], None, "bob: open to everybody; they are being introduced"),
+            (
+                CONE,
+                beside_server,
+                &[pending, relayed],
+                None,
+                "bob: no NAT between it and the server; they were connected through the relay, and are looking for a \
+                 direct path",
+            ),
         ];
         for (own, bob, attempts, path, expect) in cases {
             let alice = party("alice", *own);

@@ -56,6 +56,8 @@ struct State {
     home: Option<OpenOptions>,
     /// The control channel uses long polling.
     polls: bool,
+    /// Whether the server has listed a relay.
+    has_relay: bool,
     no_udp: Option<NoUdp>,
     /// The URLs of the cluster's servers, as a server has last named them.
     known_servers: Vec<String>,
@@ -147,6 +149,7 @@ impl Shared {
             server_error: None,
             home: None,
             polls: false,
+            has_relay: false,
             no_udp: None,
             known_servers: Vec::new(),
             peers: BTreeMap::new(),
@@ -226,6 +229,14 @@ impl Shared {
 
     pub(crate) fn polls(&self) -> bool {
         self.state.lock().polls
+    }
+
+    pub(crate) fn set_has_relay(&self, has_relay: bool) {
+        self.state.lock().has_relay = has_relay;
+    }
+
+    pub(crate) fn has_relay(&self) -> bool {
+        self.state.lock().has_relay
     }
 
     /// Replaces the cluster's servers, and returns the former ones.

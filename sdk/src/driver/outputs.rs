@@ -88,12 +88,13 @@ impl Driver {
                 Output::Ended(ended) => self.end(ended),
             }
         }
-        self.share_udp_obstacle();
+        self.share_obstacles();
     }
 
-    fn share_udp_obstacle(&self) {
+    fn share_obstacles(&self) {
         let blocked = self.parts.agent.blocked_udp_port().map(NoUdp::Blocked);
         self.parts.shared.set_no_udp(self.parts.is_relay_only.then_some(NoUdp::RelayOnly).or(blocked));
+        self.parts.shared.set_has_relay(self.parts.agent.has_relay());
     }
 
     fn open_control(&mut self, server: usize) {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_agent::{Agent, BackoffConfig, Config, Ended};
+use meetpoint_io::dial::Gate as _;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::text::trim;
@@ -494,6 +495,7 @@ impl Builder {
         nearest::prefer_nearest(&mut servers, &egress).await;
         pool::add_known(&mut servers, &self.known_servers, self.insecure_http);
         let has_pass = self.pass.is_some();
+        let proxy = servers.iter().find_map(|server| egress.proxy_for(&server.url.host, true).ok()?);
         let (started, driver) = self.assemble(&servers, sources, egress)?;
         let mut stage = started.stage.clone();
         let cancel = started.context.cancel.clone();
@@ -512,7 +514,11 @@ impl Builder {
                 }
                 let last = match &*stage.borrow() {
                     Stage::Starting(failures) | Stage::GivenUp(failures) if failures.is_pending() => {
-                        format!("{failures}, and this node's timeout of {timeout:?} has expired")
+                        let via =
+                            proxy.map(|proxy| format!(" through the proxy {proxy}")).unwrap_or_default();
+                        format!(
+                            "{failures}, and this node's timeout of {timeout:?} has expired while it was connecting{via}"
+                        )
                     }
                     Stage::Starting(failures) | Stage::GivenUp(failures) => failures.to_string(),
                     Stage::Joined | Stage::Ended(_) => "the node ended".to_owned(),

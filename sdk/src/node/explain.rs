@@ -24,6 +24,13 @@ impl Node {
         let PeerRef(word) = peer.into();
         explain(&self.current_name(), self.shared(), &word, Instant::now())
     }
+
+    /// Whether the server has listed a relay that this node can use.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_relay(&self) -> bool {
+        self.shared().has_relay()
+    }
 }
 
 fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {

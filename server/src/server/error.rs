@@ -114,8 +114,8 @@ pub enum RunError {
     SecondService,
     /// This server was removed from the group of servers that share the registry.
     #[error(
-        "this server was removed from the service by `meetpoint servers remove` or `meetpoint servers recover`. To rejoin, \
-         {}, and start with an empty one and --join",
+        "this server was removed from the service. That happens when another server replaces it at its address, and with \
+         `meetpoint servers remove` or `meetpoint servers recover`. To rejoin, {}, and start with an empty one and --join",
         MoveAside("this server's data directory")
     )]
     Removed,
