@@ -302,8 +302,14 @@ fn broker(
     tasks: &Tasks,
 ) -> Result<BrokerTask, StartError> {
     let private_networks = config.private_networks.iter().map(|network| network.range()).collect();
+    let mut limits = config.limits;
+    if service.is_replicated() {
+        // The nodes at the former leader may have been cut off silently.
+        limits.return_timeout = meetpoint_broker::CUT_OFF_TIMEOUT;
+    }
+
     let mut broker = BrokerTask::new(
-        meetpoint_broker::Broker::new(config.limits, random::bytes()?)
+        meetpoint_broker::Broker::new(limits, random::bytes()?)
             .with_private_networks(private_networks)
             .with_leaderless(service.is_leaderless()),
         &config.access_limits,

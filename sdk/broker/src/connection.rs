@@ -189,8 +189,10 @@ impl Broker {
     pub(crate) fn closed(&mut self, now: Instant, conn: ConnId, cause: Disconnect) {
         // A proxy or a firewall that fails closes the connection just as an exiting process does.
         // Peers notice the difference by probing their paths, but only if those paths use UDP.
-        let may_lack_udp =
-            self.presence(conn).is_some_and(|presence| presence.class.is_none_or(|found| found.relayed));
+        let may_lack_udp = self.presence(conn).is_some_and(|presence| match presence.class {
+            Some(found) => found.relayed,
+            None => presence.mappings().next().is_none(),
+        });
 
         let departure = match cause {
             Disconnect::Exited if !may_lack_udp => Departure::Exited,
@@ -260,6 +262,9 @@ impl Broker {
 
         self.end_standing(now, conn, &mut presence);
         self.expect_return(now, &presence, departure == Departure::CutOff);
+        if departure == Departure::CutOff {
+            self.retry_waiting_for_absent(now, &presence);
+        }
         let contenders = std::mem::take(&mut presence.contenders);
         self.farewell(now, *presence, is_graceful);
         self.contended_gone(now, contenders);

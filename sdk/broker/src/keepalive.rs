@@ -34,7 +34,7 @@ pub struct Keepalive {
     pub(crate) heard_at: Instant,
     pinged_at: Instant,
     seq: u64,
-    is_unanswered: bool,
+    pub(crate) is_unanswered: bool,
     pub(crate) rtt: Option<Duration>,
 }
 

@@ -88,6 +88,7 @@ pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, Introduce
 pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};
 pub use limits::Limits;
 pub use reports::MemberReports;
+pub use returns::CUT_OFF_TIMEOUT;
 
 use meetpoint_proto::wire::{Refusal, RelayState, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, PresenceId, TicketId, Timers, addr};

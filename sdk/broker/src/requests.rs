@@ -127,6 +127,7 @@ impl Broker {
             target.wanted_at = Some(now);
         }
         self.send(conn, ServerMessage::Wanted);
+        self.ask(now, conn);
     }
 
     /// Has the registry say whether there is a node of this name. If it comes meanwhile, the two are introduced.
@@ -181,14 +182,26 @@ impl Broker {
     /// Ends the wait for candidates, or for a peer's return.
     pub(crate) fn request_timeout(&mut self, now: Instant, conn: ConnId, request: u32) {
         let asked = self.presence(conn).and_then(|presence| presence.requests.get(&request));
-        let is_absent = |peer| matches!(self.find_pair(now, conn, peer), Err(Obstacle::Absent));
-        match asked {
-            Some(Request { peer, wait: false }) if is_absent(peer) => {
+        let Some(Request { peer, wait }) = asked else { return };
+
+        match self.find_pair(now, conn, peer) {
+            Err(Obstacle::Absent) if !wait => {
                 let code = self.absence_code(conn, peer);
                 self.fail(conn, request, code);
             }
+            // The peer may be recovering from an outage. It responds, or its keepalive closes it.
+            Err(Obstacle::NoCandidates) if self.is_unresponsive(conn, peer) => {
+                let timeout = self.candidate_timeout(conn, peer);
+                self.timers.set(Timer::Request(conn, request), Some(now + timeout));
+            }
             _ => self.fail(conn, request, Code::NoCandidates),
         }
+    }
+
+    /// Whether a peer was sent `wanted`, and has not responded to the ping that came with it.
+    fn is_unresponsive(&self, asker: ConnId, peer: &str) -> bool {
+        let target = self.cluster_of(asker).and_then(|cluster| self.presence(cluster.find(peer)?));
+        target.is_some_and(|target| target.wanted_at.is_some() && target.ping.is_unanswered)
     }
 
     fn fail(&mut self, conn: ConnId, request: u32, code: Code) {
@@ -215,10 +228,22 @@ impl Broker {
     /// A member has joined or has new candidates: tries the requests that wait for it.
     pub(crate) fn retry_waiting_for(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
-        for (waiter, request) in cluster.waiting_for([presence.name.as_str(), &presence.node.to_string()]) {
+        for (waiter, request) in self.waiting_for(presence) {
             self.attempt(now, waiter, request);
         }
+    }
+
+    /// A member was cut off: the requests that wait for its candidates now wait for its return.
+    pub(crate) fn retry_waiting_for_absent(&mut self, now: Instant, presence: &Presence) {
+        for (waiter, request) in self.waiting_for(presence) {
+            self.timers.set(Timer::Request(waiter, request), None);
+            self.attempt(now, waiter, request);
+        }
+    }
+
+    fn waiting_for(&self, presence: &Presence) -> Vec<(ConnId, u32)> {
+        let Some(cluster) = self.clusters.get(&presence.cluster) else { return Vec::new() };
+        cluster.waiting_for([presence.name.as_str(), &presence.node.to_string()])
     }
 
     /// A member has new candidates: tries its own requests.

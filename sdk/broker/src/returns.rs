@@ -21,7 +21,7 @@ use crate::state::{Presence, Timer};
 
 /// How long requests wait for a node that was cut off. An idle node notices a silent failure at its
 /// next keepalive, which is at most 23 s away, and then needs a few seconds to reconnect.
-const CUT_OFF_TIMEOUT: Duration = Duration::from_secs(30);
+pub const CUT_OFF_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for returns lasts at least this long after each resumption within it.
 const AFTER_RESUMPTION: Duration = Duration::from_secs(5);
 /// The joins that are never deferred. Nodes that want to connect come first, because they skip their backoff.

@@ -317,6 +317,7 @@ fn node_without_candidates_is_told_that_it_is_wanted() {
     rig.pass(Duration::from_secs(5));
     rig.say(a, connect("node-2", false));
     assert_eq!(is_wanted(&rig, b), 2);
+    rig.pong(b);
     rig.pass(Duration::from_secs(5));
     rig.observe(b, "20.0.0.12:7000");
     rig.say(a, connect("node-2", false));
@@ -445,8 +446,9 @@ fn requests_wait_or_fail_with_a_reason() {
 
     // The peer is there but never observed.
     let (mut rig, a, _) = two_behind_nats();
-    rig.join(3, "20.0.0.13:5000", "10.0.3.2");
+    let c = rig.join(3, "20.0.0.13:5000", "10.0.3.2");
     rig.say(a, connect("node-3", false));
+    rig.pong(c);
     rig.pass(Limits::default().candidate_timeout);
     assert_eq!(rig.connect_failure(a), Some(Code::NoCandidates));
 

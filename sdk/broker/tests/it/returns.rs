@@ -105,6 +105,23 @@ fn peers_wait_for_a_node_without_udp_because_its_proxy_may_have_failed() {
 }
 
 #[test]
+fn a_request_waits_for_candidates_while_the_peer_does_not_respond() {
+    let config = ClusterConfig { admit_relayed: true, ..config(EffectiveNetwork::Public) };
+    let mut rig = Rig::with(Limits::default(), config);
+    let asker = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
+    let peer = rig.join(2, "20.0.0.12:5000", "10.0.2.2");
+    rig.observe(asker, "20.0.0.11:7000");
+
+    rig.say(asker, connect("node-2", false));
+    rig.pass(2 * Limits::default().candidate_timeout);
+    assert_eq!(rig.connect_failure(asker), None);
+
+    rig.pong(peer);
+    rig.pass(Limits::default().candidate_timeout);
+    assert_eq!(rig.connect_failure(asker), Some(Code::NoCandidates));
+}
+
+#[test]
 fn a_request_for_a_peer_that_was_cut_off_succeeds_on_its_return_or_fails_in_the_end() {
     for returns in [true, false] {
         let (mut rig, asker) = asking(|rig| {

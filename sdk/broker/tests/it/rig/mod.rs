@@ -311,6 +311,16 @@ impl Rig {
             .collect()
     }
 
+    /// Responds to the newest ping.
+    pub(crate) fn pong(&mut self, conn: ConnId) {
+        let pings = self.sent(conn).filter_map(|message| match message {
+            ServerMessage::Ping { seq } => Some(*seq),
+            _ => None,
+        });
+        let seq = pings.last().expect("a ping");
+        self.say(conn, ClientMessage::Pong { seq });
+    }
+
     /// Time, in which all members give signs of life.
     pub(crate) fn live(&mut self, duration: Duration) {
         let end = self.now + duration;
