@@ -502,7 +502,7 @@ impl Relays {
                     }
                     client::News::Silent => self.fell_silent(now, id),
                     client::News::Recovered => self.recovered(env, id),
-                    client::News::Over { retry } => self.ended(now, id, retry),
+                    client::News::Over { retry } => self.ended(now, env, id, retry),
                 }
             }
             if self.clients.get(&id).is_some_and(Client::is_over)
@@ -516,7 +516,7 @@ impl Relays {
     }
 
     /// An allocation has failed, and the relay may be asked again after `retry`.
-    fn ended(&mut self, now: Instant, id: AllocationId, retry: Duration) {
+    fn ended(&mut self, now: Instant, env: &mut Env, id: AllocationId, retry: Duration) {
         self.lost(id);
         self.is_displaced = !self.is_needed && self.clients.get(&id).is_some_and(Client::is_displaced);
         let is_rejected = self.clients.get(&id).is_some_and(Client::is_rejected);
@@ -531,6 +531,11 @@ impl Relays {
         self.is_port_suspect &= !is_refused;
         if is_refused && self.is_home() && !self.has_allocation() {
             self.news.push_back(News::Refused);
+        }
+
+        // An allocation that was abandoned during an outage blocks the socket until it expires.
+        if self.clients.get(&id).is_some_and(Client::is_socket_occupied) && !self.has_allocation() {
+            self.open_streams(now, env);
         }
     }
 

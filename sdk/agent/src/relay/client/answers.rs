@@ -175,6 +175,11 @@ impl Client {
         self.last_error.is_some_and(|code| code != 0)
     }
 
+    /// The relay still has an allocation of an earlier session for this socket.
+    pub(crate) fn is_socket_occupied(&self) -> bool {
+        self.last_error == Some(441)
+    }
+
     /// The relay has no room for the allocation.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self.last_error, Some(486 | 508))
