@@ -446,6 +446,7 @@ impl Control {
             }
             (State::Member(presence), ServerMessage::Resumed(resumption)) => {
                 presence.hear(now);
+                presence.outstanding.settle();
                 presence.is_leaderless = resumption.leaderless;
                 env.send(ClientMessage::Resumed { session: resumption.session });
                 if presence.dormant_interval.take().is_some() {
@@ -574,7 +575,9 @@ impl Control {
         let is_optional =
             was_member && refusal.is_none() && self.servers.others() > 0 && !self.backoff.has_failed();
         let mut retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(longest);
-        let is_ordered = refusal.is_some();
+        // A server that shuts down or drops a silent connection has no objection to this node.
+        let is_ordered =
+            refusal.as_ref().is_some_and(|refusal| !matches!(refusal.code, Code::Shutdown | Code::TooSlow));
         if !is_ordered && let Some(limit) = self.retry_limit(env, now) {
             retry_in = retry_in.min(limit);
         }

@@ -96,7 +96,7 @@ impl Presence {
     /// Records a message from the server.
     pub(super) fn hear(&mut self, now: Instant) {
         self.heard = now;
-        *self.outstanding = Outstanding::default();
+        self.outstanding.postpone(now);
     }
 
     fn open_doubt(&self) -> Option<Instant> {
@@ -138,7 +138,11 @@ impl Presence {
                 env.send(ClientMessage::Pong { seq });
                 Step::Quiet
             }
-            ServerMessage::Pong { .. } | ServerMessage::Unknown => Step::Quiet,
+            ServerMessage::Pong { .. } => {
+                self.outstanding.settle();
+                Step::Quiet
+            }
+            ServerMessage::Unknown => Step::Quiet,
             ServerMessage::Challenge(_)
             | ServerMessage::Welcome(_)
             | ServerMessage::Certificate(_)

@@ -42,7 +42,7 @@ pub(crate) enum Urgency {
     Urgent,
 }
 
-/// The responses that the server owes. Any message from the server settles all of them.
+/// The responses that the server owes.
 #[derive(Debug, Default)]
 pub(super) struct Outstanding {
     /// When the oldest request was sent.
@@ -61,6 +61,17 @@ impl Outstanding {
     pub(super) fn pinged(&mut self, now: Instant) {
         self.request = None;
         self.ping.get_or_insert(now);
+    }
+
+    /// Handles any message from the server. A ping still needs its pong, because after an outage one
+    /// direction of a TCP connection may resume long before the other.
+    pub(super) fn postpone(&mut self, now: Instant) {
+        *self = Self { ping: self.ping.map(|_| now), ..Self::default() };
+    }
+
+    /// Handles a pong, or a new leader that will not respond to earlier pings.
+    pub(super) fn settle(&mut self) {
+        *self = Self::default();
     }
 
     /// Returns whether trials are running because a ping is overdue.

@@ -88,6 +88,18 @@ fn a_stranded_node_with_a_working_connection_sends_one_ping() {
 }
 
 #[test]
+fn a_stranded_node_replaces_a_connection_that_only_receives() {
+    let (mut rig, _) = member(1);
+    strand(&mut rig);
+    rig.advance(S);
+
+    rig.tell(ServerMessage::Ping { seq: 9 });
+    rig.advance(S);
+
+    assert_eq!(gone_to(&mut rig), (vec![], vec![0]));
+}
+
+#[test]
 fn only_a_stranded_node_keeps_retrying_quickly() {
     for is_stranded in [true, false] {
         let (mut rig, _) = member(1);
@@ -102,6 +114,21 @@ fn only_a_stranded_node_keeps_retrying_quickly() {
             longest = longest.max(rig.now - since);
         }
         assert_eq!(longest <= 1_510 * MS, is_stranded, "{longest:?}");
+    }
+}
+
+#[test]
+fn a_stranded_node_returns_quickly_after_each_shutdown_of_its_server() {
+    let (mut rig, _) = member(1);
+    strand(&mut rig);
+
+    for _ in 0..10 {
+        rig.tell(ServerMessage::Closing(Refusal::new(Code::Shutdown)));
+        rig.take();
+        let since = rig.now;
+        until_it_goes(&mut rig);
+        assert!(rig.now - since <= 1_510 * MS);
+        rig.join();
     }
 }
 
