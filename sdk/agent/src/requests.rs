@@ -167,6 +167,10 @@ impl Requests {
         self.numbers(|request| own.contains(&request.purpose))
     }
 
+    pub(crate) fn unanswered_upgrade(&self, peer: NodeId) -> Option<u32> {
+        self.numbers(|request| request.purpose == Purpose::Upgrade(peer) && request.ticket.is_none()).pop()
+    }
+
     pub(crate) fn of_roaming(&self, peer: NodeId) -> Vec<u32> {
         self.numbers(|request| request.purpose == Purpose::Roam(peer))
     }

@@ -76,6 +76,10 @@ impl Tickets {
         !self.running.is_empty()
     }
 
+    pub(super) fn is_running_for(&self, peer: &NodeId) -> bool {
+        self.running.values().any(|other| other == peer)
+    }
+
     pub(super) fn is_used(&self, ticket: &TicketId) -> bool {
         self.used.contains(ticket)
     }

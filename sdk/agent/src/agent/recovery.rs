@@ -46,9 +46,14 @@ impl Agent {
     /// The peer may never have received the ticket, and may return with other addresses.
     pub(super) fn repeat_requests_for(&mut self, now: Instant, id: NodeId) {
         let Some(peer) = self.peers.get(&id) else { return };
+        // A request for a path that is still open is complete as soon as its ticket arrives.
+        let was_renewing_path = peer.path.is_open() && self.tickets.is_running_for(&id);
 
         for number in self.requests.detach(|request| request.means(&id, &peer.name)) {
             self.send_request(now, number);
+        }
+        if was_renewing_path {
+            self.ask_anew(now, id);
         }
     }
 

@@ -174,6 +174,12 @@ impl Agent {
 
     /// Asks for an introduction, unless one is asked for already.
     pub(super) fn ask_anew(&mut self, now: Instant, peer: NodeId) {
+        // An upgrade is not urgent, so it would keep waiting on a control connection that has stalled.
+        if let Some(number) = self.requests.unanswered_upgrade(peer) {
+            self.drop_request(number);
+            self.feed_path(now, peer, path::Input::NotIntroduced);
+        }
+
         if self.requests.is_full() || !self.requests.of_agent(peer).is_empty() {
             return;
         }

@@ -459,6 +459,10 @@ impl PathAgent {
     fn settle(&mut self, now: Instant, cx: &mut Context<'_>) {
         self.review_relays(now, cx);
         self.report_black_holes(now);
+        if self.upgrades.is_none() {
+            // A path may fall back to a relay on standby without any ticket.
+            self.schedule_upgrade(now, cx);
+        }
         self.timers.set(Timer::Consent, self.pairs.deadline());
         if self.is_over() {
             self.timers = SmallTimers::default();

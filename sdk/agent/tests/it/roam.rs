@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::rig::{MS, Rig, addr};
 use meetpoint_agent::{Input, Interface, Output, Path, Socket};
 use meetpoint_proto::NodeId;
-use meetpoint_proto::wire::{ClientMessage, Introduction};
+use meetpoint_proto::wire::{ClientMessage, Introduction, ServerMessage};
 
 /// Where node 1 is after it has moved.
 const ELSEWHERE: &str = "20.0.0.77:5000";
@@ -113,7 +113,7 @@ fn a_node_that_moved_joins_from_there_and_asks_for_its_peers() {
     a.challenge().expect("a proof");
     let welcome = a.welcome();
     a.take();
-    a.tell(meetpoint_proto::wire::ServerMessage::Welcome(Box::new(welcome)));
+    a.tell(ServerMessage::Welcome(Box::new(welcome)));
     let number = asked(&mut a).pop().expect("it asks for its peer");
     a.introduce(Introduction { requests: vec![number], ..a.introduction(2, 2, &["20.0.0.2:4000"]) });
     b.take();
@@ -171,7 +171,7 @@ fn requests_for_a_peer_end_with_its_path() {
     a.challenge().expect("a proof");
     let welcome = a.welcome();
     a.take();
-    a.tell(meetpoint_proto::wire::ServerMessage::Welcome(Box::new(welcome)));
+    a.tell(ServerMessage::Welcome(Box::new(welcome)));
     let number = asked(&mut a).pop().expect("it asks for its peer");
     // The path is held, so that losing it begins a repair; released, nothing is left of it.
     let peer = NodeId::from(&crate::rig::config(2).key);
@@ -236,4 +236,19 @@ fn a_node_that_gains_an_address_asks_for_a_better_path() {
     let places = [a.main(), b.main()];
     go_on(&mut a, &mut b, places, 1_100 * MS);
     assert_eq!(asked(&mut a).len(), 1);
+}
+
+#[test]
+fn a_ticket_that_the_peer_may_have_missed_is_requested_again() {
+    for has_ticket in [true, false] {
+        let (mut a, b) = met();
+        if has_ticket {
+            a.introduce(a.introduction(2, 2, &["20.0.0.2:4000"]));
+        }
+        a.take();
+
+        a.tell(ServerMessage::PeerLeft { id: b.id(), silent: true });
+
+        assert_eq!(asked(&mut a).len(), usize::from(has_ticket));
+    }
 }
