@@ -579,6 +579,7 @@ impl Driver {
                 PathActivity::Busy => self.feed(Input::Busy { peer }),
                 PathActivity::Unheard => self.feed(Input::Unheard { peer }),
                 PathActivity::StillUnheard => self.feed(Input::DataLost { peer, loss: DataLoss::Silence }),
+                PathActivity::Paused => self.feed(Input::Paused { peer }),
                 PathActivity::Quiet => self.parts.mux.paths().unwatch(&peer),
             }
             if matches!(activity, PathActivity::Busy | PathActivity::Unheard) {

@@ -294,6 +294,7 @@ impl Agent {
             Input::Busy { peer } => self.feed_path(now, peer, path::Input::Busy),
             Input::Stranded { peer, is_stranded } => self.set_stranded(now, peer, is_stranded),
             Input::Unheard { peer } => self.feed_path(now, peer, path::Input::Unheard),
+            Input::Paused { peer } => self.feed_path(now, peer, path::Input::Paused),
             Input::ProbeSize { peer, is_doubted } => {
                 self.feed_path(now, peer, path::Input::ProbeSize { is_doubted });
             }

@@ -310,6 +310,11 @@ pub enum Input<'a> {
         /// The peer.
         peer: NodeId,
     },
+    /// Data has stopped flowing to and from this peer, which may be a sign of a broken path.
+    Paused {
+        /// The peer.
+        peer: NodeId,
+    },
     /// Packets of full size go to this peer: the agent finds out whether the path passes them.
     ProbeSize {
         /// The peer.

@@ -16,9 +16,11 @@ use crate::socket::paths::Flow;
 pub(crate) const READ_INTERVAL: Duration = Duration::from_millis(500);
 /// The most packets of one burst that may be a keepalive. It is acknowledged once, or a few times if it was repeated. While
 /// the path is broken QUIC repeats it, two packets at a time, until there is another path.
-const MAX_KEEPALIVE_PACKETS: Flow = Flow { sent: 16, received: 3 };
+const MAX_KEEPALIVE_PACKETS: Flow = Flow { sent: 16, received: 3, has_data: false };
 /// After so many readings without a packet a burst is over.
 const QUIET_TICKS: u32 = 4;
+/// After so many readings without a packet a flow of data has paused.
+const PAUSE_TICKS: u32 = 2;
 /// After so many readings in a row with sends and without an answer a peer is unheard. One is not enough: the answer to a
 /// packet that was sent just before it is still under way.
 const UNHEARD_TICKS: u32 = 2;
@@ -34,6 +36,8 @@ pub(crate) enum PathActivity {
     Unheard,
     /// More data was sent after that, a reading ago or earlier, and still nothing has come back.
     StillUnheard,
+    /// Data has stopped flowing. For a node that only receives, this is the only sign of a broken path.
+    Paused,
     /// Nothing flows any more. The peer's counts need not be read.
     Quiet,
 }
@@ -73,9 +77,15 @@ impl Usage {
             if burst.unheard > 0 && burst.unheard_at == Some(flow.received) {
                 told.push((*peer, PathActivity::StillUnheard));
             }
-            if let Some(what) = burst.read(*flow) {
-                told.push((*peer, what));
+
+            let activity = burst.read(*flow);
+            // Even a single message makes the path urgent if it gets no response.
+            if activity == Some(PathActivity::Unheard) && flow.has_data && burst.told.is_none() {
+                burst.told = Some(0);
+                told.push((*peer, PathActivity::Busy));
             }
+            told.extend(activity.map(|activity| (*peer, activity)));
+
             if told.last() == Some(&(*peer, PathActivity::Quiet)) {
                 self.bursts.remove(peer);
             }
@@ -105,6 +115,9 @@ impl Burst {
         if self.quiet >= QUIET_TICKS {
             return Some(PathActivity::Quiet);
         }
+        if self.quiet == PAUSE_TICKS && self.told.is_some() {
+            return Some(PathActivity::Paused);
+        }
         let is_data = self.total.sent > MAX_KEEPALIVE_PACKETS.sent
             || self.total.received > MAX_KEEPALIVE_PACKETS.received;
         if is_data && sent + received > 0 && self.told.is_none() {
@@ -122,9 +135,9 @@ mod tests {
     /// Each reading: packets sent and received since the last.
     #[test]
     fn activity_is_derived_from_packet_counts() {
-        use PathActivity::{Busy, Quiet, StillUnheard, Unheard};
+        use PathActivity::{Busy, Paused, Quiet, StillUnheard, Unheard};
         type Readings = &'static [(u64, u64)];
-        let cases: [(Readings, &[(usize, PathActivity)]); 7] = [
+        let cases: [(Readings, &[(usize, PathActivity)]); 8] = [
             // A keepalive, answered; and one whose packets had to be repeated.
             (&[(1, 1), (0, 0), (0, 0), (0, 0), (0, 0)], &[(4, Quiet)]),
             (&[(1, 0), (2, 1), (0, 0), (0, 0), (0, 0), (0, 0)], &[(5, Quiet)]),
@@ -137,6 +150,8 @@ mod tests {
             (&[(2, 2), (0, 0), (2, 2), (0, 0), (2, 2)], &[(2, Busy)]),
             // A transfer, told again after five seconds.
             (&[(50, 50); 12], &[(0, Busy), (10, Busy)]),
+            // A transfer that stops.
+            (&[(50, 50), (0, 0), (0, 0), (0, 0), (0, 0)], &[(0, Busy), (2, Paused), (4, Quiet)]),
             // A dead path: QUIC repeats ever more slowly.
             (
                 &[(20, 20), (5, 0), (2, 0), (0, 0), (1, 0), (1, 0)],
@@ -148,7 +163,7 @@ mod tests {
         for (number, (readings, expect)) in cases.iter().enumerate() {
             let peer = NodeId::from_bytes([1; 32]);
             // Counted before the watch began.
-            let mut flow = Flow { sent: 1_000, received: 900 };
+            let mut flow = Flow { sent: 1_000, received: 900, has_data: false };
             let mut usage = Usage::default();
             let mut told = Vec::new();
             for (at, (sent, received)) in readings.iter().enumerate() {
@@ -156,7 +171,8 @@ mod tests {
                 flow.received += received;
                 if at == 0 {
                     // The watch is woken by the first packet, and has seen the others come.
-                    let before = Flow { sent: flow.sent - sent + 1, received: flow.received - received };
+                    let before =
+                        Flow { sent: flow.sent - sent + 1, received: flow.received - received, ..flow };
                     usage.read(&BTreeMap::from([(peer, before)]));
                 }
                 told.extend(
@@ -168,9 +184,25 @@ mod tests {
     }
 
     #[test]
+    fn one_message_without_a_response_makes_the_path_busy() {
+        use PathActivity::{Busy, Unheard};
+        let peer = NodeId::from_bytes([1; 32]);
+
+        for (has_data, expected) in
+            [(true, vec![(peer, Busy), (peer, Unheard)]), (false, vec![(peer, Unheard)])]
+        {
+            let mut usage = Usage::default();
+            let mut read = |sent| usage.read(&BTreeMap::from([(peer, Flow { sent, received: 0, has_data })]));
+
+            assert_eq!(read(1), []);
+            assert_eq!(read(3), expected);
+        }
+    }
+
+    #[test]
     fn peer_that_is_gone_is_forgotten() {
         let mut usage = Usage::default();
-        usage.read(&BTreeMap::from([(NodeId::from_bytes([1; 32]), Flow { sent: 1, received: 0 })]));
+        usage.read(&BTreeMap::from([(NodeId::from_bytes([1; 32]), Flow { sent: 1, ..Flow::default() })]));
         assert!(usage.is_watching());
         usage.read(&BTreeMap::new());
         assert!(!usage.is_watching());

@@ -444,7 +444,7 @@ impl AsyncUdpSocket for Mux {
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         last_packet::note(transmit);
-        let Some((route, is_jumbo)) = self.paths.route(transmit.destination) else {
+        let Some((route, is_jumbo)) = self.paths.route(transmit.destination, transmit.contents.len()) else {
             count(&self.counters.no_path, 1);
             return Ok(());
         };

@@ -56,11 +56,16 @@ pub(crate) enum PathError {
     Collision,
 }
 
+/// A QUIC packet with only a PING and an ACK frame is shorter than this.
+const MIN_DATA_PACKET_LEN: usize = 64;
+
 /// Packets counted since the peer has been known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Flow {
     pub(crate) sent: u64,
     pub(crate) received: u64,
+    /// Whether a packet that is too long for a keepalive was sent since the peer has been watched.
+    pub(crate) has_data: bool,
 }
 
 /// The paths of all peers, shared by the driver, which writes it, and the socket, which reads it.
@@ -110,6 +115,8 @@ struct Peer {
     sent: AtomicU64,
     /// QUIC's datagrams from it.
     received: AtomicU64,
+    /// As [`Flow::has_data`].
+    has_data: AtomicBool,
     /// The driver reads these counts.
     is_watched: AtomicBool,
 }
@@ -117,9 +124,10 @@ struct Peer {
 impl Peer {
     fn new(id: NodeId) -> Self {
         let (sent, received) = (AtomicU64::new(0), AtomicU64::new(0));
+        let has_data = AtomicBool::new(false);
         let is_watched = AtomicBool::new(false);
         let (route, departure, remotes) = (None, None, VecDeque::new());
-        Self { id, route, is_jumbo: false, departure, remotes, sent, received, is_watched }
+        Self { id, route, is_jumbo: false, departure, remotes, sent, received, has_data, is_watched }
     }
 }
 
@@ -277,11 +285,14 @@ impl PathTable {
     }
 
     /// The route for a datagram that QUIC sends to this synthetic address, and whether it may carry [long packets](jumbo).
-    pub(crate) fn route(&self, addr: SocketAddr) -> Option<(Route, bool)> {
+    pub(crate) fn route(&self, addr: SocketAddr, len: usize) -> Option<(Route, bool)> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
         let table = self.table.read();
         let peer = table.peers.get(&addr)?;
         peer.sent.fetch_add(1, Ordering::Relaxed);
+        if len >= MIN_DATA_PACKET_LEN {
+            peer.has_data.store(true, Ordering::Relaxed);
+        }
         if !peer.is_watched.load(Ordering::Relaxed) && !peer.is_watched.swap(true, Ordering::Relaxed) {
             self.woken.notify_one();
         }
@@ -301,7 +312,8 @@ impl PathTable {
         // `collect` would link a sort.
         let mut flows = BTreeMap::new();
         for peer in watched {
-            flows.insert(peer.id, Flow { sent: read(&peer.sent), received: read(&peer.received) });
+            let has_data = peer.has_data.load(Ordering::Relaxed);
+            flows.insert(peer.id, Flow { sent: read(&peer.sent), received: read(&peer.received), has_data });
         }
         flows
     }
@@ -317,6 +329,7 @@ impl PathTable {
     /// Leaves a peer's counts out, until data is sent to it again.
     pub(crate) fn unwatch(&self, peer: &NodeId) {
         if let Some(peer) = self.table.read().peers.get(&SyntheticAddr::of(peer)) {
+            peer.has_data.store(false, Ordering::Relaxed);
             peer.is_watched.store(false, Ordering::Relaxed);
         }
     }

@@ -141,6 +141,8 @@ pub(crate) enum Input<'a> {
     Busy,
     /// Data goes out, and none comes back.
     Unheard,
+    /// Data has stopped flowing in both directions.
+    Paused,
     /// Packets of full size are sent; `is_doubted` if they seem to be lost.
     ProbeSize { is_doubted: bool },
     /// Data is lost.
@@ -333,6 +335,10 @@ impl PathAgent {
             Input::Busy => self.busy(now),
             Input::Unheard => {
                 self.leave_detour();
+                self.pairs.unheard(now);
+                self.check_consent(now, cx);
+            }
+            Input::Paused => {
                 self.pairs.unheard(now);
                 self.check_consent(now, cx);
             }
