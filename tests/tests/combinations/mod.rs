@@ -42,11 +42,33 @@ const SUBSET: [&str; 6] = [
     "nginx/proxy/stop-nginx-2s",
 ];
 
+/// Random sequences that have found a bug. [`pairwise`] plays them too.
+const REGRESSIONS: [&str; 8] = [
+    // An allocation that was abandoned during the outage blocked the node's socket at the relay.
+    "public/symmetric/cut-server-37s",
+    // The path stayed on its standby relay, and the control connection resumed in only one direction.
+    "own-address/nat/readdress-node+cut-server-11s+cut-node-30s",
+    // The ticket went to a control connection that the peer was about to replace.
+    "public/proxy/drain-server-14s+readdress-peer",
+    // The peer only received data, so it was slow to notice its new address.
+    "nginx/nat/readdress-peer+readdress-peer",
+    // A single message on an idle connection did not speed up the search for another relay.
+    "two-seeds/port-443/stop-seed-5s+power-off-seed-20s",
+    "replicated/proxy/cut-follower-11s+remove-follower-4s+cut-leader-20s",
+    // The caller gave up on an idle node that was slow to respond, or was still at the former leader.
+    "replicated/port-443/kill-follower-5s+cut-follower-13s",
+    "replicated/symmetric/kill-follower-5s+power-off-leader-13s",
+];
+
 /// Added to each time bound in the default run, which must also pass on slow and shared machines.
 /// The other modes get no allowance.
 const SUBSET_ALLOWANCE: Duration = Duration::from_secs(20);
 
 const DEFAULT_SEQUENCES: u64 = 200;
+
+fn parse(name: &str) -> Case {
+    Case::parse(name).unwrap_or_else(|| panic!("{name} is not a valid case"))
+}
 
 fn pace() -> Pace {
     variable("MEETPOINT_CONCURRENCY").map_or(Pace::Adaptive, Pace::Fixed)
@@ -55,7 +77,7 @@ fn pace() -> Pace {
 #[test]
 #[ignore = "would starve the other tests, so tests/run starts it after them"]
 fn subset() {
-    let cases = SUBSET.map(|name| Case::parse(name).expect("a valid case"));
+    let cases = SUBSET.map(parse);
     Runner::new("combinations::subset", SUBSET_ALLOWANCE, Pace::Fixed(SUBSET.len())).run(cases.into());
 }
 
@@ -64,7 +86,7 @@ fn subset() {
 fn pairwise() {
     let cases = match variable::<String>("MEETPOINT_CASE") {
         Some(patterns) => patterns.split(',').flat_map(case::select).collect(),
-        None => case::covering_array(),
+        None => case::covering_array().into_iter().chain(REGRESSIONS.map(parse)).collect(),
     };
     Runner::new("combinations::pairwise", Duration::ZERO, pace()).run(cases);
 }
@@ -80,7 +102,7 @@ fn random() {
 
 #[test]
 fn the_subset_includes_each_deployment_and_each_network() {
-    let cases = SUBSET.map(|name| Case::parse(name).expect(name));
+    let cases = SUBSET.map(parse);
 
     for deployment in &deployments::DEPLOYMENTS {
         assert!(cases.iter().any(|case| case.deployment.name == deployment.name), "{}", deployment.name);
