@@ -80,7 +80,7 @@ export function servers(store) {
   function show() {
     /** @type {Row[]} */
     const seeds = store.seeds;
-    set(troubles, seeds.filter((seed) => seed.reason).map((seed) => h('div', { class: 'note bad' }, h('b', {}, seed.name), h('p', {}, h('code', {}, seed.reason), seed.hint && [': ', sentence(seed.hint)]), seed.link_error && h('p', {}, sentence(`no link: ${seed.link_error}`)))));
+    set(troubles, seeds.filter((seed) => seed.reason).map((seed) => h('div', { class: 'note bad' }, h('b', {}, seed.name), h('p', {}, h('code', {}, seed.reason), seed.hint && [': ', sentence(seed.hint)], seed.link_error && [h('br', {}), sentence(`no link: ${seed.link_error}`)]))));
     serverList.show(sites.filter((site) => site.role !== 'seed'));
     seedList.show(seeds.map((seed) => ({ ...seed, ...sites.find((site) => site.cluster === store.cluster.name && site.name === seed.name) })));
   }
