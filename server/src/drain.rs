@@ -49,6 +49,8 @@ pub struct Drain {
 pub(crate) struct Deadline {
     pub(crate) at: Instant,
     pub(crate) unix_ms: i64,
+    /// The process keeps running until then, even if it is empty.
+    earliest_exit: Instant,
 }
 
 impl Drain {
@@ -65,14 +67,18 @@ impl Drain {
 
     /// Starts draining, unless it has started already.
     pub fn begin(&self) {
-        self.begin_within(None);
+        self.begin_within(None, Duration::ZERO);
     }
 
     /// Starts draining with a timeout of its own, unless it has started already. Returns the deadline.
-    pub(crate) fn begin_within(&self, timeout: Option<Duration>) -> Deadline {
+    ///
+    /// Draining takes at least `min_duration`, but at most half of the timeout is spent on that.
+    pub(crate) fn begin_within(&self, timeout: Option<Duration>, min_duration: Duration) -> Deadline {
         let timeout = timeout.unwrap_or(self.timeout);
         let unix_ms = UnixMs::now().plus(timeout).0;
-        let ordered = Deadline { at: Instant::now() + timeout, unix_ms };
+        let now = Instant::now();
+        let ordered =
+            Deadline { at: now + timeout, unix_ms, earliest_exit: now + min_duration.min(timeout / 2) };
         self.until.send_if_modified(|until| {
             let is_first = until.is_none();
             until.get_or_insert(ordered);
@@ -126,6 +132,8 @@ pub(crate) async fn run(order: &Drain, reloader: &ConfigReloader, held: impl Fn(
 
     let emptied = async {
         reloader.stop_allocations().await;
+        tokio::time::sleep_until(until.earliest_exit.into()).await;
+
         let mut leftovers = LeftoverAllocations::new(until.at.saturating_duration_since(Instant::now()));
         loop {
             if held() == 0

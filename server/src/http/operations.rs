@@ -27,6 +27,9 @@ use crate::service::{Action, Actor};
 /// The paths at which the leader sends a request back to a follower. Clients cannot request them.
 const FOLLOWER_RELOAD_PATH: &str = "/reload";
 const FOLLOWER_DRAIN_PATH: &str = "/drain";
+/// How long an empty follower delays its exit, because it still has to forward the leader's response
+/// to the request that drains it.
+const FOLLOWER_RESPONSE_TIME: Duration = Duration::from_secs(2);
 /// The longest drain that a request can ask for.
 const MAX_DRAIN_S: u64 = 24 * 3600;
 
@@ -135,7 +138,7 @@ pub(super) async fn drain(
         let via = via.as_deref();
         audit(&running, actor, Action::Drain, "server", via, json!({ "timeout_s": body.timeout_s })).await?;
         match (via, body.timeout_s) {
-            (None, timeout_s) => Ok(begin_drain(&running.controls, timeout_s)),
+            (None, timeout_s) => Ok(begin_drain(&running.controls, timeout_s, Duration::ZERO)),
             (Some(via), None) => send_back(&running, via, FOLLOWER_DRAIN_PATH).await,
             (Some(via), Some(seconds)) => {
                 send_back(&running, via, &format!("{FOLLOWER_DRAIN_PATH}/{seconds}")).await
@@ -145,9 +148,9 @@ pub(super) async fn drain(
     Ok((StatusCode::ACCEPTED, Json(app.finish(drain).await?)))
 }
 
-fn begin_drain(controls: &Controls, timeout_s: Option<u64>) -> DrainView {
+fn begin_drain(controls: &Controls, timeout_s: Option<u64>, min_duration: Duration) -> DrainView {
     let timeout = timeout_s.map(|seconds| Duration::from_secs(seconds.min(MAX_DRAIN_S)));
-    DrainView { until_unix_ms: controls.drain().begin_within(timeout).unix_ms }
+    DrainView { until_unix_ms: controls.drain().begin_within(timeout, min_duration).unix_ms }
 }
 
 /// Writes the audit entry. While no server leads there is no audit log to write to, and the
@@ -193,7 +196,7 @@ pub(super) fn follower_routes(controls: Controls) -> Router {
         Json(outcome.map(Reloaded::from).map_err(|error| error.to_string()))
     };
     let drain = async |State(controls): State<Controls>, timeout_s: Option<Path<u64>>| {
-        Json(begin_drain(&controls, timeout_s.map(|Path(seconds)| seconds)))
+        Json(begin_drain(&controls, timeout_s.map(|Path(seconds)| seconds), FOLLOWER_RESPONSE_TIME))
     };
 
     Router::new()
