@@ -131,14 +131,23 @@ impl Clients {
         self.learnt.lock().acknowledged.len()
     }
 
-    /// Reads all registers at each server. False if one does not answer.
+    /// Reads all registers at each server. False if one does not respond.
+    ///
+    /// Reads are repeated, because a saturated machine may have another election at any time.
     pub(super) fn read_all(&self) -> bool {
-        self.servers.iter().all(|server| {
-            (0..REGISTERS).all(|register| {
-                let at = RegisterTarget { server: *server, register, timeout: MAX_ANSWER_TIMEOUT };
-                self.note(register, || self.read(&at))
-            })
-        })
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        for &server in &self.servers {
+            for register in 0..REGISTERS {
+                let at = RegisterTarget { server, register, timeout: MAX_ANSWER_TIMEOUT };
+                while !self.note(register, || self.read(&at)) {
+                    if Instant::now() > deadline {
+                        return false;
+                    }
+                    thread::sleep(OPERATION_INTERVAL);
+                }
+            }
+        }
+        true
     }
 
     /// Runs an operation and records its result. False if there is none.

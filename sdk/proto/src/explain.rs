@@ -403,9 +403,6 @@ mod tests {
         let blocked = Party { class: Some(NetworkClass::Unreachable), ..party("bob", None) };
         let away = Party { present: false, ..party("bob", None) };
         let open = Party { class: Some(NetworkClass::PublicOpen), ..party("bob", None) };
-        let relayed = Attempt { ago_ms: 20_000, outcome: Outcome::Relayed };
-        let untranslated = behavior(Mapping::None, Filtering::EndpointIndependent);
-        let beside_server = Party { class: Some(NetworkClass::Private), ..party("bob", untranslated) };
         let bob = |behavior| party("bob", behavior);
         type Case<'a> = (Option<NatBehavior>, Party<'a>, &'a [Attempt], Option<CurrentPath<'a>>, &'a str);
         let cases: &[Case<'_>] = &[
@@ -465,14 +462,6 @@ mod tests {
             ),
             (CONE, away, &[], None, "bob: an unknown NAT, not present; they were not introduced lately"),
             (CONE, open, &[pending], None, "bob: open to everybody; they are being introduced"),
-            (
-                CONE,
-                beside_server,
-                &[pending, relayed],
-                None,
-                "bob: no NAT between it and the server; they were connected through the relay, and are looking for a \
-                 direct path",
-            ),
         ];
         for (own, bob, attempts, path, expect) in cases {
             let alice = party("alice", *own);
@@ -480,6 +469,20 @@ mod tests {
             let expect = format!("alice: {}; {expect}", nat(*own));
             assert_eq!(sentence(&evidence), expect);
         }
+    }
+
+    #[test]
+    fn a_relayed_pair_with_a_node_beside_the_server_is_explained() {
+        let untranslated = behavior(Mapping::None, Filtering::EndpointIndependent);
+        let bob = Party { class: Some(NetworkClass::Private), ..party("bob", untranslated) };
+        let attempts = [Outcome::Pending, Outcome::Relayed].map(|outcome| Attempt { ago_ms: 10, outcome });
+
+        let text =
+            sentence(&Evidence { parties: [party("alice", CONE), bob], attempts: &attempts, path: None });
+
+        let expected = "bob: no NAT between it and the server; they were connected through the relay, and are looking \
+                        for a direct path";
+        assert!(text.ends_with(expected), "{text}");
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use meetpoint_lab::Process;
+use meetpoint_proto::ClusterSecret;
 use meetpoint_tests::poll::poll;
 use serde_json::Value;
 
@@ -19,7 +20,8 @@ pub(crate) struct Pair {
 impl Pair {
     pub(crate) fn start(dir: &Path, flags: &[&str]) -> Self {
         let secret = dir.join("secret");
-        std::fs::write(&secret, "a phrase that both servers share").expect("written");
+        // Each reload would derive a key from a phrase, which takes seconds in an unoptimised build.
+        std::fs::write(&secret, ClusterSecret::from_bytes([7; 32]).reveal()).expect("written");
         let start = |name: &str, join: &[&str]| {
             let data = dir.join(name);
             let config = config_file(&data);

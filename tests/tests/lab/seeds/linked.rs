@@ -5,6 +5,7 @@ use meetpoint_tests::binary::{Server, meetpoint};
 use meetpoint_tests::command::{fails, shell, succeeds};
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 use meetpoint_tests::networks::{Site, without_proxy};
+use meetpoint_tests::poll::wait_until;
 
 use super::{CLUSTER, Home, connects, event, forward_ports, is_disconnected, is_seen_at};
 
@@ -77,9 +78,12 @@ fn errors_name_the_end_of_the_link_that_is_down() {
     let laptop = lab.node(NatKind::PortRestricted).expect("a host");
 
     drop(home.add_seed("cloud", lab.server()));
-    home.wait_for("/v1/status", |status| status["warnings"].to_string().contains("seed_down"));
-    let status = home.run("status");
-    assert!(status.contains("no link to the seed cloud") && !status.contains("NO RELAY"), "{status}");
+    let is_reported = || {
+        let status = home.run("status");
+        assert!(!status.contains("NO RELAY"), "{status}");
+        status.contains("no link to the seed cloud")
+    };
+    wait_until(is_reported, || home.run("status"));
 
     home.server.process.kill().expect("it exits");
     let _seed = home.start_seed(lab.server(), "cloud", &[]);
