@@ -24,7 +24,8 @@ pub(super) async fn forwarder(a: SocketAddr, b: SocketAddr) -> (SocketAddr, Sock
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_survives_path_changes() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let (ab, ba) = connect(&a, &mut b).await;
     let pairs =
@@ -43,7 +44,8 @@ async fn a_stream_survives_path_changes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broken_or_missing_path_is_only_a_pause() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let (ab, ba) = connect(&a, &mut b).await;
     // Broadcast needs a permission that the socket does not ask for, so the system refuses it.
@@ -61,7 +63,8 @@ async fn a_broken_or_missing_path_is_only_a_pause() {
 /// The nudge makes the other side report which packets it lacks.
 #[tokio::test]
 async fn a_new_path_is_used_at_once() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let (connection, accepted) = connect(&a, &mut b).await;
     let _watch = a.quic.watch(b.id, &connection);
@@ -74,7 +77,8 @@ async fn a_new_path_is_used_at_once() {
 /// The first packet is repeated after 1.9 and 3.8 s, if nothing answers.
 #[tokio::test]
 async fn a_handshake_goes_on_at_once_over_a_new_path() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     a.path(b.id, silent.local_addr().unwrap());
@@ -92,7 +96,8 @@ async fn a_handshake_goes_on_at_once_over_a_new_path() {
 /// While the path is away the probe timeout doubles: the next probe would come 3 s after the path, or later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_goes_on_at_once_over_a_new_path() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let (ab, ba) = connect(&a, &mut b).await;
     let _watches = (a.quic.watch(b.id, &ab), b.quic.watch(a.id, &ba));
@@ -123,7 +128,8 @@ async fn a_transfer_goes_on_at_once_over_a_new_path() {
 /// The other side then acknowledges packets from before the outage, which inflates the round trip.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_recovers_when_the_two_sides_regain_the_path_at_different_times() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let (ab, ba) = connect(&a, &mut b).await;
     let _watches = (a.quic.watch(b.id, &ab), b.quic.watch(a.id, &ba));
@@ -187,7 +193,8 @@ async fn silent_connection_ends_after_the_peers_goodbye() {
 
 #[tokio::test]
 async fn a_node_that_has_to_leave_says_why() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let (_ab, ba) = connect(&a, &mut b).await;
     a.quic.abort("its key is in use");
@@ -198,7 +205,8 @@ async fn a_node_that_has_to_leave_says_why() {
 /// The peer was killed, so it could not close its connections, and has come back with the same key and another socket.
 #[tokio::test]
 async fn restarted_peer_resets_its_stale_connections() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     introduce(&a, &b);
     let (ab, _ba) = connect(&a, &mut b).await;
     let _watch = a.quic.watch(b.id, &ab);
@@ -243,7 +251,8 @@ async fn a_stream_goes_on_through_another_node() {
 
 #[tokio::test]
 async fn first_packet_waits_for_the_verification_of_its_source() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
+    let a = Node::new(1);
+    let mut b = Node::new(2);
     assert!(a.allowlist.admit(b.id) && b.allowlist.admit(a.id));
     a.path(b.id, b.addr());
     let peer = b.id;
