@@ -36,11 +36,15 @@ impl Route {
         matches!(self.transport, StreamTransport::HttpPort | StreamTransport::ViaServer)
     }
 
+    fn is_via_server(self) -> bool {
+        self.transport == StreamTransport::ViaServer
+    }
+
     /// How long this route is tried before `next` starts as well.
     fn head_start(self, next: Self) -> Duration {
         if next.transport == self.transport {
             Duration::ZERO
-        } else if next.transport == StreamTransport::ViaServer {
+        } else if next.is_via_server() {
             VIA_SERVER_DELAY
         } else if self.is_http() {
             // HTTP only comes first if the TURN ports are suspect, and they would win the race.
@@ -115,6 +119,18 @@ impl Dial {
         for Opening { stream, .. } in std::mem::take(self).opening {
             env.push(Output::CloseStream { stream });
         }
+    }
+
+    /// Cancels the race, except for the streams that may still prove better than `winner`.
+    ///
+    /// When a link returns after an outage, the route via the server can win only because it
+    /// started last. The relay's own ports do not depend on the server, so they keep their chance.
+    pub(super) fn finish(&mut self, env: &mut Env, winner: Route) {
+        let is_better = |opening: &mut Opening| winner.is_via_server() && !opening.route.is_via_server();
+        let better = self.opening.extract_if(.., is_better).collect();
+
+        self.cancel(env);
+        self.opening = better;
     }
 
     fn open_next(&mut self, now: Instant, env: &mut Env) {

@@ -112,7 +112,10 @@ impl Relays {
     }
 
     fn redial_at(&self) -> Option<Instant> {
-        let is_due = self.recovery.hurry_until.is_some() && self.dial.is_running();
+        let is_usable = |client: &Client| self.is_lasting_stream(client) && !self.is_outdated(client);
+        let is_waiting = self.dial.is_running() && !self.clients.values().any(is_usable);
+
+        let is_due = self.recovery.hurry_until.is_some() && is_waiting;
         let dialled_at = self.recovery.dialled_at.filter(|_| is_due)?;
         Some(dialled_at + REDIAL_MARGIN + 4 * self.control_trip())
     }

@@ -28,14 +28,16 @@ impl Relays {
     /// Sets whether an allocation over a stream is kept beside the one over UDP.
     pub(super) fn keep_stream(&mut self, now: Instant, env: &mut Env, is_needed: bool) {
         self.keeps_stream = is_needed;
-        let lasts = |client: &Client| {
-            client.is_stream() && client.is_alive() && !self.retiring.contains_key(&client.id)
-        };
-        let has_one = self.dial.is_running() || self.clients.values().any(lasts);
+        let has_one =
+            self.dial.is_running() || self.clients.values().any(|client| self.is_lasting_stream(client));
         if is_needed && !has_one && self.may_try(now) && self.clients.len() < MAX_ALLOCATIONS {
             self.open_streams(now, env);
             self.review = Some(now + UNUSED_LIFETIME);
         }
+    }
+
+    pub(super) fn is_lasting_stream(&self, client: &Client) -> bool {
+        client.is_stream() && client.is_alive() && !self.retiring.contains_key(&client.id)
     }
 
     pub(crate) fn blocked_udp_port(&self) -> Option<u16> {
@@ -112,10 +114,11 @@ impl Relays {
         self.dial.is_opening(stream)
     }
 
-    /// The first stream that opens carries the allocation; the others are not needed.
+    /// Requests an allocation over a stream that has opened. It replaces any on an older stream.
     pub(crate) fn stream_opened(&mut self, now: Instant, env: &mut Env, stream: StreamId) {
         let Some(route) = self.dial.opened(stream) else { return };
-        self.dial.cancel(env);
+        self.dial.finish(env, route);
+
         let Some(Server { access, has_http_port, .. }) = &self.server else {
             return env.push(Output::CloseStream { stream });
         };

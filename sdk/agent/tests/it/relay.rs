@@ -75,6 +75,27 @@ fn without_udp_the_first_stream_carries_the_allocation() {
     assert!(!streams(&rig.take()).is_empty());
 }
 
+#[test]
+fn a_seeds_own_port_still_gets_an_allocation_if_the_route_via_the_server_opens_first() {
+    let seed =
+        StunAccess { seed: Some("edge".to_owned()), http: Some("20.0.1.1:443".to_owned()), ..access(true) };
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.stun = Some(seed));
+    rig.input(Input::Connect { request: 1, peer: "node-2".to_owned(), wait: true });
+    rig.advance(1500 * MS);
+    let opened = streams(&rig.take());
+    let stream_over = |wanted| opened.iter().find(|(_, transport)| *transport == wanted).unwrap().0;
+    let via_server = stream_over(StreamTransport::ViaServer);
+    let direct = stream_over(StreamTransport::Tls);
+
+    rig.input(Input::Stream { stream: via_server, open: true });
+    rig.advance(1000 * MS);
+    assert_eq!(streams(&rig.take()), [], "it starts no second race");
+
+    rig.input(Input::Stream { stream: direct, open: true });
+    assert!(allocates(&rig).ends_with(&[Socket::Stream(via_server), Socket::Stream(direct)]));
+}
+
 /// A node that a peer asks for before it knows whether UDP gets through opens one stream at once, and closes it when UDP answers. A
 /// node that knows opens none.
 #[test]
