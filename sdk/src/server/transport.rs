@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, select_ok};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::polling::{self, Polling};
@@ -14,7 +14,7 @@ use super::websocket::{self, Control};
 
 /// How long an upgrade may be unanswered before polling is tried beside it. Some proxies hold back the answer, waiting for its end.
 const UPGRADE_DELAY: Duration = Duration::from_secs(3);
-/// The upgrade's lead over polling, for a server that was paused and now answers both.
+/// The extra time that a WebSocket gets after polling has opened.
 const UPGRADE_LEAD: Duration = Duration::from_millis(200);
 
 /// An open control channel.
@@ -40,13 +40,18 @@ pub(crate) fn open(
         let mut upgrade = websocket::upgrade_by(options, link, deadline);
         let beside = async {
             sleep(UPGRADE_DELAY).await;
-            polling::open(options, deadline).await
+            let started = Instant::now();
+            (polling::open(options, deadline).await, started.elapsed())
         };
         let upgraded = tokio::select! {
             biased;
             upgraded = &mut upgrade => upgraded,
-            Ok(Some(polling)) = beside => {
-                let upgraded = timeout(UPGRADE_LEAD, &mut upgrade).await.ok().and_then(Result::ok);
+            (Ok(Some(polling)), took) = beside => {
+                // The first upgrade may be waiting for a server that has failed since. A new one
+                // needs as many round trips as polling did.
+                let either = select_ok([upgrade, Box::pin(websocket::open(options))]);
+                let upgraded = timeout(took.min(UPGRADE_DELAY) + UPGRADE_LEAD, either).await;
+                let upgraded = upgraded.ok().and_then(Result::ok).map(|(control, _)| control);
                 return Ok(prefer_websocket(upgraded, polling, &"the upgrade got no answer").await);
             }
         };

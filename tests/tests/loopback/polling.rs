@@ -148,6 +148,34 @@ async fn nodes_meet_through_proxies_that_break_websockets_and_lose_answers() {
     assert_eq!(server.process.terminate().expect("a clean end").code(), Some(0));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn one_lost_upgrade_does_not_make_a_node_poll() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let server = Server::on_loopback(&folder.path().join("data"), &["--join-token", TOKEN]);
+    let http = server.http;
+    let proxy = listen(move |number, client| {
+        if number == 0 {
+            return io::copy(&mut &client, &mut io::sink()).map(drop);
+        }
+
+        let onward = TcpStream::connect(http)?;
+        thread::scope(|scope| {
+            scope.spawn(|| io::copy(&mut &client, &mut &onward));
+            io::copy(&mut &onward, &mut &client).map(drop)
+        })
+    });
+
+    let node = Node::builder(format!("http://{proxy}"))
+        .name("laptop")
+        .join_token(TOKEN)
+        .start()
+        .await
+        .expect("it joins");
+
+    let (_, shown) = server.operate_here("GET", &format!("/v1/clusters/default/nodes/{}", node.id()), "");
+    assert_eq!(shown["presence"]["long_polling"], false, "{shown}");
+}
+
 #[test]
 fn requests_that_do_not_fit_a_channel_are_refused() {
     let folder = tempfile::tempdir().expect("a directory");
