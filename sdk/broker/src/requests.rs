@@ -194,7 +194,39 @@ impl Broker {
                 let timeout = self.candidate_timeout(conn, peer);
                 self.timers.set(Timer::Request(conn, request), Some(now + timeout));
             }
-            _ => self.fail(conn, request, Code::NoCandidates),
+            _ => {
+                let refusal = self.no_candidates(now, conn, peer);
+                self.take_request(conn, request);
+                self.send(conn, ServerMessage::ConnectFailed { request, refusal });
+            }
+        }
+    }
+
+    /// A `no_candidates` error that says which of the two nodes has no address, if only one has none.
+    fn no_candidates(&self, now: Instant, conn: ConnId, peer: &str) -> Refusal {
+        let refusal = Refusal::new(Code::NoCandidates);
+        let Some(node) = self.only_node_without_address(now, conn, peer) else { return refusal };
+
+        let has_relay = self.relays(conn).any(|relay| !relay.ips.is_empty());
+        let alternative = if has_relay { "let it reach the relay" } else { "start a relay" };
+        let hint = format!(
+            "the server has observed no address of {}; allow UDP from that node to the server's STUN \
+             port, or {alternative}",
+            node.name
+        );
+        Refusal { hint, ..refusal }
+    }
+
+    fn only_node_without_address(&self, now: Instant, conn: ConnId, peer: &str) -> Option<&Presence> {
+        let cluster = self.cluster_of(conn)?;
+        let asker = self.presence(conn)?;
+        let target = self.presence(cluster.find(peer)?).filter(|target| cluster.may_ask(asker, target))?;
+
+        let has_address = |of, to| !self.is_nowhere(now, cluster.config.effective, of, to);
+        match (has_address(asker, target), has_address(target, asker)) {
+            (true, false) => Some(target),
+            (false, true) => Some(asker),
+            _ => None,
         }
     }
 

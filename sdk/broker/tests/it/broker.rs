@@ -450,7 +450,9 @@ fn requests_wait_or_fail_with_a_reason() {
     rig.say(a, connect("node-3", false));
     rig.pong(c);
     rig.pass(Limits::default().candidate_timeout);
-    assert_eq!(rig.connect_failure(a), Some(Code::NoCandidates));
+    let refusal = rig.connect_refusal(a).unwrap();
+    assert_eq!(refusal.code, Code::NoCandidates);
+    assert!(refusal.hint.contains("no address of node-3"), "{refusal:?}");
 
     // Cancelled: nothing comes any more.
     let (mut rig, a, _) = two_behind_nats();

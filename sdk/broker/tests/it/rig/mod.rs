@@ -349,10 +349,14 @@ impl Rig {
             .collect()
     }
 
-    pub(crate) fn connect_failure(&self, to: ConnId) -> Option<Code> {
+    pub(crate) fn connect_refusal(&self, to: ConnId) -> Option<&Refusal> {
         self.sent(to).find_map(|message| match message {
-            ServerMessage::ConnectFailed { refusal, .. } => Some(refusal.code),
+            ServerMessage::ConnectFailed { refusal, .. } => Some(refusal),
             _ => None,
         })
+    }
+
+    pub(crate) fn connect_failure(&self, to: ConnId) -> Option<Code> {
+        self.connect_refusal(to).map(|refusal| refusal.code)
     }
 }
