@@ -15889,11 +15889,11 @@ components:
         title: Conflict
         type: /problems/seed_name_taken
     server_leads:
-      summary: 'stop it: another server takes over, and then it can be removed'
+      summary: stop that server, wait until another one has taken over, and then remove it
       value:
         code: server_leads
         detail: the particulars of the case
-        hint: 'stop it: another server takes over, and then it can be removed'
+        hint: stop that server, wait until another one has taken over, and then remove it
         status: 409
         title: Conflict
         type: /problems/server_leads

@@ -203,7 +203,7 @@ problems! {
     ServerLeads = CONFLICT, "server_leads" {
         meaning: "The server leads the others at the moment.",
         causes: ["Another one took over from the server that led before."],
-        hint: "stop it: another server takes over, and then it can be removed",
+        hint: "stop that server, wait until another one has taken over, and then remove it",
     }
     UnknownToken = NOT_FOUND, "unknown_token" {
         meaning: "The cluster has no join token of that id.",

@@ -253,7 +253,9 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
             Outcome::Pending if attempts.get(1).is_some_and(|last| last.outcome == Outcome::Relayed) => {
                 write!(text, "they were connected through the relay, and are looking for a direct path")
             }
-            Outcome::Pending => write!(text, "they are being introduced"),
+            Outcome::Pending => {
+                write!(text, "they were introduced {} ago, and are looking for the best path", span(*ago_ms))
+            }
             Outcome::Relayed => write!(text, "they were connected through the relay {} ago", span(*ago_ms)),
             Outcome::Failed if failed == 1 => {
                 write!(text, "an introduction {} ago found no direct path", span(*ago_ms))
@@ -461,7 +463,13 @@ mod tests {
                  takes a relay over TCP",
             ),
             (CONE, away, &[], None, "bob: an unknown NAT, not present; they were not introduced lately"),
-            (CONE, open, &[pending], None, "bob: open to everybody; they are being introduced"),
+            (
+                CONE,
+                open,
+                &[pending],
+                None,
+                "bob: open to everybody; they were introduced 10 ms ago, and are looking for the best path",
+            ),
         ];
         for (own, bob, attempts, path, expect) in cases {
             let alice = party("alice", *own);

@@ -154,9 +154,10 @@ fn table(servers: Vec<Server>) -> String {
         };
         table.row([server.name, server.role, behind, server.raft_addr]);
     }
-    if matches!(voters, 2 | 4) {
-        let spare = voters - 1 - voters / 2;
-        warnings.push(format!("{voters} servers bear the loss of no more than {spare}: add one"));
+    match voters {
+        2 => warnings.push("with 2 servers, changes stop if either one fails: add a third".to_owned()),
+        4 => warnings.push("4 servers tolerate only one failure, as 3 do: add a fifth".to_owned()),
+        _ => {}
     }
     format!("{table}{}", warnings.join("\n"))
 }

@@ -36,7 +36,7 @@ pub enum RemoveError {
     #[error("there is no such server")]
     Unknown,
     /// The leader can't be removed.
-    #[error("this server leads: stop it first, and another one takes over")]
+    #[error("that server is the leader, and the leader cannot be removed")]
     Leads,
     /// The consensus or the other server refused, for this reason.
     #[error("{0}")]
