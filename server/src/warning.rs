@@ -37,6 +37,8 @@ pub enum Warning {
     PlainHttp,
     /// A reverse proxy at this address is not named by `--trusted-proxy`.
     UnnamedProxy(IpAddr),
+    /// The reverse proxy at this address of the server's machine has stopped accepting connections.
+    ProxyDown(SocketAddr),
     /// A proxy at this address rewrites the source of datagrams to the STUN server.
     UdpProxy(IpAddr),
     /// A default address of STUN over TCP or TLS can't be bound.
@@ -129,6 +131,7 @@ impl Warning {
             Self::JoinTokenRevoked => "join_token_revoked",
             Self::PlainHttp => "plain_http",
             Self::UnnamedProxy(_) => "unnamed_proxy",
+            Self::ProxyDown(_) => "proxy_down",
             Self::UdpProxy(_) => "udp_proxy",
             Self::NoStream { .. } => "no_stun_stream",
             Self::RegistryDamaged(_) => "registry_damaged",
@@ -185,6 +188,7 @@ impl fmt::Display for Warning {
                 "a reverse proxy at {ip} passes on clients, which all seem to be at that address: set --trusted-proxy {ip}/{}",
                 if ip.is_ipv4() { 32 } else { 128 },
             ),
+            Self::ProxyDown(addr) => proxy_down(f, *addr),
             Self::UdpProxy(ip) => write!(
                 f,
                 "a proxy at {ip} rewrites the source of STUN requests, as Docker's does for IPv6, so nodes find no public address \
@@ -257,6 +261,11 @@ fn no_leader(f: &mut fmt::Formatter<'_>) -> fmt::Result {
     f.write_str("`meetpoint servers` lists the servers that do not respond")
 }
 
+fn proxy_down(f: &mut fmt::Formatter<'_>, addr: SocketAddr) -> fmt::Result {
+    write!(f, "the reverse proxy at {addr} has stopped accepting connections, ")?;
+    f.write_str("so nodes cannot reach this server there; start the proxy")
+}
+
 fn relay_ip_missing(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
     write!(f, "this machine does not have the address {ip} of --relay-ip any more, ")?;
     f.write_str("so NOTHING NEW CAN BE RELAYED; restart the server with an address that it has, ")?;
@@ -277,12 +286,13 @@ fn seed_down(
 ) -> fmt::Result {
     write!(f, "the server has no link to the seed {seed} of the cluster {cluster}")?;
     if is_unverified {
-        write!(f, ": {}", Code::SeedUnreachable.hint())
+        write!(f, ": {}", Code::SeedUnreachable.hint())?;
     } else {
         f.write_str(
             ", so nodes cannot use its STUN server or its relay; `meetpoint seeds list` shows the cause",
-        )
+        )?;
     }
+    write!(f, ". If the seed was shut down permanently, run `meetpoint seeds delete {seed}`")
 }
 
 fn seed_elsewhere(

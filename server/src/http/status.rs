@@ -164,6 +164,7 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
         .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
         .chain(app.raft_group.list().iter().filter_map(|server| app.raft_group.lag_warning(server)))
         .chain(app.access.gate.proxies.warning())
+        .chain(app.diagnostics.proxy.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
         .chain(app.service.issuer_warnings())
         .chain(app.stun.addresses.faults())

@@ -1,5 +1,6 @@
 //! The server's background tasks, which serve no client: they watch addresses and seeds, and remove expired data.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -13,6 +14,7 @@ use super::upkeep::Upkeep;
 use crate::clock::UnixMs;
 use crate::config::{SeedTiming, ServeConfig};
 use crate::http::App;
+use crate::http::proxy_watch::ProxyWatch;
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
 use crate::seeds::linker::Linker;
@@ -30,6 +32,8 @@ pub(super) struct Background {
     seed_timing: SeedTiming,
     revocation_pusher: RevocationPusher,
     registrar: Option<Registrar>,
+    /// The address of a reverse proxy on this machine.
+    proxy: Option<SocketAddr>,
 }
 
 impl Background {
@@ -42,6 +46,7 @@ impl Background {
     ) -> Self {
         let service = &app.service;
         let seed_identity = &app.keys.seed_identity;
+        let has_proxy = !config.access_limits.trusted_proxies.is_empty();
         Self {
             address_notifier: AddressNotifier {
                 addresses: app.stun.addresses.clone(),
@@ -62,6 +67,7 @@ impl Background {
             ),
             revocation_pusher: RevocationPusher::new(service, seed_identity),
             registrar: registrar(config, verdict, seed_identity),
+            proxy: if has_proxy { ProxyWatch::address(seed_identity) } else { None },
         }
     }
 
@@ -70,6 +76,11 @@ impl Background {
         supervisor.spawn("watch over the addresses", self.address_notifier.run(stop.clone()));
         let history = crate::http::history::sampler::run(self.upkeep.app.clone());
         supervisor.spawn("history", stop.clone().run_until_cancelled_owned(history).map(drop));
+        if let Some(proxy) = self.proxy {
+            let app = self.upkeep.app.clone();
+            let watch = async move { app.diagnostics.proxy.run(proxy).await };
+            supervisor.spawn("check of the proxy", stop.clone().run_until_cancelled_owned(watch).map(drop));
+        }
         supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
         supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));
         let relays = stop.clone().run_until_cancelled_owned(self.relays.run());

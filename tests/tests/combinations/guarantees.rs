@@ -215,7 +215,9 @@ pub(crate) mod g5 {
 
         let infrastructure = &world.infrastructure;
         let server = infrastructure.server_except(Some(failed));
-        if failed.role != Role::ReverseProxy && !std::ptr::eq(server, failed) {
+        if failed.role == Role::ReverseProxy {
+            check(world, "status", &infrastructure.operate(server, "status").1, &["reverse proxy"]);
+        } else if !std::ptr::eq(server, failed) {
             let names = [failed.program.name.as_str(), &format!("{}:", failed.program.host.addr())];
             check(world, "status", &infrastructure.operate(server, "status").1, &names);
             check(world, "explain", &infrastructure.operate(server, "explain laptop desk").1, &[]);
