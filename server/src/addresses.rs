@@ -14,7 +14,7 @@ use meetpoint_proto::{AddressClass, addr};
 use meetpoint_relay::{Addresses, machine_ips};
 use parking_lot::Mutex;
 use tokio::net::lookup_host;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
@@ -30,6 +30,10 @@ const MAX_MISSED_CHECKS: u32 = 3;
 /// How often the public address is looked up. Dynamic DNS has a time to live of a minute, as a rule, and the system's resolver
 /// observes it.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
+/// How often it is looked up after the machine's address has changed, because the name will follow.
+const HURRIED_LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
+/// How long the shorter interval applies.
+const HURRY_TIME: Duration = Duration::from_secs(120);
 /// How long a lookup may take. The server starts even if the resolver is down.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -43,6 +47,8 @@ struct Inner {
     /// True with `--relay-ip auto`.
     finds_relay: bool,
     now: watch::Sender<Addresses>,
+    /// Notified when the machine loses an address of the relay.
+    relay_ip_lost: Notify,
     /// The current warnings, by their codes.
     faults: Mutex<BTreeMap<&'static str, Warning>>,
 }
@@ -70,6 +76,7 @@ impl AddressWatch {
             external: watch::Sender::new(config.external_ip.clone()),
             finds_relay: config.relay.as_ref().is_some_and(|relay| relay.finds_ips),
             now: watch::Sender::new(Addresses { external: None, relay }),
+            relay_ip_lost: Notify::new(),
             faults: Mutex::default(),
         }));
         watch.look_up_external().await;
@@ -83,6 +90,7 @@ impl AddressWatch {
             external: watch::Sender::new(external.map(Host::Ip)),
             finds_relay: false,
             now: watch::Sender::new(Addresses { external, relay: Vec::new() }),
+            relay_ip_lost: Notify::new(),
             faults: Mutex::default(),
         }))
     }
@@ -136,14 +144,16 @@ impl AddressWatch {
 
     async fn follow_external(&self) {
         let mut external = self.0.external.subscribe();
-        let mut next = Instant::now() + LOOKUP_INTERVAL;
+        let mut hurry_until = Instant::now();
         loop {
+            let interval =
+                if Instant::now() < hurry_until { HURRIED_LOOKUP_INTERVAL } else { LOOKUP_INTERVAL };
             tokio::select! {
                 _ = external.changed() => {}
-                () = tokio::time::sleep_until(next) => {}
+                () = self.0.relay_ip_lost.notified() => hurry_until = Instant::now() + HURRY_TIME,
+                () = sleep(interval) => {}
             }
             self.look_up_external().await;
-            next = Instant::now() + LOOKUP_INTERVAL;
         }
     }
 
@@ -173,6 +183,9 @@ impl AddressWatch {
             sleep(CHECK_INTERVAL).await;
             let missing = self.0.now.borrow().relay.iter().copied().find(|ip| try_bind(*ip).is_err());
             missed = if missing.is_some() { missed + 1 } else { 0 };
+            if missed == 1 {
+                self.0.relay_ip_lost.notify_one();
+            }
             if missing.is_some() && missed < MAX_MISSED_CHECKS {
                 continue;
             }

@@ -20,6 +20,9 @@ use crate::env::Env;
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a pong may take before the node tries another server.
 const PONG_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same before the node tries its only server again, whose name may lead to a new address. It is
+/// longer, because that server is more likely to be busy.
+const ONLY_SERVER_PONG_TIMEOUT: Duration = Duration::from_secs(6);
 /// The same while the application is waiting.
 const URGENT_PONG_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time between rounds of trials while the application is waiting. TCP retransmits with growing
@@ -91,9 +94,10 @@ impl Outstanding {
             return Some(self.tried_at.map_or(ping + URGENT_PONG_TIMEOUT, |at| at + URGENT_TRIAL_INTERVAL));
         }
 
-        // Each other server is tried once, so that idle nodes do not add to the load of a busy service.
-        let has_next = self.rounds < others && !self.is_machine_up;
-        has_next.then(|| self.tried_at.unwrap_or(ping) + PONG_TIMEOUT)
+        // Each server is tried once, so that idle nodes do not add to the load of a busy service.
+        let has_next = self.rounds < others.max(1) && !self.is_machine_up;
+        let timeout = if others == 0 { ONLY_SERVER_PONG_TIMEOUT } else { PONG_TIMEOUT };
+        has_next.then(|| self.tried_at.unwrap_or(ping) + timeout)
     }
 }
 
@@ -166,7 +170,7 @@ impl Control {
         presence.outstanding.tried_at = Some(now);
         presence.outstanding.rounds += 1;
 
-        if self.urgency == Urgency::Urgent {
+        if self.urgency == Urgency::Urgent || self.servers.others() == 0 {
             self.try_all_servers(env, now);
         } else if let Some(server) = self.servers.next_other(now) {
             env.push(Output::TryServer { server });

@@ -48,8 +48,21 @@ fn an_idle_node_moves_if_its_keepalive_is_lost_and_another_server_opens() {
 }
 
 #[test]
-fn a_probe_tries_another_server_only_if_there_is_one_and_no_pong() {
-    for (servers, has_pong, trials) in [(2, false, 1), (2, true, 0), (1, false, 0)] {
+fn an_idle_node_reconnects_if_its_keepalive_is_lost_and_its_only_server_opens() {
+    let (mut rig, _) = member(1);
+    rig.advance(IDLE / 2 + 2 * S);
+    assert_eq!(gone_to(&mut rig), (vec![], vec![]));
+
+    rig.advance(3 * S);
+    assert_eq!(gone_to(&mut rig), (vec![], vec![0]));
+
+    rig.input(Input::ServerTried { server: 0, trial: Trial::Opened });
+    assert_eq!(gone_to(&mut rig), (vec![0], vec![]));
+}
+
+#[test]
+fn a_probe_without_a_pong_causes_one_trial() {
+    for (servers, has_pong, trials) in [(2, false, 1), (2, true, 0), (1, false, 1), (1, true, 0)] {
         let (mut rig, _) = member(servers);
         rig.input(Input::ProbeServer);
         if has_pong {
