@@ -1,6 +1,7 @@
 //! Joining a cluster: the temporary nodes of commands. Submodules store the login, call the home server and log its outages.
 
 pub(crate) mod home_server;
+pub(crate) mod known_servers;
 pub(crate) mod outage;
 pub(crate) mod own_token;
 pub(crate) mod stored_login;
@@ -88,6 +89,10 @@ pub(crate) fn resolve(args: &JoinArgs) -> Result<Login, Failure> {
     login.join_token = right.join_token.clone().or(login.join_token);
     login.fingerprints.extend(&right.fingerprints);
     login.insecure_http |= right.insecure_http;
+
+    if login.known_servers.is_empty() {
+        login.known_servers = known_servers::cached(&login);
+    }
     Ok(login)
 }
 

@@ -80,14 +80,3 @@ pub(crate) fn rename(name: &str) -> Result<(), Failure> {
     let login = Login { name: Some(name.to_owned()), ..login };
     keep(&file, &login).map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))
 }
-
-/// Remembers the servers of the cluster that was joined with `joined`, if that is the stored login.
-pub(crate) fn keep_servers(joined: &Login, known_servers: Vec<String>) -> Result<(), Failure> {
-    let (Some(file), Some(login)) = (file(), remembered()?) else { return Ok(()) };
-    let is_same = login.rendezvous == joined.rendezvous && login.cluster == joined.cluster;
-    if !is_same || known_servers.is_empty() || login.known_servers == known_servers {
-        return Ok(());
-    }
-    let login = Login { known_servers, ..login };
-    keep(&file, &login).map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))
-}

@@ -25,6 +25,7 @@ use super::{SESSION_TIMEOUT, answer, service, udp};
 use crate::args::UpArgs;
 use crate::exit::Failure;
 use crate::join;
+use crate::join::known_servers;
 use crate::join::outage;
 use crate::join::stored_login::{self, Login};
 use crate::os::config_dir;
@@ -139,7 +140,7 @@ async fn stay(
         connections.heard(event);
         if matches!(event, Event::Joined { .. } | Event::Missed(_)) {
             follow_name(&node, table, &connections);
-            if let Err(failure) = stored_login::keep_servers(&login, node.known_servers()) {
+            if let Err(failure) = known_servers::store(&login, node.known_servers()) {
                 tracing::warn!(error = failure.message(), "the cluster's servers can't be remembered");
             }
         }

@@ -7,18 +7,20 @@ use std::process::Command;
 use meetpoint::{Event, Node};
 use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
 use meetpoint_tests::command::{started, succeeds};
+use meetpoint_tests::poll::wait_until;
 use tokio::time::timeout;
 
 use super::Servers;
 use crate::loopback::polling::{assert_meet, listen};
 
-/// A TCP proxy whose first connection stalls after the TLS handshake, so that the upgrade gets no answer.
+/// A TCP proxy that stalls a node's two attempts to open a WebSocket, after their TLS handshakes.
+/// Long polling opens on the connection between them.
 fn stalling_proxy(server: SocketAddr) -> String {
     let at = listen(move |number, mut client| {
         let mut onward = TcpStream::connect(server)?;
         let (mut from, mut to) = (onward.try_clone()?, client.try_clone()?);
         std::thread::spawn(move || io::copy(&mut from, &mut to));
-        if number > 0 {
+        if !matches!(number, 0 | 2) {
             return io::copy(&mut client, &mut onward).map(drop);
         }
         let mut hello = [0; 4096];
@@ -68,4 +70,24 @@ async fn nodes_poll_through_a_follower_and_outlive_the_server_that_they_were_giv
     timeout(STEP_TIMEOUT, back).await.expect("another server takes the node");
     // The stored login has the other servers too.
     let _up = started(&mut command(&["up", "--offer", "web=1"]), "laptop offers");
+}
+
+#[test]
+fn up_without_a_login_restarts_while_the_server_in_its_flags_is_down() {
+    let mut servers = Servers::bootstrap();
+    servers.join(1);
+    servers.join(2);
+    let first = &servers.running[0];
+    servers.operate(first, &["seeds", "put", &format!("second@{}", servers.http[1])]).expect("a seed");
+
+    let home = servers.folder.path().join("home");
+    let mut up = Command::new(meetpoint());
+    up.env("XDG_CONFIG_HOME", &home).args(["up", "--name", "laptop", "--offer", "web=1"]);
+    up.args(["--rendezvous", &first.url(), "--join-token", &first.join_token()]);
+    let mut running = started(&mut up, "laptop offers");
+    wait_until(|| home.join("meetpoint/servers.json").exists(), || running.output().to_string());
+    running.terminate().expect("a clean exit");
+
+    servers.kill(0);
+    let _running = started(&mut up, "laptop offers");
 }
