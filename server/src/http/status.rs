@@ -14,6 +14,7 @@ use super::problem::Problem;
 use super::process_summary::ProcessSummary;
 use crate::clock::UnixMs;
 use crate::relay::ListenAddrs;
+use crate::service::DEFAULT_CLUSTER;
 use crate::warning::{CapacityWarning, Warning};
 
 /// The server's state.
@@ -108,7 +109,8 @@ pub(super) async fn status(State(app): State<App>, process: ProcessSummary) -> R
         cluster.nodes_present = present;
     }
     let effective = app.service.cache().effective_here();
-    let mut warnings = warnings(&app, effective);
+    let started = UnixMs(UnixMs::now().0.saturating_sub_unsigned(process.uptime_ms));
+    let mut warnings = warnings(&app, effective, started);
     let (udp_proxy, nodes) = app.broker.query(|broker| (broker.udp_proxy(), broker.member_count())).await?;
     let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
     warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
@@ -146,12 +148,13 @@ fn clusters(app: &App) -> BTreeMap<ClusterName, ClusterStatus> {
 }
 
 /// The warnings of the start, with the one about the cluster's network computed anew, and those that were noticed since.
-fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
+fn warnings(app: &App, effective: EffectiveNetwork, started: UnixMs) -> Vec<StatusWarning> {
     let (of_cluster, others): (Vec<&Warning>, Vec<&Warning>) = app
         .diagnostics
         .start_warnings
         .iter()
         .partition(|warning| matches!(warning, Warning::PrivateOnly { .. }));
+    let others = others.into_iter().filter(|warning| !has_resolved_since(app, warning, started));
     let private_only = Warning::PrivateOnly { no_seed: false };
     let of_cluster = of_cluster.first().copied().unwrap_or(&private_only);
     let holds = (effective == EffectiveNetwork::Private).then_some(of_cluster);
@@ -171,6 +174,13 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
         .chain(super::missing_relay::warnings(app))
         .collect();
     holds.into_iter().chain(others).chain(plain).chain(&found).map(StatusWarning::from).collect()
+}
+
+/// Whether a warning is about a seed whose name did not resolve at the start, but has done so since.
+fn has_resolved_since(app: &App, warning: &Warning, started: UnixMs) -> bool {
+    let Warning::UnresolvedSeed(seed) = warning else { return false };
+    let seed = app.service.seed(DEFAULT_CLUSTER, seed.name.as_str());
+    seed.is_ok_and(|seed| seed.verified_ms >= Some(started.0))
 }
 
 impl From<&Warning> for StatusWarning {
