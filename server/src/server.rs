@@ -48,8 +48,8 @@ use crate::metrics::Metrics;
 use crate::programs::Programs;
 use crate::relay::{self, TurnEnds, TurnServer};
 use crate::reload_handle::ReloadHandle;
-use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
-use crate::store::{self, Store};
+use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service, ServiceError};
+use crate::store::{self, Store, StoreError};
 use crate::util::random;
 
 use background::Background;
@@ -378,7 +378,8 @@ async fn note_stop(service: &Service, outcome: &Result<(), RunError>) {
     let target = DEFAULT_CLUSTER.to_owned();
     let noted = service.note(UnixMs::now(), Actor::SERVER, Action::ServerStop, target, detail);
     match timeout(NOTE_STOP_TIMEOUT, noted).await {
-        Ok(Ok(())) => {}
+        // A replicated server that has only lost its leadership keeps running.
+        Ok(Ok(()) | Err(ServiceError::Store(StoreError::NotLeading | StoreError::NoLeader))) => {}
         Ok(Err(error)) => warn!(%error, "the audit log has no entry for this shutdown"),
         Err(_) => warn!("the audit log may have no entry for this shutdown: the registry does not answer"),
     }

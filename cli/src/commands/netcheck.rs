@@ -196,7 +196,9 @@ async fn reach(
 /// The reason why UDP to a server that runs would carry no data.
 async fn udp_obstacle(to: SocketAddr, has_answered: bool) -> Option<String> {
     if !has_answered {
-        return Some(format!("UDP to {to} gets no answer: let UDP pass for direct paths"));
+        return Some(format!(
+            "UDP to {to} gets no answer: for direct paths, allow it in this network and at the server"
+        ));
     }
     let is_dropped = stun::by_udp(to, stun::FULL_PACKET_LEN).await.is_err();
     is_dropped

@@ -229,6 +229,9 @@ impl Broker {
         if let Some(detail) = detail {
             refusal = refusal.detail(detail);
         }
+        if let Some(cause) = refusal.detail.as_ref().filter(|_| code == Code::Storage) {
+            refusal.hint = format!("the server cannot admit a new node now: {cause}");
+        }
         if code == Code::ApprovalPending {
             refusal = refusal.retry_after_ms(APPROVAL_RETRY_MS);
         }

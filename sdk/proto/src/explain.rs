@@ -182,7 +182,7 @@ const fn is_foreseeable(behavior: &NatBehavior) -> bool {
 pub fn nat(behavior: Option<NatBehavior>) -> &'static str {
     let NatBehavior { mapping, filtering, allocator, udp_blocked, .. } = behavior.unwrap_or_default();
     if udp_blocked {
-        return "a network that passes no UDP";
+        return "an unknown NAT (no UDP between it and the server)";
     }
     match (mapping, filtering) {
         (Some(Mapping::None), Some(Filtering::EndpointIndependent)) => "no NAT",

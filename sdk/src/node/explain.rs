@@ -86,7 +86,7 @@ fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
     }
     found.extend(shared.no_udp().map(|cause| match cause {
         NoUdp::Blocked(port) => {
-            format!("{name} gets no answer from the server's UDP port {port}: let UDP pass for direct paths")
+            format!("{name} gets no answer from the server's UDP port {port}: for direct paths, allow UDP in its network and at the server")
         }
         NoUdp::RelayOnly => format!("{name} is set to use only the relay"),
     }));

@@ -29,7 +29,8 @@ use effect::{Baseline, SeedEffect};
 use query::DryRunQuery;
 
 /// The warning when a seed that a flag names is changed.
-const FLAG_SEED_WARNING: &str = "the server's --seed names this seed: it is as it was there again after the next start, unless it is changed there too";
+const FLAG_SEED_WARNING: &str =
+    "this seed is listed in the server's --seed, so the next start will undo this change; change --seed too";
 
 /// A rendezvous server as an entry of a cluster.
 #[derive(Serialize, ToSchema)]

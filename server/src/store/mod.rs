@@ -93,7 +93,7 @@ pub(crate) enum StoreError {
     Damaged(Damaged),
     #[error("the registry has no {0}")]
     Missing(&'static str),
-    #[error("another server leads now; whether the change was made is not known")]
+    #[error("this server is no longer the leader; it is not known whether the change was made")]
     NotLeading,
     #[error("too few of the servers reach each other, so none of them leads")]
     NoLeader,

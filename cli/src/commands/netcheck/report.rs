@@ -468,7 +468,7 @@ connects   by a relay: to nodes behind a symmetric NAT";
         assert_eq!(json["refused"], "unreachable");
         assert_eq!(
             (&json["udp_blocked"], &json["nat"]["kind"]),
-            (&json!(true), &json!("a network that passes no UDP"))
+            (&json!(true), &json!("an unknown NAT (no UDP between it and the server)"))
         );
         assert_eq!(json["servers"][0]["udp"], json!({ "ok": false, "error": "no answer" }));
         assert!(json["meets"].as_array().unwrap().iter().all(|meets| meets["how"] == "by a relay"), "{json}");

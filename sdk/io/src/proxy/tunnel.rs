@@ -41,7 +41,8 @@ impl Proxy {
         port: u16,
     ) -> io::Result<Box<dyn ByteStream>> {
         let opening = async {
-            let unreached = |error| io::Error::other(format!("{error}; check the proxy's address"));
+            let unreached =
+                |error| io::Error::other(format!("{error}; check that the proxy is running at that address"));
             let mut stream: Box<dyn ByteStream> = Box::new(connecting.await.map_err(unreached)?);
             if self.scheme == Scheme::Https {
                 stream = Box::pin(self.secure(stream)).await?;
