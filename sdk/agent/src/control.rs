@@ -49,8 +49,9 @@ const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_secs(3);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Timeout for the server's answer to `leave`. It is short because the process wants to exit.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// After a presence of this length, the next failure starts the backoff anew.
-const STABLE_PRESENCE_TIME: Duration = Duration::from_secs(30);
+/// A presence of this length resets the backoff. It is short, so that a node which has just returned
+/// from a long outage recovers quickly from the next failure too.
+const STABLE_PRESENCE_TIME: Duration = Duration::from_secs(5);
 /// Bounds on the idle timeout that the server announces.
 const IDLE_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
 /// Delay between two attempts behind a captive portal. The attempts load the portal, not the server.

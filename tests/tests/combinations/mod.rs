@@ -43,7 +43,7 @@ const SUBSET: [&str; 6] = [
 ];
 
 /// Random sequences that have found a bug. [`pairwise`] plays them too.
-const REGRESSIONS: [&str; 8] = [
+const REGRESSIONS: [&str; 10] = [
     // An allocation that was abandoned during the outage blocked the node's socket at the relay.
     "public/symmetric/cut-server-37s",
     // The path stayed on its standby relay, and the control connection resumed in only one direction.
@@ -58,6 +58,10 @@ const REGRESSIONS: [&str; 8] = [
     // The caller gave up on an idle node that was slow to respond, or was still at the former leader.
     "replicated/port-443/kill-follower-5s+cut-follower-13s",
     "replicated/symmetric/kill-follower-5s+power-off-leader-13s",
+    // After the outage, the relay was reached via the server, and so depended on it.
+    "two-seeds/port-443/cut-node-4s+reload-server+drain-server-4s",
+    // The backoff from the first outage delayed the recovery from the second.
+    "two-seeds/nat/drain-server-59s+cut-seed-16s",
 ];
 
 /// Added to each time bound in the default run, which must also pass on slow and shared machines.

@@ -347,12 +347,17 @@ fn backoff_grows_until_a_presence_was_stable() {
         rig.advance(retry_in);
     }
     assert!(longest > Duration::from_secs(8) && longest <= Duration::from_secs(30), "{longest:?}");
-    rig.join();
-    rig.advance(Duration::from_secs(30));
-    rig.take();
-    rig.input(Input::ControlClosed);
-    let (_, retry_in) = disconnected(&rig.take()).unwrap();
-    assert!(retry_in <= Duration::from_secs(1), "{retry_in:?}");
+
+    for (presence_s, is_reset) in [(4, false), (5, true)] {
+        rig.join();
+        rig.advance(Duration::from_secs(presence_s));
+        rig.take();
+        rig.input(Input::ControlClosed);
+
+        let (_, retry_in) = disconnected(&rig.take()).unwrap();
+        assert_eq!(retry_in <= Duration::from_secs(1), is_reset, "{retry_in:?}");
+        rig.advance(retry_in);
+    }
 }
 
 /// The server is there as soon as the user has logged in, and a portal bears the attempts until then.
