@@ -254,7 +254,7 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
                 write!(text, "they were connected through the relay, and are looking for a direct path")
             }
             Outcome::Pending => {
-                write!(text, "they were introduced {} ago, and are looking for the best path", span(*ago_ms))
+                write!(text, "they were introduced {} ago", span(*ago_ms))
             }
             Outcome::Relayed => write!(text, "they were connected through the relay {} ago", span(*ago_ms)),
             Outcome::Failed if failed == 1 => {
@@ -463,13 +463,7 @@ mod tests {
                  takes a relay over TCP",
             ),
             (CONE, away, &[], None, "bob: an unknown NAT, not present; they were not introduced lately"),
-            (
-                CONE,
-                open,
-                &[pending],
-                None,
-                "bob: open to everybody; they were introduced 10 ms ago, and are looking for the best path",
-            ),
+            (CONE, open, &[pending], None, "bob: open to everybody; they were introduced 10 ms ago"),
         ];
         for (own, bob, attempts, path, expect) in cases {
             let alice = party("alice", *own);
