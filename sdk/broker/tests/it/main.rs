@@ -5,6 +5,7 @@ mod announcements;
 mod broker;
 mod contention;
 mod introducer;
+mod introductions;
 mod judge;
 mod mapped;
 mod membership;
