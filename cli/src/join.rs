@@ -90,8 +90,10 @@ pub(crate) fn resolve(args: &JoinArgs) -> Result<Login, Failure> {
     login.fingerprints.extend(&right.fingerprints);
     login.insecure_http |= right.insecure_http;
 
-    if login.known_servers.is_empty() {
-        login.known_servers = known_servers::cached(&login);
+    for server in known_servers::cached(&login) {
+        if !login.known_servers.contains(&server) {
+            login.known_servers.push(server);
+        }
     }
     Ok(login)
 }

@@ -1,7 +1,5 @@
-//! Remembers a cluster's servers, so that a node can start while the server in its settings is down.
-//!
-//! The servers of the stored login are part of `login.json`. Commands with `--rendezvous` do not read
-//! that file, and find the servers in the cache `servers.json`.
+//! Caches a cluster's servers in `servers.json`, so that a node can start while its configured
+//! server is down.
 
 use std::path::PathBuf;
 
@@ -15,7 +13,7 @@ use crate::os::config_dir;
 /// The number of clusters in the cache. The one that was updated longest ago is dropped first.
 const MAX_CLUSTERS: usize = 16;
 
-/// The settings that identify a cluster. Another server at the same address has another fingerprint.
+/// The settings that identify a cluster. Fingerprints distinguish servers at one address.
 #[derive(PartialEq, Serialize, Deserialize)]
 struct ClusterKey {
     rendezvous: Vec<String>,
@@ -44,27 +42,17 @@ pub(super) fn cached(settings: &Login) -> Vec<String> {
 
 /// Stores the servers of the cluster that was joined using these settings.
 pub(crate) fn store(settings: &Login, servers: Vec<String>) -> Result<(), Failure> {
-    if servers.is_empty() {
+    let Some(file) = cache_file() else { return Ok(()) };
+    if servers.is_empty() || cached(settings) == servers {
         return Ok(());
     }
 
-    let is_same =
-        |login: &Login| login.rendezvous == settings.rendezvous && login.cluster == settings.cluster;
-    if let Some(login) = stored_login::remembered()?.filter(is_same)
-        && login.known_servers != servers
-    {
-        write(stored_login::file(), &Login { known_servers: servers.clone(), ..login })?;
-    }
-
-    if cached(settings) == servers {
-        return Ok(());
-    }
     let key = ClusterKey::from(settings);
     let mut cache = read_cache();
     cache.retain(|entry| entry.key != key);
     cache.insert(0, Entry { key, servers });
     cache.truncate(MAX_CLUSTERS);
-    write(cache_file(), &cache)
+    stored_login::keep(&file, &cache).map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))
 }
 
 fn cache_file() -> Option<PathBuf> {
@@ -75,9 +63,4 @@ fn cache_file() -> Option<PathBuf> {
 fn read_cache() -> Vec<Entry> {
     let text = cache_file().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
-}
-
-fn write(file: Option<PathBuf>, content: &impl Serialize) -> Result<(), Failure> {
-    let Some(file) = file else { return Ok(()) };
-    stored_login::keep(&file, content).map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))
 }

@@ -22,7 +22,7 @@ pub(crate) struct Login {
     /// The name of this machine in the cluster.
     #[serde(default)]
     pub(crate) name: Option<String>,
-    /// The cluster's servers, as one of them has last named them.
+    /// The cluster's servers at the time of the login.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) known_servers: Vec<String>,
     /// The id of the invitation or token that was exchanged for `join_token`.
@@ -60,12 +60,12 @@ pub(crate) fn remembered() -> Result<Option<Login>, Failure> {
     }
 }
 
-/// Writes a private file of the user, as JSON.
+/// Writes a private file of the user, as JSON. Several processes may write it concurrently.
 pub(crate) fn keep(file: &Path, content: &impl Serialize) -> io::Result<()> {
     if let Some(folder) = file.parent() {
         config_dir::create(folder)?;
     }
-    let mut part = AtomicFile::create(file, "part", Mode::Private)?;
+    let mut part = AtomicFile::create_unique(file, "part", Mode::Private)?;
     part.write_all(&serde_json::to_vec_pretty(content)?)?;
     config_dir::give(part.path())?;
     part.commit()
