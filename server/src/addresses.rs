@@ -30,7 +30,7 @@ const MAX_MISSED_CHECKS: u32 = 3;
 /// How often the public address is looked up. Dynamic DNS has a time to live of a minute, as a rule, and the system's resolver
 /// observes it.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
-/// How often it is looked up after the machine's address has changed, because the name will follow.
+/// The lookup interval after the machine's address has changed, when a DNS update is likely.
 const HURRIED_LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the shorter interval applies.
 const HURRY_TIME: Duration = Duration::from_secs(120);

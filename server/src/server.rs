@@ -7,6 +7,7 @@ mod info;
 mod leader_context;
 mod links;
 mod listening;
+mod proxy_check;
 mod relay_usage;
 mod relays;
 mod sockets;

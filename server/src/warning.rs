@@ -292,7 +292,7 @@ fn seed_down(
             ", so nodes cannot use its STUN server or its relay; `meetpoint seeds list` shows the cause",
         )?;
     }
-    write!(f, ". If the seed was shut down permanently, run `meetpoint seeds delete {seed}`")
+    f.write_str(". If the seed was shut down permanently, delete it from that cluster")
 }
 
 fn seed_elsewhere(

@@ -45,7 +45,6 @@ mod probes;
 pub(crate) mod problem;
 pub(crate) mod process;
 pub(crate) mod process_summary;
-pub(crate) mod proxy_watch;
 pub(crate) mod raft_group;
 mod readiness_check;
 mod refusals;

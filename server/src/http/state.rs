@@ -11,7 +11,6 @@ use super::control::polling::PollingChannels;
 use super::join_limiter::JoinLimiter;
 use super::member::Member;
 use super::problem::{Problem, ProblemCode};
-use super::proxy_watch::ProxyWatch;
 use super::raft_group::RaftGroup;
 use super::seed_links::Links;
 use super::status::StunPorts;
@@ -116,7 +115,6 @@ pub(crate) struct Diagnostics {
     pub(super) start_warnings: Vec<Warning>,
     pub(super) readiness: health::Readiness,
     pub(super) plain: Arc<plain::PlainHttp>,
-    pub(crate) proxy: ProxyWatch,
 }
 
 /// The stages of the service's shutdown.
@@ -189,7 +187,6 @@ impl Diagnostics {
             history: History::default(),
             readiness: health::Readiness::default(),
             plain: Arc::default(),
-            proxy: ProxyWatch::default(),
         }
     }
 }

@@ -167,7 +167,6 @@ fn warnings(app: &App, effective: EffectiveNetwork, started: UnixMs) -> Vec<Stat
         .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
         .chain(app.raft_group.list().iter().filter_map(|server| app.raft_group.lag_warning(server)))
         .chain(app.access.gate.proxies.warning())
-        .chain(app.diagnostics.proxy.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
         .chain(app.service.issuer_warnings())
         .chain(app.stun.addresses.faults())
@@ -176,7 +175,7 @@ fn warnings(app: &App, effective: EffectiveNetwork, started: UnixMs) -> Vec<Stat
     holds.into_iter().chain(others).chain(plain).chain(&found).map(StatusWarning::from).collect()
 }
 
-/// Whether a warning is about a seed whose name did not resolve at the start, but has done so since.
+/// Returns `true` for an `unresolved_seed` warning if the seed has been verified since startup.
 fn has_resolved_since(app: &App, warning: &Warning, started: UnixMs) -> bool {
     let Warning::UnresolvedSeed(seed) = warning else { return false };
     let seed = app.service.seed(DEFAULT_CLUSTER, seed.name.as_str());

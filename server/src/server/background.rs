@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 
 use super::address_notifier::AddressNotifier;
+use super::proxy_check;
 use super::relays::ServerRelays;
 use super::start::{own_seed, registrar};
 use super::tasks::Supervisor;
@@ -14,7 +15,6 @@ use super::upkeep::Upkeep;
 use crate::clock::UnixMs;
 use crate::config::{SeedTiming, ServeConfig};
 use crate::http::App;
-use crate::http::proxy_watch::ProxyWatch;
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
 use crate::seeds::linker::Linker;
@@ -67,7 +67,7 @@ impl Background {
             ),
             revocation_pusher: RevocationPusher::new(service, seed_identity),
             registrar: registrar(config, verdict, seed_identity),
-            proxy: if has_proxy { ProxyWatch::address(seed_identity) } else { None },
+            proxy: if has_proxy { proxy_check::address(seed_identity) } else { None },
         }
     }
 
@@ -77,9 +77,8 @@ impl Background {
         let history = crate::http::history::sampler::run(self.upkeep.app.clone());
         supervisor.spawn("history", stop.clone().run_until_cancelled_owned(history).map(drop));
         if let Some(proxy) = self.proxy {
-            let app = self.upkeep.app.clone();
-            let watch = async move { app.diagnostics.proxy.run(proxy).await };
-            supervisor.spawn("check of the proxy", stop.clone().run_until_cancelled_owned(watch).map(drop));
+            let check = proxy_check::run(proxy, self.upkeep.app.stun.addresses.clone());
+            supervisor.spawn("check of the proxy", stop.clone().run_until_cancelled_owned(check).map(drop));
         }
         supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
         supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));
