@@ -230,7 +230,7 @@ impl Broker {
             refusal = refusal.detail(detail);
         }
         if let Some(cause) = refusal.detail.as_ref().filter(|_| code == Code::Storage) {
-            refusal.hint = format!("the server cannot admit a new node now: {cause}");
+            refusal.hint = format!("the server cannot admit a new node now ({cause}); try again later");
         }
         if code == Code::ApprovalPending {
             refusal = refusal.retry_after_ms(APPROVAL_RETRY_MS);

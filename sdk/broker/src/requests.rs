@@ -196,13 +196,12 @@ impl Broker {
             }
             _ => {
                 let refusal = self.no_candidates(now, conn, peer);
-                self.take_request(conn, request);
-                self.send(conn, ServerMessage::ConnectFailed { request, refusal });
+                self.reject(conn, request, refusal);
             }
         }
     }
 
-    /// A `no_candidates` error that says which of the two nodes has no address, if only one has none.
+    /// Builds a `no_candidates` error. If only one node lacks an address, the hint identifies it.
     fn no_candidates(&self, now: Instant, conn: ConnId, peer: &str) -> Refusal {
         let refusal = Refusal::new(Code::NoCandidates);
         let Some(node) = self.only_node_without_address(now, conn, peer) else { return refusal };
@@ -237,11 +236,15 @@ impl Broker {
     }
 
     fn fail(&mut self, conn: ConnId, request: u32, code: Code) {
-        self.take_request(conn, request);
         let mut refusal = Refusal::new(code);
         if code == Code::TooManyIntroductions {
             refusal = refusal.retry_after_ms(millis(self.limits.ticket_lifetime));
         }
+        self.reject(conn, request, refusal);
+    }
+
+    fn reject(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
+        self.take_request(conn, request);
         self.send(conn, ServerMessage::ConnectFailed { request, refusal });
     }
 
