@@ -49,8 +49,8 @@ const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_secs(3);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Timeout for the server's answer to `leave`. It is short because the process wants to exit.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A presence of this length resets the backoff. It is short, so that a node which has just returned
-/// from a long outage recovers quickly from the next failure too.
+/// The backoff is reset once the node has been connected for this long. The time is short, so that
+/// a node that has just recovered from a long outage also recovers quickly from the next failure.
 const STABLE_PRESENCE_TIME: Duration = Duration::from_secs(5);
 /// Bounds on the idle timeout that the server announces.
 const IDLE_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));

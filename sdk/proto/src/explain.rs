@@ -253,9 +253,7 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
             Outcome::Pending if attempts.get(1).is_some_and(|last| last.outcome == Outcome::Relayed) => {
                 write!(text, "they were connected through the relay, and are looking for a direct path")
             }
-            Outcome::Pending => {
-                write!(text, "they were introduced {} ago", span(*ago_ms))
-            }
+            Outcome::Pending => write!(text, "they were introduced {} ago", span(*ago_ms)),
             Outcome::Relayed => write!(text, "they were connected through the relay {} ago", span(*ago_ms)),
             Outcome::Failed if failed == 1 => {
                 write!(text, "an introduction {} ago found no direct path", span(*ago_ms))

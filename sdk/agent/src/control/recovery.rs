@@ -20,10 +20,10 @@ use crate::env::Env;
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a pong may take before the node tries another server.
 const PONG_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same before the node tries its only server again, whose name may lead to a new address. It is
-/// longer, because that server is more likely to be busy.
+/// How long a pong may take before the node reconnects to its only server, in case the DNS record
+/// has changed. This is longer than `PONG_TIMEOUT`, because the server may only be busy.
 const ONLY_SERVER_PONG_TIMEOUT: Duration = Duration::from_secs(6);
-/// The same while the application is waiting.
+/// How long a pong may take while the application is waiting.
 const URGENT_PONG_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time between rounds of trials while the application is waiting. TCP retransmits with growing
 /// delays, so a new connection notices the end of an outage sooner than an old one.

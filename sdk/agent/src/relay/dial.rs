@@ -124,7 +124,7 @@ impl Dial {
     /// Cancels the race, except for the streams that may still prove better than `winner`.
     ///
     /// When a link returns after an outage, the route via the server can win only because it
-    /// started last. The relay's own ports do not depend on the server, so they keep their chance.
+    /// started last. Direct routes do not depend on the server, so those attempts continue.
     pub(super) fn finish(&mut self, env: &mut Env, winner: Route) {
         let is_better = |opening: &mut Opening| winner.is_via_server() && !opening.route.is_via_server();
         let better = self.opening.extract_if(.., is_better).collect();

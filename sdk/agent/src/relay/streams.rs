@@ -114,7 +114,7 @@ impl Relays {
         self.dial.is_opening(stream)
     }
 
-    /// Requests an allocation over a stream that has opened. It replaces any on an older stream.
+    /// Requests an allocation over a newly opened stream. It replaces allocations on older streams.
     pub(crate) fn stream_opened(&mut self, now: Instant, env: &mut Env, stream: StreamId) {
         let Some(route) = self.dial.opened(stream) else { return };
         self.dial.finish(env, route);
