@@ -112,7 +112,7 @@ pub(crate) fn close(connection: &Connection, code: VarInt, reason: &str) {
 struct Reopening {
     cubic: Box<dyn Controller>,
     min_window: u64,
-    /// The bytes in flight at the last acknowledgement. They exceed the window if a loss has just reduced it.
+    /// An upper bound for the bytes in flight, which exceed the window if a loss has reduced it.
     in_flight: u64,
     loss: LossMeter,
     /// `None` after the first loss.
@@ -154,6 +154,9 @@ impl Controller for Reopening {
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
+        // A timer can declare a loss after the last acknowledgement, when the window is full again.
+        self.in_flight = self.in_flight.max(self.cubic.window());
+
         self.min_window = 0;
         self.slow_start = None;
         self.loss.lost += lost_bytes;
@@ -207,6 +210,20 @@ mod tests {
         assert!(controller.window() < IN_FLIGHT);
         controller.clone_box().into_any().downcast::<Reopening>().unwrap().signals.reopen();
         assert_eq!(controller.window(), IN_FLIGHT + REOPENED_BYTES);
+    }
+
+    #[test]
+    fn a_new_path_opens_a_window_that_was_filled_before_a_timer_declared_a_loss() {
+        let now = Instant::now();
+        let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
+        controller.on_end_acks(now, 0, false, Some(1));
+        let filled = controller.window();
+
+        controller.on_congestion_event(now, now, false, 1);
+        assert!(controller.window() < filled);
+
+        controller.clone_box().into_any().downcast::<Reopening>().unwrap().signals.reopen();
+        assert_eq!(controller.window(), filled + REOPENED_BYTES);
     }
 
     #[test]
