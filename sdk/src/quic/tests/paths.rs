@@ -108,7 +108,10 @@ async fn a_transfer_goes_on_at_once_over_a_new_path() {
     for _ in 0..100 {
         recv.read(&mut part).await.unwrap();
     }
+
+    // An outage affects both sides. The receiver must resend its lost flow-control credit too.
     a.mux.paths().remove(&b.id);
+    b.mux.paths().remove(&a.id);
     let outage = sleep(Duration::from_secs(6));
     tokio::pin!(outage);
     loop {
@@ -117,7 +120,9 @@ async fn a_transfer_goes_on_at_once_over_a_new_path() {
             read = recv.read(&mut part) => assert!(read.unwrap().is_some()),
         }
     }
+
     a.path(b.id, b.addr());
+    b.path(a.id, a.addr());
     let back = Instant::now();
     recv.read(&mut part).await.unwrap();
     assert!(back.elapsed() < Duration::from_millis(2_500), "{:?}", back.elapsed());
