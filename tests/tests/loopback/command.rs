@@ -3,6 +3,7 @@
 use std::process::{Command, Output};
 
 use meetpoint_tests::binary::{Node, Server, meetpoint};
+use meetpoint_tests::port::free_port;
 use serde_json::Value;
 
 use crate::loopback::identity::operate;
@@ -140,7 +141,7 @@ fn the_operator_sees_nodes_and_revokes_tokens() {
 #[test]
 fn the_audit_log_is_checked_over_the_wire_and_on_disk() {
     let data = tempfile::tempdir().expect("a directory");
-    let mut server = Server::on_loopback(&data.path().join("data"), &[]);
+    let mut server = Server::on_loopback_at(free_port(), &data.path().join("data"), &[]);
     let (url, dir) = (format!("http://{}", server.http), server.data.clone());
     let verify = |args: &[&str]| -> Output {
         let mut command = Command::new(meetpoint());

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint::{LeaseError, Node};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use meetpoint_tests::port::free_port;
 use serde_json::Value;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -103,7 +104,7 @@ async fn a_node_that_is_cut_off_loses_its_lease_before_another_one_has_it() {
 async fn a_lease_outlives_the_server() {
     let data = tempfile::tempdir().expect("a directory");
     let data = data.path().join("data");
-    let mut server = Server::on_loopback(&data, &[]);
+    let mut server = Server::on_loopback_at(free_port(), &data, &[]);
     let line = TcpProxy::to(&server).await;
     let (alice, bob) = (line.node(&server, "alice").await, line.node(&server, "bob").await);
     let mut held = alice.lease("job", STEP_TIMEOUT * 2).await.expect("it is free");

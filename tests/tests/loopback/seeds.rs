@@ -44,7 +44,7 @@ fn when_no_seed_answers_each_is_listed_with_its_error() {
 
     // A node that has joined gives up too, when it has lost its server for that long.
     let folder = tempfile::tempdir().expect("a directory");
-    let mut server = Server::on_loopback(folder.path(), &[]);
+    let mut server = Server::on_loopback_at(free_port(), folder.path(), &[]);
     let live = format!("live@{}", server.http);
     let args = [&["--seed", &one, "--seed", &live][..], &FAST_RETRY_FLAGS, &limit].concat();
     let token = server.join_token();

@@ -123,7 +123,8 @@ pub(crate) async fn echo(connection: Connection) {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_move_from_a_server_that_drains_and_keep_their_stream() {
     let folder = tempfile::tempdir().expect("a directory");
-    let mut home = Server::on_loopback(&folder.path().join("home"), &["--drain-timeout", "9s"]);
+    let mut home =
+        Server::on_loopback_at(free_port(), &folder.path().join("home"), &["--drain-timeout", "9s"]);
     let scout = node(&home, "scout", folder.path()).start().await.expect("a join");
     let membership = scout.membership().expect("a member");
     let (cluster_key, _) = membership.split_once(' ').expect("key and certificate");

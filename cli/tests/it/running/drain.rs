@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use meetpoint_tests::port::free_port;
 use meetpoint_turn::message::ALLOCATE;
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -31,7 +32,7 @@ fn is_ready(server: &Server) -> (u16, Value) {
 async fn first_sigterm_drains_until_no_client_is_left() {
     let dir = Scratch::new();
     let flags = [&RELAYING[..], &["--drain-timeout", "10m"]].concat();
-    let mut home = Server::start_with(&dir.path().join("home"), 0, &flags);
+    let mut home = Server::start_with(&dir.path().join("home"), free_port(), &flags);
     let away = away(&home, &dir.path().join("away"));
     let other = format!("https://{}", away.http);
     let mut alice = node(&home, "alice", &["--rendezvous", &other, "--fingerprint", &away.fingerprint]);
