@@ -1,9 +1,8 @@
 //! Formats dates and durations for people. JSON output has milliseconds since 1970 instead.
 
+use time::UtcDateTime;
+
 const DAY_S: i64 = 24 * 3600;
-/// Days from 0000-03-01 to 1970-01-01 in the Gregorian calendar, and in its cycle of 400 years.
-const DAYS_TO_1970: i64 = 719_468;
-const CYCLE_DAYS: i64 = 146_097;
 
 /// `2026-12-24 08:50:55 UTC`.
 #[must_use]
@@ -16,19 +15,15 @@ pub(crate) fn rfc3339(unix_ms: i64) -> String {
     format!("{}Z", date_and_time(unix_ms, 'T'))
 }
 
+/// Shows times after the year 9999 as its last second.
 fn date_and_time(unix_ms: i64, between: char) -> String {
     let seconds = unix_ms.div_euclid(1000);
-    // Years begin in March here, so that the leap day is the last one.
-    let days = seconds.div_euclid(DAY_S) + DAYS_TO_1970;
-    let (cycle, day) = (days.div_euclid(CYCLE_DAYS), days.rem_euclid(CYCLE_DAYS));
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, next) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    let year = year + cycle * 400 + next;
-    let time = seconds.rem_euclid(DAY_S);
-    let (hour, minute, second) = (time / 3600, time / 60 % 60, time % 60);
+    let limit = if seconds < 0 { UtcDateTime::MIN } else { UtcDateTime::MAX };
+    let at = UtcDateTime::from_unix_timestamp(seconds).unwrap_or(limit);
+
+    let (year, month, day) = at.to_calendar_date();
+    let month = u8::from(month);
+    let (hour, minute, second) = at.as_hms();
     format!("{year:04}-{month:02}-{day:02}{between}{hour:02}:{minute:02}:{second:02}")
 }
 
@@ -57,6 +52,7 @@ mod tests {
         check(1_735_689_599_999, "2024-12-31 23:59:59");
         check(1_798_102_176_484, "2026-12-24 08:49:36");
         check(4_107_542_400_000, "2100-03-01 00:00:00");
+        check(i64::MAX, "9999-12-31 23:59:59");
     }
 
     #[test]

@@ -4,15 +4,13 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use ipnet::IpNet;
 use meetpoint_proto::addr;
 use thiserror::Error;
 
 /// A block of addresses: `10.0.0.0/8`, `2001:db8::/32`, or one address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cidr {
-    network: IpAddr,
-    prefix_len: u8,
-}
+pub struct Cidr(IpNet);
 
 /// Why a text is not a block of addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -38,41 +36,13 @@ impl Cidr {
     /// The block's first and last address.
     #[must_use]
     pub fn range(&self) -> std::ops::RangeInclusive<IpAddr> {
-        let prefix_len = u32::from(self.prefix_len);
-        let last = match self.network {
-            IpAddr::V4(ip) => {
-                IpAddr::V4((ip.to_bits() | u32::MAX.checked_shr(prefix_len).unwrap_or(0)).into())
-            }
-            IpAddr::V6(ip) => {
-                IpAddr::V6((ip.to_bits() | u128::MAX.checked_shr(prefix_len).unwrap_or(0)).into())
-            }
-        };
-        self.network..=last
+        self.0.network()..=self.0.broadcast()
     }
 
     /// True if the address is in the block. An address of the other family never is.
     #[must_use]
     pub fn contains(&self, ip: IpAddr) -> bool {
-        match (self.network, ip) {
-            (IpAddr::V4(network), IpAddr::V4(ip)) => {
-                let shift = 32 - u32::from(self.prefix_len);
-                (network.to_bits() ^ ip.to_bits()).checked_shr(shift).unwrap_or(0) == 0
-            }
-            (IpAddr::V6(network), IpAddr::V6(ip)) => {
-                let shift = 128 - u32::from(self.prefix_len);
-                (network.to_bits() ^ ip.to_bits()).checked_shr(shift).unwrap_or(0) == 0
-            }
-            _ => false,
-        }
-    }
-
-    fn host_bits(&self) -> u128 {
-        let prefix_len = u32::from(self.prefix_len);
-        let (bits, width) = match self.network {
-            IpAddr::V4(ip) => (u128::from(ip.to_bits()), 32),
-            IpAddr::V6(ip) => (ip.to_bits(), 128),
-        };
-        bits.checked_shl(128 - width + prefix_len).unwrap_or(0)
+        self.0.contains(&ip)
     }
 }
 
@@ -85,29 +55,28 @@ impl FromStr for Cidr {
             None => (text, None),
         };
         let network: IpAddr = ip.parse().map_err(|_| ParseCidrError::Form)?;
-        let width = if network.is_ipv4() { 32 } else { 128 };
-        let prefix_len = match len {
-            Some(len) => len.parse().map_err(|_| ParseCidrError::Form)?,
-            None => width,
+        let block = match len {
+            Some(len) => {
+                let len = len.parse().map_err(|_| ParseCidrError::Form)?;
+                IpNet::new(network, len).map_err(|_| ParseCidrError::TooLong)?
+            }
+            None => IpNet::from(network),
         };
-        if prefix_len > width {
-            return Err(ParseCidrError::TooLong);
-        }
-        let cidr = Self { network, prefix_len };
-        if cidr.host_bits() != 0 {
+
+        if block.network() != network {
             return Err(ParseCidrError::HostBits);
         }
         // A short prefix such as ::/0 is fine; inside ::ffff:0:0/96 a long one stands for IPv4 addresses.
-        if prefix_len >= 96 && addr::canonical(network) != network {
+        if block.prefix_len() >= 96 && addr::canonical(network) != network {
             return Err(ParseCidrError::Embedded);
         }
-        Ok(cidr)
+        Ok(Self(block))
     }
 }
 
 impl fmt::Display for Cidr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.network, self.prefix_len)
+        write!(f, "{}", self.0)
     }
 }
 
@@ -132,6 +101,18 @@ mod tests {
         check("2001:db8::/32", "2001:db9::", false);
         check("::1", "::1", true);
         check("::1", "::2", false);
+    }
+
+    #[test]
+    fn range_spans_the_whole_block() {
+        for (cidr, first, last) in [
+            ("10.0.0.0/8", "10.0.0.0", "10.255.255.255"),
+            ("192.0.2.7", "192.0.2.7", "192.0.2.7"),
+            ("2001:db8::/112", "2001:db8::", "2001:db8::ffff"),
+        ] {
+            let expected = first.parse().unwrap()..=last.parse().unwrap();
+            assert_eq!(cidr.parse::<Cidr>().unwrap().range(), expected);
+        }
     }
 
     #[test]
