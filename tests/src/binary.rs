@@ -217,6 +217,18 @@ impl Node {
         self.event_within(kind, STEP_TIMEOUT)
     }
 
+    /// Waits for an event of this kind that describes the wanted state, and discards earlier ones.
+    ///
+    /// Use this instead of counting events. A node that subscribes late only reports the latest state.
+    pub fn event_where(&mut self, kind: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        loop {
+            let event = self.event(kind);
+            if is_wanted(&event) {
+                return event;
+            }
+        }
+    }
+
     /// Like [`Self::event`], with another timeout.
     pub fn event_within(&mut self, kind: &str, timeout: Duration) -> Value {
         self.next_event(kind, timeout).unwrap_or_else(|error| panic!("{error}"))

@@ -312,11 +312,15 @@ fn check(node: &mut Node, (rows, at, from, args, told): &NodeCase) {
         Classes(classes) => {
             let effective = if matches!(at, At::Seedless | At::Lan) { "PRIVATE" } else { "PUBLIC" };
             assert_eq!(node.event("joined")["effective"], effective, "{case}");
-            for (class, evidence) in *classes {
-                let found = node.event("classified");
-                let found = (found["class"].as_str(), found["evidence"].as_str());
-                assert_eq!(found, (Some(*class), Some(*evidence)), "{case}");
-            }
+
+            // The node may skip intermediate classes, but must not report any others.
+            node.event_where("classified", |event| {
+                let is_this = |(class, evidence): &(&str, &str)| {
+                    event["class"] == *class && event["evidence"] == *evidence
+                };
+                assert!(classes.iter().any(is_this), "{case}: {event}");
+                classes.last().is_some_and(is_this)
+            });
         }
     }
 }

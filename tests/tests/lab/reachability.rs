@@ -57,8 +57,11 @@ impl Rig {
     /// Waits until the node reports this reachability, checks that REST agrees, and returns the public address.
     #[track_caller]
     fn check(&self, node: &mut Node, name: &str, reachability: &str) -> Value {
-        let mut events = std::iter::repeat_with(|| node.event("classified"));
-        let event = events.find(|event| event["reachability"] == reachability).expect("an event");
+        // A node that declares itself public may be classified before its address is observed.
+        let event = node.event_where("classified", |event| {
+            event["reachability"] == reachability
+                && (reachability != "public" || event["public_address"].is_string())
+        });
         let page = self.rest("GET", "/nodes", "", 200);
         let listed = page["items"].as_array().expect("a list").iter().find(|item| item["name"] == name);
         let listed = listed.expect("the node");
@@ -92,7 +95,6 @@ fn an_upgrade_and_its_reversal_are_foretold_and_shown() {
 
     let outside = rig.lab.node(NatKind::Open).expect("a host");
     let mut carol = rig.join(&outside, "20.0.0.1", "carol", &["--node-network-type", "PUBLIC"]);
-    assert_eq!(carol.event("classified")["reachability"], "public", "declared, and not observed yet");
     rig.check(&mut carol, "carol", "public");
     for (method, query, body) in [
         ("PATCH", "?dry_run=true", r#"{"approved": false}"#),

@@ -44,9 +44,7 @@ fn check(kinds: [NatKind; 2]) {
     let mut server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
     let mut carol = Node::start(open.command(meetpoint()), &url, "carol", Some(&token), &["--echo"]);
-    let judged = std::iter::repeat_with(|| carol.event("classified"));
-    let is_proven = |event: &serde_json::Value| event["evidence"] == "proven";
-    assert!(judged.take(4).any(|event| is_proven(&event)), "the open node is found to be open");
+    carol.event_where("classified", |event| event["evidence"] == "proven");
     let args = ["--connect", "carol", "--echo"];
     let mut bob = Node::start(second.command(meetpoint()), &url, "bob", Some(&token), &args);
     bob.event("echo");
