@@ -70,6 +70,9 @@ mod drain;
 mod embedded;
 mod events;
 mod fleet;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod gate;
 mod history;
 mod hop;

@@ -43,7 +43,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "drain history",
             "controls",
             "http",
-            "server",
+            "fuzzing server",
             "addons",
             "embedded replication seed",
         ],

@@ -14,7 +14,7 @@
 pub(crate) mod link;
 pub(super) mod polling;
 mod secret_proof;
-mod socket;
+pub(crate) mod socket;
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

@@ -19,11 +19,14 @@ mod meeting;
 mod message;
 mod mutate;
 mod node;
+mod pipe;
 mod relay_client;
 mod server;
 mod stream;
 mod text;
+mod tls;
 mod username;
+mod websocket;
 mod wire;
 
 pub use agent::agent;
@@ -37,7 +40,9 @@ pub use relay_client::{is_relayed, relay_client};
 pub use server::{SEED, play, server};
 pub use stream::stream;
 pub use text::{cidr, join_token, words};
+pub use tls::tls;
 pub use username::username;
+pub use websocket::websocket;
 
 /// A fuzz target.
 #[derive(Debug, Clone, Copy)]
@@ -174,9 +179,20 @@ const RELAY_WORDS: &[&[u8]] =
 /// Useful step sequences for the server's target.
 const PLAY_WORDS: &[&[u8]] =
     &[&[19, 0, 0, 0], &[19, 1, 0, 0], &[19, 5, 4, 0], &[0, 2, 0, 0], &[13, 8], &[12, 0], &[12, 1]];
+/// Steps of the TLS target: two round trips, a write, and injected records.
+const TLS_WORDS: &[&[u8]] = &[
+    &[0, 0],
+    &[1, 0x40, 1],
+    &[4, 0, 6, 20, 3, 3, 0, 1, 1],
+    &[4, 0, 7, 21, 3, 3, 0, 2, 1, 0],
+    &[4, 0, 5, 23, 3, 3, 0, 0],
+];
+/// Empty frames: a first and a last fragment, a ping and a close frame. Then two extended lengths.
+const WEBSOCKET_WORDS: &[&[u8]] =
+    &[b"\x01\x80mask", b"\x80\x80mask", b"\x89\x80mask", b"\x88\x80mask", b"\xFE\0\x7E", &[0xFF; 9]];
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 21] = [
     Target { name: "agent", run: agent, max_len: 1024, share: 1, words: STUN_WORDS },
     Target { name: "certificate", run: certificate, max_len: 256, share: 4, words: TEXT_WORDS },
     Target { name: "cidr", run: cidr, max_len: 128, share: 100, words: TEXT_WORDS },
@@ -194,6 +210,8 @@ pub const TARGETS: [Target; 19] = [
     Target { name: "stun_address", run: stun_address, max_len: 64, share: 100, words: STUN_WORDS },
     Target { name: "stun_codecs", run: stun_codecs, max_len: 512, share: 50, words: STUN_WORDS },
     Target { name: "stun_message", run: stun_message, max_len: 512, share: 100, words: STUN_WORDS },
+    Target { name: "tls", run: tls, max_len: 1024, share: 1, words: TLS_WORDS },
     Target { name: "username", run: username, max_len: 600, share: 25, words: TEXT_WORDS },
+    Target { name: "websocket", run: websocket, max_len: 1024, share: 10, words: WEBSOCKET_WORDS },
     Target { name: "words", run: words, max_len: 300, share: 50, words: TEXT_WORDS },
 ];

@@ -205,5 +205,19 @@ impl Write for OneFrame<'_> {
     }
 }
 
+/// Receives messages until the client closes the WebSocket or an error occurs.
+#[cfg(feature = "fuzzing")]
+pub async fn receive_messages(stream: impl AsyncRead + AsyncWrite + Unpin) -> Vec<Message> {
+    let socket = Socket::new(stream);
+    let mut messages = Vec::new();
+
+    while !messages.last().is_some_and(Message::is_close)
+        && let Ok(message) = socket.receive().await
+    {
+        messages.push(message);
+    }
+    messages
+}
+
 #[cfg(test)]
 mod tests;

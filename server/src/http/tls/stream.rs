@@ -42,7 +42,7 @@ enum Content<'a> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream<S> {
     /// Does the handshake.
-    pub(super) async fn accept(stream: S, config: Arc<ServerConfig>) -> io::Result<Box<Self>> {
+    pub(crate) async fn accept(stream: S, config: Arc<ServerConfig>) -> io::Result<Box<Self>> {
         let mut this = Box::new(Self {
             stream,
             tls: UnbufferedServerConnection::new(config).map_err(io::Error::other)?,
