@@ -12,7 +12,6 @@ use super::blocks::BlocksArgs;
 use super::connections::ConnectionsArgs;
 use super::detours::DetoursArgs;
 use super::engine::Span;
-use super::etcd::EtcdArgs;
 use super::faults::FaultsArgs;
 use super::faults::kept::{KeptArgs, SenderArgs};
 use super::forgetful::ForgetfulArgs;
@@ -53,8 +52,6 @@ pub enum Command {
     Compare(CompareArgs),
     /// Start a server, let nodes join it, hold their connections, restart the server. Over TCP on loopback.
     Joins(JoinsArgs),
-    /// Have three members of etcd store what joins change, as many a second, and kill the leading one. Over loopback.
-    Etcd(EtcdArgs),
     /// Kill, stop and cut off servers that have one registry, and take their disks away, while clients write and read. Needs
     /// root.
     Faults(FaultsArgs),
@@ -64,7 +61,7 @@ pub enum Command {
     /// Run one sender process of `kept`.
     #[command(hide = true)]
     Sender(SenderArgs),
-    /// Append to a log on three servers and read it, beside NATS JetStream. Over loopback.
+    /// Append to a log on three servers and read it. Over loopback.
     Logs(LogsArgs),
     /// Let nodes behind all kinds of NAT meet, each kind with each, and print which pairs meet and how soon. Needs
     /// root.
@@ -79,14 +76,14 @@ pub enum Command {
     Detours(DetoursArgs),
     /// Let a cluster of many processes behind NATs form, and kill some of them. Needs root.
     Members(MembersArgs),
-    /// Let two members send messages to each other, beside NATS and plain QUIC streams. Over loopback.
+    /// Let two members send messages to each other, beside plain QUIC streams. Over loopback.
     Messages(MessagesArgs),
     /// Let members send messages while one after the other is killed, and see whether any is lost or delivered twice.
     Kills(KillsArgs),
     /// Run one member process of `kills`.
     #[command(hide = true)]
     Member(MemberArgs),
-    /// Call services of many members, one of which is slow, killed or restarted, beside HAProxy. And see whether sessions or
+    /// Call services of many members, one of which is slow, killed or restarted. And see whether sessions or
     /// transactions are lost when members are. Over loopback.
     Services(ServicesArgs),
     /// Run one worker process of `services`.
@@ -94,11 +91,11 @@ pub enum Command {
     Worker(WorkerArgs),
     /// Let a member publish to many subscribers, and send a long stream, beside a plain QUIC stream. Over loopback.
     Spread(SpreadArgs),
-    /// Report blocks to the directory and look them up, beside Redis. Over loopback.
+    /// Report blocks to the directory and look them up. Over loopback.
     Blocks(BlocksArgs),
     /// Reach a machine by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync`. Needs root.
     Reach(ReachArgs),
-    /// Visit a published web server, beside rathole, bore and nginx. Needs root, those programs, and h2load.
+    /// Visit a published web server, beside nginx. Needs root, nginx and h2load.
     #[command(alias = "door")]
     Ingress(IngressArgs),
     /// Print what embedding the SDK adds to a program: crates, the time of a clean build, size. Needs cargo.

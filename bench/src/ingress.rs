@@ -1,5 +1,5 @@
-//! Visitors reach a web server at home through a public server: by `meetpoint up --publish`, by the tunnels rathole and bore, and by
-//! nginx as a plain reverse proxy. The tunnels speak no HTTPS, so nginx stands before them.
+//! Visitors reach a web server at home through a public server, using either
+//! `meetpoint up --publish` or nginx as a plain reverse proxy.
 //!
 //! The visitors run on the public server's machine, so the round trip is that between server and home. CPU time is that of all processes
 //! between the visitors and the web server, on both machines.

@@ -10,16 +10,7 @@
 //! * [`priority`]: which threads run first. [`servers`]: the servers and their namespaces. [`compare`]: the rounds. [`table`]:
 //!   the output. [`program`]: which program is measured.
 //!
-//! The other commands: `joins` ([`joins`]) measures the control channel, `blocks` ([`blocks`]) the directory beside Redis,
-//! `faults` ([`faults`]) breaks servers that have one registry and a log, `etcd` ([`etcd`]) measures what such servers are compared with,
-//! `kept` ([`faults::kept`]) kills them while messages are kept, `logs` ([`logs`]) measures a log beside NATS JetStream,
-//! `matrix` ([`matrix`]) lets nodes behind all kinds of NAT meet, `members` ([`members`]) lets a cluster of many processes form,
-//! `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected
-//! nodes idle behind NATs that forget mappings, `ingress` ([`ingress`]) measures public addresses beside tunnels and nginx,
-//! `upgrade` ([`upgrade`]) times the upgrade of a private cluster by a public seed,
-//! `connections` ([`connections`]) counts the round trips of new connections and of leaving,
-//! `lines` ([`lines`]) measures one stream on lossy, long and congested lines,
-//! and `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
+//! Each of the other commands has a module of the same name. `meetpoint-bench --help` lists them.
 //!
 //! `run` and `compare` use IPv4 and UDP only. A server's processor time is that of its process. Work that the kernel
 //! does on behalf of the sender is not in it, for any server.
@@ -35,7 +26,6 @@ pub mod connections;
 pub mod delay;
 pub mod detours;
 pub mod engine;
-pub mod etcd;
 pub mod exchange;
 pub mod faults;
 mod followers;
@@ -49,7 +39,6 @@ pub mod matrix;
 pub mod members;
 pub mod messages;
 pub mod meter;
-mod nats;
 pub mod priority;
 pub mod program;
 pub mod reach;

@@ -7,7 +7,7 @@ fn main() -> ExitCode {
     use clap::Parser as _;
     use meetpoint_bench::args::{Cli, Command};
     use meetpoint_bench::{
-        blocks, connections, detours, etcd, faults, forgetful, ingress, joins, lines, logs, matrix, members,
+        blocks, connections, detours, faults, forgetful, ingress, joins, lines, logs, matrix, members,
         messages, reach, run, sdk, services, socket, upgrade,
     };
 
@@ -17,7 +17,6 @@ fn main() -> ExitCode {
         Command::Blocks(args) => blocks::run(&args),
         Command::Joins(args) => joins::run(&args),
         Command::Detours(args) => detours::run(&args),
-        Command::Etcd(args) => etcd::run(&args),
         Command::Faults(args) => faults::run(&args),
         Command::Kept(args) => faults::kept::run(&args),
         Command::Sender(args) => faults::kept::send(&args),

@@ -1,14 +1,10 @@
-//! The directory of blocks beside Redis: the same locations, in batches of the same size, each acknowledged when it is on the disk; then
-//! look-ups at a steady rate. Over loopback, the clients on the same processors.
-//!
-//! Redis keeps a hash for each block, with a field for each node. It checks no signatures, and has no list of a node's blocks.
+//! Measures the block directory: batches of durable location reports, then lookups at a steady
+//! rate. The clients use loopback and share the processors with the servers.
 
-mod meetpoint;
-mod redis;
+mod directory;
 
 use std::io::{self, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::{self, sleep};
@@ -16,8 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 
-use self::meetpoint::Meetpoint;
-use self::redis::Redis;
+use self::directory::Directory;
 use super::BenchError;
 use super::histogram::Histogram;
 use super::meter::{Meter, machine};
@@ -48,34 +43,18 @@ pub struct BlocksArgs {
     /// Seconds of look-ups.
     #[arg(long, default_value_t = 10.0, value_name = "SECONDS")]
     pub seconds: f64,
-    /// Other servers that have the same directory. With them Redis is left out.
+    /// Other servers that have the same directory.
     #[arg(long, default_value_t = 0, value_name = "SERVERS")]
     pub followers: usize,
-    /// Redis's server.
-    #[arg(long, default_value = "redis-server", value_name = "PROGRAM")]
-    pub redis: PathBuf,
     /// Meetpoint's program. Without it the one beside this program.
     #[arg(long, value_name = "PROGRAM")]
     pub meetpoint: Option<PathBuf>,
-    /// Where both keep their data: a new directory here. Without it the system's place for temporary files.
+    /// Where the servers keep their data: a new directory here. Without it the system's place for temporary files.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
 }
 
 type Stream = BufReader<TcpStream>;
-
-/// A server that knows which nodes have a block. Requests are written as they are sent, so that both get the same client.
-trait Directory: Sync {
-    fn addr(&self) -> SocketAddr;
-    /// The request which reports that a holder has these blocks.
-    fn report(&self, holder: usize, blocks: Range<usize>) -> Vec<u8>;
-    /// Reads the response to a report. Fails unless all locations were accepted.
-    fn taken(&self, stream: &mut Stream, count: usize) -> io::Result<()>;
-    /// The request that looks up a block's holders.
-    fn lookup(&self, block: usize) -> Vec<u8>;
-    /// Fails if the answer does not have all holders.
-    fn found(&self, stream: &mut Stream) -> io::Result<()>;
-}
 
 /// Runs the benchmark and prints the results.
 pub fn run(args: &BlocksArgs) -> Result<(), BenchError> {
@@ -85,24 +64,17 @@ pub fn run(args: &BlocksArgs) -> Result<(), BenchError> {
     super::run::prepare()?;
     println!("{}", machine());
     let parent = args.data.clone().unwrap_or_else(std::env::temp_dir);
-    let data = || tempfile::tempdir_in(&parent).map_err(BenchError::io("a directory for the data"));
+    let data = tempfile::tempdir_in(parent).map_err(BenchError::io("a directory for the data"))?;
     let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
-    let folder = data()?;
-    let (servers, directory) = runtime.block_on(Meetpoint::start(args, folder.path()))?;
-    println!("\nMeetpoint\n{}", measure(servers[0].process.id(), &directory, folder.path(), args)?);
-    drop((directory, servers));
-    if args.followers > 0 {
-        return Ok(());
-    }
-    let folder = data()?;
-    let (process, directory) = Redis::start(&args.redis, folder.path())?;
-    println!("\nRedis\n{}", measure(process.id(), &directory, folder.path(), args)?);
+
+    let (servers, directory) = runtime.block_on(Directory::start(args, data.path()))?;
+    println!("\n{}", measure(servers[0].process.id(), &directory, data.path(), args)?);
     Ok(())
 }
 
 fn measure(
     process: u32,
-    directory: &impl Directory,
+    directory: &Directory,
     data: &Path,
     args: &BlocksArgs,
 ) -> Result<String, BenchError> {
@@ -186,13 +158,13 @@ fn clients<T: Send>(count: usize, client: impl Fn(usize) -> io::Result<T> + Sync
 }
 
 /// Reports that a holder has all blocks.
-fn report(directory: &impl Directory, holder: usize, blocks: usize) -> io::Result<()> {
+fn report(directory: &Directory, holder: usize, blocks: usize) -> io::Result<()> {
     clients(REPORTERS, |reporter| {
-        let mut stream = connect(directory.addr())?;
+        let mut stream = connect(directory.addr)?;
         for first in (reporter * BATCH..blocks).step_by(REPORTERS * BATCH) {
             let some = first..blocks.min(first + BATCH);
             stream.get_mut().write_all(&directory.report(holder, some.clone()))?;
-            directory.taken(&mut stream, some.len())?;
+            directory::expect_accepted(&mut stream, some.len())?;
         }
         Ok(())
     })?;
@@ -200,10 +172,10 @@ fn report(directory: &impl Directory, holder: usize, blocks: usize) -> io::Resul
 }
 
 /// Asks for blocks from everywhere. A look-up that is late because the one before took long counts from the moment it was due.
-fn look_up(directory: &impl Directory, args: &BlocksArgs) -> io::Result<Histogram> {
+fn look_up(directory: &Directory, args: &BlocksArgs) -> io::Result<Histogram> {
     let (begun, count) = (Instant::now(), (args.seconds * args.rate) as usize);
     let times = clients(READERS, |reader| {
-        let (mut stream, mut times) = (connect(directory.addr())?, Vec::new());
+        let (mut stream, mut times) = (connect(directory.addr)?, Vec::new());
         for number in (reader..count).step_by(READERS) {
             let mut due = begun + Duration::from_secs_f64(number as f64 / args.rate);
             let early = due.saturating_duration_since(Instant::now());
@@ -213,7 +185,7 @@ fn look_up(directory: &impl Directory, args: &BlocksArgs) -> io::Result<Histogra
             }
             // A prime, so that look-ups are spread over all blocks.
             stream.get_mut().write_all(&directory.lookup(number * 7_919_993 % args.blocks))?;
-            directory.found(&mut stream)?;
+            directory::expect_holders(&mut stream)?;
             times.push(due.elapsed());
         }
         Ok(times)

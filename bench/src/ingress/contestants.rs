@@ -14,8 +14,6 @@ use crate::{BenchError, run_command};
 /// The name that visitors ask for.
 pub(super) const HOST: &str = "web-home.example.test";
 const SITE_PORT: u16 = 8000;
-/// The port at which a tunnel has the site on the public server.
-const TUNNEL_PORT: u16 = 8001;
 const SMALL_BYTES: u64 = 100;
 /// One process, so that its CPU time can be read, with room for all visitors.
 const NGINX: &str = "daemon off; master_process off; user root; error_log stderr; \
@@ -25,19 +23,15 @@ const NGINX: &str = "daemon off; master_process off; user root; error_log stderr
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Contestant {
     Meetpoint,
-    Rathole,
-    Bore,
     Nginx,
 }
 
 impl Contestant {
-    pub(super) const ALL: [Self; 4] = [Self::Meetpoint, Self::Rathole, Self::Bore, Self::Nginx];
+    pub(super) const ALL: [Self; 2] = [Self::Meetpoint, Self::Nginx];
 
     pub(super) const fn title(self) -> &'static str {
         match self {
             Self::Meetpoint => "Meetpoint",
-            Self::Rathole => "rathole (Noise) behind nginx",
-            Self::Bore => "bore (unencrypted) behind nginx",
             Self::Nginx => "nginx alone (unencrypted, no NAT)",
         }
     }
@@ -94,7 +88,7 @@ impl Machines {
         )
     }
 
-    /// nginx with HTTPS on the public server. It keeps its connections to `upstream`, and streams as the others do.
+    /// nginx with HTTPS on the public server. It keeps its connections to `upstream`, and streams as Meetpoint does.
     fn front(&self, upstream: &str) -> Result<Process, BenchError> {
         let (cert, key) = (self.file("cert.pem"), self.file("key.pem"));
         let sections = format!(
@@ -108,13 +102,10 @@ impl Machines {
 
     /// Starts a contestant, and returns all its processes.
     pub(super) fn start(&self, contestant: Contestant) -> Result<Vec<Process>, BenchError> {
-        let tunnel = match contestant {
-            Contestant::Meetpoint => return Ok(self.meetpoint()),
-            Contestant::Nginx => return Ok(vec![self.front(&format!("{}:{SITE_PORT}", self.home.addr()))?]),
-            Contestant::Rathole => self.rathole()?,
-            Contestant::Bore => self.bore(),
-        };
-        Ok(tunnel.into_iter().chain([self.front(&format!("127.0.0.1:{TUNNEL_PORT}"))?]).collect())
+        match contestant {
+            Contestant::Meetpoint => Ok(self.meetpoint()),
+            Contestant::Nginx => Ok(vec![self.front(&format!("{}:{SITE_PORT}", self.home.addr()))?]),
+        }
     }
 
     fn meetpoint(&self) -> Vec<Process> {
@@ -135,33 +126,5 @@ impl Machines {
         );
         server.operate(&self.server, "PUT", "/v1/clusters/default/publishers/home", "{}");
         vec![up, server.process]
-    }
-
-    fn rathole(&self) -> Result<[Process; 2], BenchError> {
-        let start = |host: &Host, side: &str, control: &str, service: String| {
-            let config = format!(
-                "[{side}]\n{control} = '{}:2333'\ndefault_token = 'bench'\n[{side}.transport]\ntype = 'noise'\n\
-                 [{side}.transport.noise]\npattern = 'Noise_NN_25519_ChaChaPoly_BLAKE2s'\n[{side}.services.web]\n{service}\n",
-                SERVER_ADDRS[0]
-            );
-            let mut rathole = host.command("rathole");
-            rathole.env("RUST_LOG", "error").arg(self.write(side, &config)?);
-            Ok::<_, BenchError>(Process::spawn("rathole", &mut rathole)?)
-        };
-        let server =
-            start(&self.server, "server", "bind_addr", format!("bind_addr = '127.0.0.1:{TUNNEL_PORT}'"))?;
-        Ok([
-            server,
-            start(&self.home, "client", "remote_addr", format!("local_addr = '127.0.0.1:{SITE_PORT}'"))?,
-        ])
-    }
-
-    fn bore(&self) -> [Process; 2] {
-        let bore = |host: &Host, args: &[&str]| started(host.command("bore").args(args), "listening");
-        let (to, port) = (format!("--to={}", SERVER_ADDRS[0]), format!("--port={TUNNEL_PORT}"));
-        [
-            bore(&self.server, &["server"]),
-            bore(&self.home, &["local", &SITE_PORT.to_string(), "--local-host=127.0.0.1", &to, &port]),
-        ]
     }
 }

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::SERVERS;
-use super::contestant::{Connection, Contestant, Cpu};
+use super::servers::{Connection, Cpu, Servers};
 use crate::BenchError;
 use crate::histogram::Histogram;
 use crate::workload::{Figure, figure};
@@ -15,7 +15,7 @@ use crate::workload::{Figure, figure};
 const LOG: &str = "appends";
 
 pub(super) struct Writers<'a> {
-    contestant: &'a Contestant,
+    servers: &'a Servers,
     connections: Vec<Arc<Connection>>,
     acknowledged: u64,
 }
@@ -46,12 +46,12 @@ impl Appends {
 }
 
 impl<'a> Writers<'a> {
-    pub(super) async fn connect(contestant: &'a Contestant, count: u32) -> Result<Self, BenchError> {
+    pub(super) async fn connect(servers: &'a Servers, count: u32) -> Result<Self, BenchError> {
         let mut connections = Vec::new();
         for writer in 0..count as usize {
-            connections.push(Arc::new(contestant.connect(writer % SERVERS, LOG).await?));
+            connections.push(Arc::new(servers.connect(writer % SERVERS, LOG).await?));
         }
-        Ok(Self { contestant, connections, acknowledged: 0 })
+        Ok(Self { servers, connections, acknowledged: 0 })
     }
 
     /// A closed loop: each writer appends as soon as its last append is acknowledged.
@@ -70,7 +70,7 @@ impl<'a> Writers<'a> {
         let all = async {
             let mut writers = JoinSet::new();
             for (writer, connection) in (0..).zip(&self.connections) {
-                let (connection, payload) = (connection.clone(), self.contestant.payload.clone());
+                let (connection, payload) = (connection.clone(), self.servers.payload.clone());
                 let due = move |turn: u32| {
                     interval.map_or_else(Instant::now, |interval| began + interval * (turn * count + writer))
                 };
@@ -80,7 +80,7 @@ impl<'a> Writers<'a> {
                         if due > Instant::now() {
                             sleep_until(due).await;
                         }
-                        connection.enqueue(&payload).await?.await?;
+                        connection.log.enqueue(payload.clone()).await?.await?;
                         latencies.push(due.elapsed());
                     }
                     Ok::<_, BenchError>(latencies)
@@ -92,19 +92,19 @@ impl<'a> Writers<'a> {
             }
             Ok(latencies)
         };
-        let (latencies, cpu) = self.contestant.metered(all).await?;
+        let (latencies, cpu) = self.servers.metered(all).await?;
         self.acknowledged += latencies.total();
         Ok(Appends { latencies, elapsed: began.elapsed(), cpu })
     }
 
     /// Fails unless the log has as many entries as were acknowledged.
     pub(super) async fn check_length(&self) -> Result<(), BenchError> {
-        let (length, name) = (self.connections[0].length().await?, self.contestant.kind.name());
+        let length = self.connections[0].log.info().await?.entries;
         if length == self.acknowledged {
             return Ok(());
         }
         Err(BenchError::Unexpected(format!(
-            "{name} has acknowledged {} entries, and has {length}",
+            "the servers acknowledged {} entries, but the log contains {length}",
             self.acknowledged
         )))
     }

@@ -5,19 +5,19 @@ use std::time::Instant;
 
 use meetpoint_proto::logs::MAX_OPEN_CHANGES;
 
-use super::contestant::{Connection, Contestant};
+use super::servers::{Connection, Servers};
 use crate::BenchError;
 use crate::workload::{Figure, figure};
 
 const LOG: &str = "long";
 
 /// Fills a new log, and reads it.
-pub(super) async fn measure(contestant: &Contestant, entries: u64) -> Result<Vec<Figure>, BenchError> {
-    let connection = contestant.connect(0, LOG).await?;
+pub(super) async fn measure(servers: &Servers, entries: u64) -> Result<Vec<Figure>, BenchError> {
+    let connection = servers.connect(0, LOG).await?;
     let began = Instant::now();
-    fill(contestant, &connection, entries).await?;
+    fill(servers, &connection, entries).await?;
     let (filling, began) = (began.elapsed().as_secs_f64(), Instant::now());
-    let ((), cpu) = contestant.metered(connection.read(entries)).await?;
+    let ((), cpu) = servers.metered(connection.read(entries)).await?;
     let (reading, entries) = (began.elapsed().as_secs_f64(), entries as f64);
     Ok(vec![
         figure("entries", entries, 0),
@@ -30,10 +30,10 @@ pub(super) async fn measure(contestant: &Contestant, entries: u64) -> Result<Vec
 }
 
 /// Appends with as many open entries as a node may have.
-async fn fill(contestant: &Contestant, connection: &Connection, entries: u64) -> Result<(), BenchError> {
+async fn fill(servers: &Servers, connection: &Connection, entries: u64) -> Result<(), BenchError> {
     let mut open = VecDeque::new();
     for _ in 0..entries {
-        open.push_back(connection.enqueue(&contestant.payload).await?);
+        open.push_back(connection.log.enqueue(servers.payload.clone()).await?);
         if open.len() == MAX_OPEN_CHANGES
             && let Some(oldest) = open.pop_front()
         {

@@ -1,6 +1,4 @@
-//! The systems that are compared: Meetpoint, NATS and plain QUIC streams.
-
-use std::process::{Child, Command, Stdio};
+//! The systems that are compared: cluster messages and plain QUIC streams.
 
 use bytes::Bytes;
 use meetpoint::{Connection, Node, RecvStream, SendStream};
@@ -11,11 +9,10 @@ use tokio::sync::Mutex;
 
 use super::MessagesArgs;
 use crate::BenchError;
-use crate::nats::Client;
 use crate::program::program;
 
 /// In the order in which they are measured.
-pub(super) const NAMES: [&str; 3] = ["Meetpoint", "NATS", "plain QUIC streams"];
+pub(super) const NAMES: [&str; 2] = ["Meetpoint", "plain QUIC streams"];
 
 /// A sender, a receiver, and the transport between them.
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
@@ -26,12 +23,6 @@ pub(super) enum Contestant {
         _to: Cluster,
         payload: Bytes,
         _data: TempDir,
-    },
-    Nats {
-        server: Child,
-        from: Client,
-        _to: Client,
-        payload: Bytes,
     },
     /// Streams in turn: each carries one message at a time.
     Streams {
@@ -63,9 +54,6 @@ pub(super) fn failed(error: impl std::fmt::Display) -> BenchError {
 impl Contestant {
     pub(super) async fn start(name: &str, args: &MessagesArgs) -> Result<Self, BenchError> {
         let payload = Bytes::from(vec![7; args.size]);
-        if name == "NATS" {
-            return Self::nats(args, payload).await;
-        }
         let data = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
         let server = Server::on_loopback_by(&program(None)?, &data.path().join("data"), &[]);
         let join = |name| Node::builder(server.url()).name(name).join_token(server.join_token()).start();
@@ -105,26 +93,10 @@ impl Contestant {
         Ok(Self::Streams { server, _nodes: nodes, connection, streams, next, payload, _data: data })
     }
 
-    async fn nats(args: &MessagesArgs, payload: Bytes) -> Result<Self, BenchError> {
-        let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-        let port = port.map_err(BenchError::io("a free port"))?.port();
-        let mut command = Command::new(&args.nats);
-        command
-            .args(["-a", "127.0.0.1", "-p", &port.to_string()])
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        let server = command.spawn().map_err(BenchError::io("the NATS server"))?;
-        let to = Client::connect(port).await?;
-        to.answer_all("job").await;
-        let from = Client::connect(port).await?;
-        Ok(Self::Nats { server, from, _to: to, payload })
-    }
-
     /// The process of its server.
-    pub(super) fn server(&self) -> Option<u32> {
+    pub(super) fn server(&self) -> u32 {
         match self {
-            Self::Members { server, .. } | Self::Streams { server, .. } => Some(server.id),
-            Self::Nats { server, .. } => Some(server.id()),
+            Self::Members { server, .. } | Self::Streams { server, .. } => server.id,
         }
     }
 
@@ -134,7 +106,7 @@ impl Contestant {
             Self::Members { from, payload, .. } => {
                 from.send("bea", Message::new("job", payload.clone())).await.map_err(failed)
             }
-            Self::Nats { .. } | Self::Streams { .. } => self.ask().await,
+            Self::Streams { .. } => self.ask().await,
         }
     }
 
@@ -144,7 +116,6 @@ impl Contestant {
             Self::Members { from, payload, .. } => {
                 from.request("bea", "echo", payload.clone()).await.map(drop).map_err(failed)
             }
-            Self::Nats { from, payload, .. } => from.request("job", payload).await.map(drop),
             Self::Streams { streams, next, payload, .. } => {
                 let at = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed) % streams.len();
                 let (send, recv) = &mut *streams[at].lock().await;
@@ -166,14 +137,8 @@ async fn echo((mut send, mut recv): Stream) {
 
 impl Drop for Contestant {
     fn drop(&mut self) {
-        match self {
-            Self::Nats { server, .. } => {
-                // The process may have ended already.
-                let _ = server.kill();
-                let _ = server.wait();
-            }
-            Self::Streams { connection, .. } => connection.close(0, "measured"),
-            Self::Members { .. } => {}
+        if let Self::Streams { connection, .. } = self {
+            connection.close(0, "measured");
         }
     }
 }

@@ -1,13 +1,11 @@
-//! Messages between two programs on one machine: members of a cluster beside NATS, and beside plain QUIC streams.
+//! Messages between two programs on one machine: members of a cluster beside plain QUIC streams.
 //!
-//! Both ends run in this process, so a message's cost is this process's and the server's. NATS has no acknowledgement by the
-//! receiving program but an answer, so there each message is a request with an empty answer.
+//! Both ends run in this process, so a message's cost is this process's and the server's.
 
 mod contestant;
 pub mod kills;
 pub mod spread;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -33,9 +31,6 @@ pub struct MessagesArgs {
     /// How often all are measured, in turn.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// The NATS server.
-    #[arg(long, default_value = "nats-server", value_name = "PROGRAM")]
-    nats: PathBuf,
 }
 
 /// One contestant's results in one round.
@@ -52,7 +47,7 @@ struct Figures {
 /// If a server does not start, or a message is not acknowledged.
 pub fn run(args: &MessagesArgs) -> Result<(), BenchError> {
     let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
-    let mut figures: [Vec<Figures>; 3] = Default::default();
+    let mut figures: [Vec<Figures>; 2] = Default::default();
     for _ in 0..args.rounds {
         for (name, figures) in contestant::NAMES.iter().zip(&mut figures) {
             let contestant = runtime.block_on(Contestant::start(name, args))?;
@@ -77,8 +72,8 @@ async fn measure(contestant: Contestant, args: &MessagesArgs) -> Result<Figures,
     let span = Duration::from_secs_f64(args.seconds);
     let contestant = Arc::new(contestant);
     let own = Meter::new(std::process::id())?;
-    let server = contestant.server().map(Meter::new).transpose()?;
-    let cpu = || Ok::<_, BenchError>(own.cpu()? + server.as_ref().map_or(Ok(Duration::ZERO), Meter::cpu)?);
+    let server = Meter::new(contestant.server())?;
+    let cpu = || Ok::<_, BenchError>(own.cpu()? + server.cpu()?);
 
     let (start, before) = (Instant::now(), cpu()?);
     let mut senders = tokio::task::JoinSet::new();

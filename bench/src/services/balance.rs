@@ -1,6 +1,5 @@
 //! Twenty members, one of which is ten times slower: how long callers wait, by how members are picked.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_cluster::{Strategy, Weights};
@@ -9,7 +8,6 @@ use tokio::time::sleep;
 use super::ServicesArgs;
 use super::load::{self, Caller, quantile, unanswered};
 use super::pool::{WorkerPool, WorkerProfile};
-use super::proxy::{Clients, Proxy};
 use crate::BenchError;
 
 const WORKERS: usize = 20;
@@ -30,26 +28,17 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
         "\n{WORKERS} members, one {SLOWDOWN_FACTOR} times slower, {rate:.0} calls/s of {WORK_PER_CALL:?} each\n"
     );
     println!("| members are picked by | median | p99 | without an answer |\n|---|---|---|---|");
-    let by_member = Caller::Member { member: pool.caller.clone(), is_repeatable: true };
-    let (by_member, proxy) =
-        (Arc::new(by_member), Proxy::start(&args.haproxy, pool.folder.path(), &pool.ports()).await?);
-    let by_proxy = Arc::new(Caller::Proxy(Clients::new(proxy.port)));
+
+    let caller = Caller { member: pool.caller.clone(), is_repeatable: true };
     for (name, strategy) in [
-        ("Meetpoint, adaptive", Some(Strategy::Adaptive)),
-        ("Meetpoint, fixed weights", Some(Strategy::Weighing(Weights::default()))),
-        ("Meetpoint, fewest calls", Some(Strategy::LeastConnections)),
-        ("Meetpoint, better of two", Some(Strategy::TwoChoices)),
-        ("Meetpoint, in turn", Some(Strategy::RoundRobin)),
-        ("HAProxy, leastconn", None),
+        ("adaptive", Strategy::Adaptive),
+        ("fixed weights", Strategy::Weighing(Weights::default())),
+        ("fewest calls", Strategy::LeastConnections),
+        ("better of two", Strategy::TwoChoices),
+        ("round robin", Strategy::RoundRobin),
     ] {
-        let caller = match strategy {
-            Some(strategy) => {
-                pool.caller.set_routing_strategy(strategy);
-                &by_member
-            }
-            None => &by_proxy,
-        };
-        let (mut samples, ()) = load::run(caller, rate, sleep(length)).await;
+        pool.caller.set_routing_strategy(strategy);
+        let (mut samples, ()) = load::run(&caller, rate, sleep(length)).await;
         samples.retain(|sample| sample.at > WARM_UP);
         let [median, p99] = [0.5, 0.99].map(|share| quantile(&samples, share).as_secs_f64() * 1e3);
         println!("| {name} | {median:.1} ms | {p99:.0} ms | {} |", unanswered(&samples));

@@ -1,6 +1,5 @@
 //! The effect on callers when a member is killed, when another one joins, and when all are restarted in turn.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_cluster::RestartStep;
@@ -9,7 +8,6 @@ use tokio::time::sleep;
 
 use super::load::{self, Caller, Sample, disturbed_for, quantile, unanswered};
 use super::pool::{WorkerPool, WorkerProfile};
-use super::proxy::{Clients, Proxy};
 use super::{ServicesArgs, failed};
 use crate::BenchError;
 use crate::meter::Meter;
@@ -21,9 +19,7 @@ const EVENT_TIME: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     let pool = WorkerPool::launch(&[PROFILE; WORKERS]).await?;
-    let proxy = Proxy::start(&args.haproxy, pool.folder.path(), &pool.ports()).await?;
-    let member = |is_repeatable| Arc::new(Caller::Member { member: pool.caller.clone(), is_repeatable });
-    let by_proxy = Arc::new(Caller::Proxy(Clients::new(proxy.port)));
+    let member = |is_repeatable| Caller { member: pool.caller.clone(), is_repeatable };
     let after = Duration::from_secs_f64(args.seconds);
     println!("\n{WORKERS} members, {:.0} calls/s of {:?} each\n", args.rate, PROFILE.work);
     println!(
@@ -33,7 +29,6 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     for (number, (name, caller)) in [
         ("a member is killed, calls may be repeated", member(true)),
         ("a member is killed, calls may not be repeated", member(false)),
-        ("the same behind HAProxy, calls may be repeated", by_proxy),
     ]
     .into_iter()
     .enumerate()
@@ -83,10 +78,7 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     restarted?;
     print(&format!("{back} members are restarted in turn"), &samples);
     let own = Meter::new(std::process::id())?.cpu()?;
-    println!(
-        "\nCPU time of the calling program {own:.1?}, of HAProxy {:.1?}",
-        Meter::new(proxy.id())?.cpu()?
-    );
+    println!("\nCPU time of the calling program: {own:.1?}");
     Ok(())
 }
 

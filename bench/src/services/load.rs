@@ -8,27 +8,21 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 
-use super::proxy::Clients;
-
 /// The most calls that wait for an answer. Beyond this the balancer has collapsed, and further calls count as unanswered.
 const MAX_WAITING: usize = 5_000;
 
-/// The balancer that passes the calls on.
-pub(super) enum Caller {
-    Member { member: Cluster, is_repeatable: bool },
-    Proxy(Clients),
+/// The member that makes the calls.
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub(super) member: Cluster,
+    pub(super) is_repeatable: bool,
 }
 
 impl Caller {
     async fn call(&self) -> bool {
-        match self {
-            Self::Member { member, is_repeatable } => {
-                let call = Call::new("work", "");
-                let call = if *is_repeatable { call.repeatable() } else { call };
-                member.call_with(call).await.is_ok()
-            }
-            Self::Proxy(clients) => clients.get().await.is_ok(),
-        }
+        let call = Call::new("work", "");
+        let call = if self.is_repeatable { call.repeatable() } else { call };
+        self.member.call_with(call).await.is_ok()
     }
 }
 
@@ -42,7 +36,7 @@ pub(super) struct Sample {
 
 /// Calls so often a second while something else goes on.
 pub(super) async fn run<T>(
-    caller: &Arc<Caller>,
+    caller: &Caller,
     rate: f64,
     meanwhile: impl Future<Output = T>,
 ) -> (Vec<Sample>, T) {

@@ -1,20 +1,16 @@
-//! Services of a cluster with real processes: which member gets a call, and what callers notice when members die, come or restart. Beside
-//! HAProxy in front of the same processes.
+//! Services of a cluster with real processes: which member gets a call, and what callers notice when members die, come or restart.
 //!
-//! * `worker`: a member that works for others, and answers HTTP too. `pool`: many of them.
-//! * `load`: calls that come whether the earlier ones are answered or not. `proxy`: HAProxy and its clients.
-//! * `balance`, `failover`: the two comparisons. `sessions`, `transactions`: what must not be lost.
+//! * `worker`: a member that works for others. `pool`: many of them.
+//! * `load`: calls that come whether the earlier ones are answered or not.
+//! * `balance`, `failover`: the latency of calls. `sessions`, `transactions`: what must not be lost.
 
 mod balance;
 mod failover;
 mod load;
 mod pool;
-mod proxy;
 mod sessions;
 mod transactions;
 mod worker;
-
-use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
@@ -34,9 +30,6 @@ pub struct ServicesArgs {
     /// Calls a second while a member is killed, joins or restarts.
     #[arg(long, default_value_t = 10_000.0, value_name = "CALLS")]
     rate: f64,
-    /// HAProxy's program.
-    #[arg(long, default_value = "haproxy", value_name = "PROGRAM")]
-    haproxy: PathBuf,
 }
 
 /// A scenario to measure.

@@ -1,6 +1,5 @@
 //! A pool of worker processes, with a supervisor that restarts them.
 
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -32,7 +31,6 @@ pub(super) struct WorkerProfile {
 struct Worker {
     process: Child,
     name: String,
-    port: u16,
     profile: WorkerProfile,
 }
 
@@ -49,7 +47,7 @@ pub(super) struct WorkerPool {
     pub(super) caller: Cluster,
     workers: Mutex<Vec<Worker>>,
     server: Mutex<Server>,
-    pub(super) folder: TempDir,
+    folder: TempDir,
 }
 
 impl WorkerPool {
@@ -67,30 +65,18 @@ impl WorkerPool {
     }
 
     pub(super) fn start(&self, name: String, profile: WorkerProfile) -> Result<(), BenchError> {
-        let worker = self.spawn(name, self.free_port()?, profile)?;
+        let worker = self.spawn(name, profile)?;
         self.workers.lock().push(worker);
         Ok(())
     }
 
-    /// A worker binds its port only after its join, so the system may offer the port of another one.
-    fn free_port(&self) -> Result<u16, BenchError> {
-        loop {
-            let addr = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
-            let port = addr.map_err(BenchError::io("a free port"))?.port();
-            if !self.ports().contains(&port) {
-                return Ok(port);
-            }
-        }
-    }
-
-    fn spawn(&self, name: String, port: u16, profile: WorkerProfile) -> Result<Worker, BenchError> {
+    fn spawn(&self, name: String, profile: WorkerProfile) -> Result<Worker, BenchError> {
         let own = std::env::current_exe().map_err(BenchError::io("this program"))?;
         let (url, token) = {
             let server = self.server.lock();
             (server.url(), server.join_token())
         };
-        let numbers = [usize::from(port), profile.slots, profile.work.as_micros() as usize]
-            .map(|number| number.to_string());
+        let numbers = [profile.slots, profile.work.as_micros() as usize].map(|number| number.to_string());
         let mut command = Command::new(own);
         command
             .args(["worker", &name, &url, &token])
@@ -98,7 +84,7 @@ impl WorkerPool {
             .arg(self.notes(&name))
             .stdin(Stdio::null());
         let process = command.spawn().map_err(BenchError::io("a worker"))?;
-        Ok(Worker { process, name, port, profile })
+        Ok(Worker { process, name, profile })
     }
 
     /// The file in which a worker logs transactions.
@@ -126,10 +112,6 @@ impl WorkerPool {
         self.workers.lock().iter().map(|worker| worker.name.clone()).collect()
     }
 
-    pub(super) fn ports(&self) -> Vec<u16> {
-        self.workers.lock().iter().map(|worker| worker.port).collect()
-    }
-
     /// Sends a signal to the first worker, or to that of this name.
     pub(super) fn signal(&self, name: &str, signal: Signal) -> Result<(), BenchError> {
         let workers = self.workers.lock();
@@ -148,7 +130,7 @@ impl WorkerPool {
                 workers.extract_if(.., has_ended).collect()
             };
             for worker in ended {
-                let again = self.spawn(worker.name.clone(), worker.port, worker.profile)?;
+                let again = self.spawn(worker.name.clone(), worker.profile)?;
                 self.workers.lock().push(again);
             }
             sleep(Duration::from_millis(50)).await;

@@ -1,4 +1,4 @@
-//! A member that works for others: a service, an HTTP server in front of the same work, sessions, and a part in transactions.
+//! A member that works for others: a service, sessions, and a part in transactions.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -13,8 +13,6 @@ use clap::Args;
 use meetpoint::Node;
 use meetpoint_cluster::{Cluster, Participant, TransactionId};
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -27,8 +25,6 @@ pub struct WorkerArgs {
     pub(super) name: String,
     pub(super) server: String,
     pub(super) token: String,
-    /// The port on which the worker answers HTTP.
-    pub(super) port: u16,
     /// Calls that it works on at the same time; the others wait.
     pub(super) slots: usize,
     /// Microseconds for a call, on average.
@@ -68,10 +64,6 @@ pub fn run(args: &WorkerArgs) -> Result<(), BenchError> {
             mean: Duration::from_micros(args.work_us),
             chance: AtomicU64::new(std::process::id().into()),
         });
-        tokio::spawn(serve_http(
-            TcpListener::bind(("127.0.0.1", args.port)).await.map_err(failed)?,
-            work.clone(),
-        ));
         member.participant("notes", OutcomeLog::open(&args.notes)?).await.map_err(failed)?;
         member.sessions().get("any").await.map_err(failed)?;
         let here = member.clone();
@@ -104,28 +96,6 @@ async fn join(args: &WorkerArgs) -> Result<Cluster, BenchError> {
             Err(_) => sleep(Duration::from_millis(200)).await,
         }
     }
-}
-
-/// Answers each request with 200. `/health` costs no work.
-async fn serve_http(listener: TcpListener, work: Arc<Work>) {
-    while let Ok((stream, _)) = listener.accept().await {
-        tokio::spawn(answer(stream, work.clone()));
-    }
-}
-
-async fn answer(mut stream: TcpStream, work: Arc<Work>) -> std::io::Result<()> {
-    stream.set_nodelay(true)?;
-    let mut request = Vec::new();
-    while stream.read_buf(&mut request).await? > 0 {
-        if request.ends_with(b"\r\n\r\n") {
-            if !request.starts_with(b"GET /health") {
-                work.take().await;
-            }
-            stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await?;
-            request.clear();
-        }
-    }
-    Ok(())
 }
 
 /// The log of each transaction's outcome, one line each. It outlives the process.

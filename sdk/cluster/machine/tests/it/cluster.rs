@@ -21,32 +21,9 @@ enum Due {
     Wake(usize),
 }
 
-/// The interface of a state machine, by which another protocol can run in the same simulation.
-pub(crate) trait Machine {
-    fn handle(&mut self, now: Instant, input: Input<'_>);
-    fn handle_timeout(&mut self, now: Instant);
-    fn poll_timeout(&self) -> Option<Instant>;
-    fn poll_output(&mut self) -> Option<Output>;
-}
-
-impl Machine for Membership {
-    fn handle(&mut self, now: Instant, input: Input<'_>) {
-        self.handle(now, input);
-    }
-    fn handle_timeout(&mut self, now: Instant) {
-        self.handle_timeout(now);
-    }
-    fn poll_timeout(&self) -> Option<Instant> {
-        self.poll_timeout()
-    }
-    fn poll_output(&mut self) -> Option<Output> {
-        self.poll_output()
-    }
-}
-
-struct Process<M> {
+struct Process {
     id: NodeId,
-    machine: M,
+    machine: Membership,
     is_running: bool,
     /// The frames that wait while the process sleeps.
     asleep: Option<Vec<(usize, Vec<u8>)>>,
@@ -62,7 +39,7 @@ struct Process<M> {
     events: Vec<(Duration, Event)>,
 }
 
-pub(crate) struct Cluster<M = Membership> {
+pub(crate) struct Cluster {
     pub(crate) start: Instant,
     pub(crate) now: Instant,
     pub(crate) loss: f64,
@@ -77,7 +54,7 @@ pub(crate) struct Cluster<M = Membership> {
     config: Config,
     queue: BinaryHeap<Reverse<(Instant, u64, Due)>>,
     number: u64,
-    processes: Vec<Process<M>>,
+    processes: Vec<Process>,
     ids: BTreeMap<NodeId, usize>,
     rng: ChaCha8Rng,
     last: Option<usize>,
@@ -138,9 +115,7 @@ impl Cluster {
             .filter(|index| *index != of)
             .all(|index| self.machine(index).member(&id).is_some_and(|member| member.standing == standing))
     }
-}
 
-impl<M: Machine> Cluster<M> {
     pub(crate) fn new(seed: u64, config: Config) -> Self {
         #[allow(clippy::disallowed_methods, reason = "a simulation starts its own clock")]
         let start = Instant::now();
@@ -169,7 +144,7 @@ impl<M: Machine> Cluster<M> {
     }
 
     /// Runs a machine as a new process, or in place of one that has ended.
-    pub(crate) fn launch(&mut self, id: NodeId, machine: M, again: Option<usize>) -> usize {
+    fn launch(&mut self, id: NodeId, machine: Membership, again: Option<usize>) -> usize {
         let process = Process {
             id,
             machine,
@@ -251,7 +226,7 @@ impl<M: Machine> Cluster<M> {
         self.processes[index].id
     }
 
-    pub(crate) fn machine(&self, index: usize) -> &M {
+    pub(crate) fn machine(&self, index: usize) -> &Membership {
         &self.processes[index].machine
     }
 

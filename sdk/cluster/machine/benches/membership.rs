@@ -1,18 +1,17 @@
 //! Benchmark of membership in virtual time: how soon crashes are detected, the traffic, and false positives.
 //!
-//! `cargo bench -p meetpoint-cluster-machine -- [crash | idle | mistakes | swim | foca]`; without a word the first three.
-//! `swim` and `foca` do the run of the mistakes with plain SWIM and with the crate `foca`; `foca` is measured idle too.
+//! `cargo bench -p meetpoint-cluster-machine -- [crash | idle | mistakes | swim]`; without a word the first three.
+//! `swim` repeats the run of the mistakes with plain SWIM.
 //! The environment's `HOURS` and `SEED` make the run of the mistakes another one.
 
-#[path = "../../tests/it/cluster.rs"]
+#[path = "../tests/it/cluster.rs"]
 #[allow(dead_code, reason = "shared with the tests, which use all of it")]
 mod cluster;
-mod foca;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cluster::{Cluster, Machine};
+use cluster::Cluster;
 use meetpoint_cluster_machine::{Config, Input, Standing};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -30,7 +29,7 @@ fn main() {
     }
     if words.is_empty() || wants("idle") {
         for members in [3, 10, 100, 1_000] {
-            idle("", &mut Cluster::formed(2, members));
+            idle(&mut Cluster::formed(2, members));
         }
     }
     let seed = number("SEED", 3.0) as u64;
@@ -40,10 +39,6 @@ fn main() {
     if wants("swim") {
         let plain = Config { lone_suspicion: 1, max_local_health: 0, ..Config::default() };
         mistakes("plain SWIM: ", &mut Cluster::formed_with(seed, 200, plain));
-    }
-    if wants("foca") {
-        idle("foca: ", &mut foca::formed(2, 1_000));
-        mistakes("foca: ", &mut foca::formed(seed, 200));
     }
 }
 
@@ -87,7 +82,7 @@ fn crashes(with_evidence: bool) {
 }
 
 /// Measures the traffic of an idle cluster.
-fn idle<M: Machine>(what: &str, cluster: &mut Cluster<M>) {
+fn idle(cluster: &mut Cluster) {
     let members = cluster.running().count();
     cluster.run(60 * SECOND);
     let before = cluster.sent();
@@ -101,7 +96,7 @@ fn idle<M: Machine>(what: &str, cluster: &mut Cluster<M>) {
     rates.sort_unstable();
     let paths = (0..members).map(|index| cluster.paths(index, PATH_IDLE_TIMEOUT)).max().unwrap_or_default();
     println!(
-        "{what}{members} idle members: {} bytes/s sent in the median, {} at most, headers included; {paths} paths at most",
+        "{members} idle members: {} bytes/s sent in the median, {} at most, headers included; {paths} paths at most",
         rates[members / 2],
         rates[members - 1]
     );
@@ -109,7 +104,7 @@ fn idle<M: Machine>(what: &str, cluster: &mut Cluster<M>) {
 
 /// A day of 200 members at 2 % loss. Each minute ten of them, drawn at random, sleep for ten seconds each, from a moment
 /// drawn at random.
-fn mistakes<M: Machine>(what: &str, cluster: &mut Cluster<M>) {
+fn mistakes(what: &str, cluster: &mut Cluster) {
     let hours = number("HOURS", 24.0);
     cluster.loss = 0.02;
     for _ in 0..(hours * 60.0) as u32 {

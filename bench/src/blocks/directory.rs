@@ -15,7 +15,7 @@ use meetpoint::Node;
 use meetpoint_proto::directory::Signed;
 use meetpoint_tests::binary::Server;
 
-use super::{BlocksArgs, Directory, HOLDERS, Stream, unix_ms};
+use super::{BlocksArgs, HOLDERS, Stream, unix_ms};
 use crate::program::program;
 use crate::{BenchError, followers};
 
@@ -23,8 +23,8 @@ use crate::{BenchError, followers};
 const PKCS8: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
 
 /// A Meetpoint server, with the nodes that report to it.
-pub(super) struct Meetpoint {
-    addr: SocketAddr,
+pub(super) struct Directory {
+    pub(super) addr: SocketAddr,
     keys: Vec<SigningKey>,
     /// The signature for all look-ups. The SDK makes a new one every minute.
     lookups: OnceLock<String>,
@@ -32,7 +32,7 @@ pub(super) struct Meetpoint {
     _nodes: Vec<Node>,
 }
 
-impl Meetpoint {
+impl Directory {
     /// The first of the servers leads.
     pub(super) async fn start(args: &BlocksArgs, data: &Path) -> Result<(Vec<Server>, Self), BenchError> {
         let program = program(args.meetpoint.as_deref())?;
@@ -62,6 +62,34 @@ impl Meetpoint {
         servers.insert(0, server);
         Ok((servers, Self { addr, keys, lookups: OnceLock::new(), _nodes: nodes }))
     }
+
+    /// Returns the request that reports that a holder has these blocks.
+    pub(super) fn report(&self, holder: usize, blocks: Range<usize>) -> Vec<u8> {
+        let (id, now) = (blocks.start, unix_ms());
+        let mut batch = format!(r#"{{"batchId":"{id}","timestamp":{now},"updates":["#);
+        for block in blocks.clone() {
+            let comma = if block == blocks.start { "" } else { "," };
+            // Writing to a string does not fail.
+            let _ = write!(
+                batch,
+                r#"{comma}{{"type":"LOCATION","blockId":"films/{block:016}","data":{{"held":true}}}}"#
+            );
+        }
+        batch.push_str("]}");
+        let body = sign(&self.keys[holder], batch);
+        let head = "POST /v1/clusters/default/blocks HTTP/1.1\r\nhost: a\r\ncontent-type: application/json";
+        format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).into_bytes()
+    }
+
+    /// Returns the request that looks up the holders of a block.
+    pub(super) fn lookup(&self, block: usize) -> Vec<u8> {
+        let signed = self.lookups.get_or_init(|| {
+            let all = "GET /v1/clusters/default/blocks/*".to_owned();
+            BASE64URL_NOPAD.encode(sign(&self.keys[0], all).as_bytes())
+        });
+        let request = format!("GET /v1/clusters/default/blocks/films%2F{block:016}");
+        format!("{request} HTTP/1.1\r\nhost: a\r\nauthorization: Node {signed}\r\n\r\n").into_bytes()
+    }
 }
 
 fn write_key(file: &Path, key: &SigningKey) -> io::Result<()> {
@@ -90,48 +118,14 @@ fn answer(stream: &mut Stream) -> io::Result<String> {
     String::from_utf8(body).map_err(io::Error::other)
 }
 
-impl Directory for Meetpoint {
-    fn addr(&self) -> SocketAddr {
-        self.addr
-    }
+/// Reads the response to a report. Fails unless all locations were accepted.
+pub(super) fn expect_accepted(stream: &mut Stream, count: usize) -> io::Result<()> {
+    let answer = answer(stream)?;
+    if answer.contains(&format!(r#""accepted":{count},"#)) { Ok(()) } else { Err(io::Error::other(answer)) }
+}
 
-    fn report(&self, holder: usize, blocks: Range<usize>) -> Vec<u8> {
-        let (id, now) = (blocks.start, unix_ms());
-        let mut batch = format!(r#"{{"batchId":"{id}","timestamp":{now},"updates":["#);
-        for block in blocks.clone() {
-            let comma = if block == blocks.start { "" } else { "," };
-            // Writing to a string does not fail.
-            let _ = write!(
-                batch,
-                r#"{comma}{{"type":"LOCATION","blockId":"films/{block:016}","data":{{"held":true}}}}"#
-            );
-        }
-        batch.push_str("]}");
-        let body = sign(&self.keys[holder], batch);
-        let head = "POST /v1/clusters/default/blocks HTTP/1.1\r\nhost: a\r\ncontent-type: application/json";
-        format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).into_bytes()
-    }
-
-    fn taken(&self, stream: &mut Stream, count: usize) -> io::Result<()> {
-        let answer = answer(stream)?;
-        if answer.contains(&format!(r#""accepted":{count},"#)) {
-            Ok(())
-        } else {
-            Err(io::Error::other(answer))
-        }
-    }
-
-    fn lookup(&self, block: usize) -> Vec<u8> {
-        let signed = self.lookups.get_or_init(|| {
-            let all = "GET /v1/clusters/default/blocks/*".to_owned();
-            BASE64URL_NOPAD.encode(sign(&self.keys[0], all).as_bytes())
-        });
-        let request = format!("GET /v1/clusters/default/blocks/films%2F{block:016}");
-        format!("{request} HTTP/1.1\r\nhost: a\r\nauthorization: Node {signed}\r\n\r\n").into_bytes()
-    }
-
-    fn found(&self, stream: &mut Stream) -> io::Result<()> {
-        let answer = answer(stream)?;
-        if answer.matches("nodeId").count() == HOLDERS { Ok(()) } else { Err(io::Error::other(answer)) }
-    }
+/// Reads the response to a lookup. Fails unless it lists all holders.
+pub(super) fn expect_holders(stream: &mut Stream) -> io::Result<()> {
+    let answer = answer(stream)?;
+    if answer.matches("nodeId").count() == HOLDERS { Ok(()) } else { Err(io::Error::other(answer)) }
 }

@@ -3,14 +3,17 @@
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
+use bytes::Bytes;
 use meetpoint::Node;
 use meetpoint::logs::Log;
 use meetpoint_tests::binary::Server;
 
-use super::SERVERS;
+use super::{LogsArgs, SERVERS};
 use crate::BenchError;
 use crate::followers;
+use crate::meter::Meter;
 use crate::program::program;
 
 /// All nodes come from one address.
@@ -31,24 +34,52 @@ pub(super) struct Servers {
     /// The first one leads.
     servers: Vec<Server>,
     last_node: AtomicU32,
+    /// The content of each entry.
+    pub(super) payload: Bytes,
+}
+
+/// The CPU time of processes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Cpu {
+    /// The sum of all three servers.
+    pub(super) servers: Duration,
+    /// The time of this process.
+    pub(super) clients: Duration,
 }
 
 impl Servers {
-    pub(super) fn start(meetpoint: Option<&Path>, folder: &Path) -> Result<Self, BenchError> {
-        let program = program(meetpoint)?;
+    pub(super) fn start(args: &LogsArgs, folder: &Path) -> Result<Self, BenchError> {
+        std::fs::create_dir(folder).map_err(BenchError::io("a directory for the servers"))?;
+        let program = program(args.meetpoint.as_deref())?;
         let start = |data: &Path, more: &[&str]| {
             Ok(Server::start(Command::new(&program), data, &[&FLAGS, more].concat()))
         };
         let mut first = start(folder, &followers::flags(&followers::secret(folder)?))?;
         let mut servers = followers::start(&mut first, SERVERS - 1, start)?;
         servers.insert(0, first);
-        Ok(Self { servers, last_node: AtomicU32::new(0) })
+        Ok(Self { servers, last_node: AtomicU32::new(0), payload: vec![7; args.size].into() })
     }
 
-    pub(super) fn pids(&self) -> Vec<u32> {
-        self.servers.iter().map(|server| server.process.id()).collect()
+    /// Awaits `work`, and measures its CPU time.
+    pub(super) async fn metered<T>(
+        &self,
+        work: impl Future<Output = Result<T, BenchError>>,
+    ) -> Result<(T, Cpu), BenchError> {
+        let before = self.cpu()?;
+        let result = work.await?;
+        let after = self.cpu()?;
+
+        Ok((result, Cpu { servers: after.servers - before.servers, clients: after.clients - before.clients }))
     }
 
+    fn cpu(&self) -> Result<Cpu, BenchError> {
+        let cpu = |pid| Meter::new(pid)?.cpu();
+        let servers = self.servers.iter().map(|server| cpu(server.process.id())).sum::<Result<_, _>>()?;
+
+        Ok(Cpu { servers, clients: cpu(std::process::id())? })
+    }
+
+    /// Opens a log using a new connection to the server with this index.
     pub(super) async fn connect(&self, server: usize, log: &str) -> Result<Connection, BenchError> {
         let name = format!("node{}", self.last_node.fetch_add(1, Ordering::Relaxed));
         let node = Node::builder(self.servers[server].url()).name(name).port_mapping(false);
