@@ -1,7 +1,7 @@
 asyncapi: 3.0.0
 info:
   title: Meetpoint events
-  version: 0.1.0
+  version: 0.2.0
   description: |-
     A Meetpoint rendezvous server has three channels: `events` tells what happens, by `messages` the nodes of a cluster use its
     directory of blocks, and by `log` a program appends to a log and reads it.

@@ -1,6 +1,6 @@
 # Three servers that are one service.
 #
-#   docker build --file docker/Dockerfile --tag meetpoint:0.1.0 .
+#   docker build --file docker/Dockerfile --tag meetpoint:0.2.0 .
 #   kubectl create secret generic meetpoint --from-literal=servers-secret="$(openssl rand -hex 32)"
 #   kubectl apply --filename docker/kubernetes.yaml
 #   kubectl exec meetpoint-0 -- meetpoint servers
@@ -36,7 +36,7 @@ spec:
         - name: server
           # The image of docker/Dockerfile, with a tag of its own for each version: machines keep an image by its tag. Replace
           # `meetpoint` by its place in your registry, or load it on every machine.
-          image: meetpoint:0.1.0
+          image: meetpoint:0.2.0
           imagePullPolicy: IfNotPresent
           args: [serve]
           env:
