@@ -65,7 +65,8 @@ impl Directory {
 
     /// Returns the request that reports that a holder has these blocks.
     pub(super) fn report(&self, holder: usize, blocks: Range<usize>) -> Vec<u8> {
-        let (id, now) = (blocks.start, unix_ms());
+        let id = blocks.start;
+        let now = unix_ms();
         let mut batch = format!(r#"{{"batchId":"{id}","timestamp":{now},"updates":["#);
         for block in blocks.clone() {
             let comma = if block == blocks.start { "" } else { "," };

@@ -70,7 +70,8 @@ impl<'a> Writers<'a> {
         let all = async {
             let mut writers = JoinSet::new();
             for (writer, connection) in (0..).zip(&self.connections) {
-                let (connection, payload) = (connection.clone(), self.servers.payload.clone());
+                let connection = connection.clone();
+                let payload = self.servers.payload.clone();
                 let due = move |turn: u32| {
                     interval.map_or_else(Instant::now, |interval| began + interval * (turn * count + writer))
                 };

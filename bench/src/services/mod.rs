@@ -1,7 +1,7 @@
 //! Services of a cluster with real processes: which member gets a call, and what callers notice when members die, come or restart.
 //!
 //! * `worker`: a member that works for others. `pool`: many of them.
-//! * `load`: calls that come whether the earlier ones are answered or not.
+//! * `load`: makes calls at a fixed rate, without waiting for earlier responses.
 //! * `balance`, `failover`: the latency of calls. `sessions`, `transactions`: what must not be lost.
 
 mod balance;

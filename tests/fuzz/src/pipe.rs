@@ -17,7 +17,7 @@ pub(crate) struct Pipe {
 }
 
 impl Pipe {
-    /// Creates a pipe whose piece size, from one byte to 16 KiB, depends on `choice`.
+    /// Creates a pipe. `choice` selects the size of the pieces, from one byte to about 16 KiB.
     pub(crate) fn new(choice: u8) -> Self {
         Self {
             piece_len: usize::from(choice).pow(2) / 4 + 1,
