@@ -5,7 +5,7 @@
 #
 # docker/compose.yaml and docs/deployment.md explain ports, volumes and networks. The build does not need BuildKit.
 #
-# packages/build makes the image of a release without an engine, and reads its settings from the last stage of this file.
+# tools/packages/build makes the image of a release without an engine, and reads its settings from the last stage of this file.
 
 # Any image with Rust 1.95 or newer, a C compiler, make and CA certificates. Its glibc has to be 2.36 or newer, which reads packed
 # relocations: they save a megabyte.

@@ -42,7 +42,7 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - if: startsWith(matrix.system, 'windows')
         run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends gcc-mingw-w64-x86-64
-      - run: packages/build --system ${{ matrix.system }} --only programs libraries --out dist
+      - run: tools/packages/build --system ${{ matrix.system }} --only programs libraries --out dist
       - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.system }}
@@ -74,7 +74,7 @@ jobs:
         run: |
           trap 'rm -f "$RUNNER_TEMP/key.pem"' EXIT
           (umask 077 && printenv SIGNING_KEY >"$RUNNER_TEMP/key.pem")
-          env -u SIGNING_KEY packages/build --from dist --out dist --sign "$RUNNER_TEMP/key.pem"
+          env -u SIGNING_KEY tools/packages/build --from dist --out dist --sign "$RUNNER_TEMP/key.pem"
       - name: Make the draft
         env:
           GH_TOKEN: ${{ github.token }}

@@ -49,7 +49,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         ],
     ),
     (
-        "server/raft/src",
+        "addons/raft/src",
         &[
             "coalesce codec handover release tasks",
             "channel restart types",
@@ -74,7 +74,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         ],
     ),
     (
-        "server/ingress/src",
+        "addons/ingress/src",
         &[
             "address tasks wire",
             "certificates copy guard hello",
@@ -88,7 +88,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         ],
     ),
     (
-        "server/logs/src",
+        "addons/logs/src",
         &[
             "batch claims",
             "error",
@@ -138,7 +138,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         ],
     ),
     (
-        "sdk/broker/src",
+        "common/broker/src",
         &[
             "keepalive",
             "api limits source",

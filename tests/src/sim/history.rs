@@ -3,7 +3,7 @@
 //!
 //! The server is on the internet and on a LAN of its own, so that a PRIVATE cluster can become a PUBLIC one while it has members.
 //! The model's expectations follow from the rules' tables, the NATs, and how long things take, and from nothing that the machines
-//! said. The tables themselves are tested in `sdk/proto/src/rules`.
+//! said. The tables themselves are tested in `common/proto/src/rules`.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

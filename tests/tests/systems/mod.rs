@@ -14,10 +14,10 @@ use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 
 use wine::Wine;
 
-/// The folder that `packages/build` has written.
+/// The folder that `tools/packages/build` has written.
 fn built() -> PathBuf {
     std::env::var_os("MEETPOINT_SYSTEMS")
-        .expect("MEETPOINT_SYSTEMS names the folder of packages/build")
+        .expect("MEETPOINT_SYSTEMS names the folder of tools/packages/build")
         .into()
 }
 

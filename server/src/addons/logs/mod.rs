@@ -5,7 +5,7 @@
 //! 1. `log.append` adds a request (`sdk/src/logs/requests.rs`), which stays until it is answered, and is repeated in each new session with
 //!    the same id.
 //! 2. `http/session.rs` passes it to `meetpoint-logs`, which queues it. The leader (`leader.rs` of that crate) makes one batch of all
-//!    waiting requests, and proposes it to the logs' Raft group (`server/raft/src/group`).
+//!    waiting requests, and proposes it to the logs' Raft group (`addons/raft/src/group`).
 //! 3. Once a majority has it, each server applies the batch (`store/apply.rs`), which gives the entry its number and wakes the log's
 //!    readers. The leader answers.
 

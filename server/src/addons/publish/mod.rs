@@ -3,7 +3,7 @@
 //! # A visitor's request
 //!
 //! 1. `meetpoint up --publish` opens a tunnel and sends its publications. The server settles all addresses (`publishing/rules.rs`), gives
-//!    the ingress its routes, and has the missing certificates ordered (`server/ingress/src/certificates`).
+//!    the ingress its routes, and has the missing certificates ordered (`addons/ingress/src/certificates`).
 //! 2. The ingress reads the name in a visitor's TLS handshake (`entrypoints.rs` of that crate). It passes a sealed connection on as it is,
 //!    and ends the TLS of any other.
 //! 3. The proxy (`web/proxy.rs`) checks password and limits, opens a stream of the tunnel, and sends the request in the same write. The

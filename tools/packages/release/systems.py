@@ -1,4 +1,4 @@
-"""The list of systems, from packages/systems.toml."""
+"""The list of systems, from tools/packages/systems.toml."""
 
 import tomllib
 from dataclasses import dataclass, field

@@ -6,8 +6,8 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ROOT / "packages"
+ROOT = Path(__file__).resolve().parents[3]
+PACKAGES = ROOT / "tools/packages"
 # How the names of all files of a release begin.
 OWN_FILES = ("meetpoint-", "meetpoint_", "meetpoint.rb", "Meetpoint.", "SHA256SUMS", "release.json")
 

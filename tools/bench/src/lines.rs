@@ -34,7 +34,7 @@ pub struct LinesArgs {
     pub seconds: u64,
     #[arg(long, default_value_t = 3)]
     pub rounds: usize,
-    /// The program of `bench/iroh`. Without it iroh is left out.
+    /// The program of `tools/bench/iroh`. Without it iroh is left out.
     #[arg(long, value_name = "PROGRAM")]
     pub iroh: Option<PathBuf>,
     /// Meetpoint's program. Without it the one beside this program.

@@ -78,7 +78,7 @@ pub struct SdkArgs {
 
 /// The SDK's folder at the time when this program was built.
 pub fn source() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk")
 }
 
 /// The cost of one build.

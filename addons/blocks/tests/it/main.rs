@@ -6,7 +6,7 @@ mod full_disk;
 mod model;
 mod replicas;
 mod rules;
-#[path = "../../../tests/it/small_disk.rs"]
+#[path = "../../../../server/tests/it/small_disk.rs"]
 mod small_disk;
 
 use std::path::Path;

@@ -1,9 +1,9 @@
 """Makes the files of a release from the checkout's commit.
 
-  packages/build --out DIR --sign KEY.pem                 everything that this machine can link
-  packages/build --out DIR --only programs --system S     compiles, and packs nothing
-  packages/build --out DIR --from BUILT                   packs BUILT/bin and BUILT/lib, and compiles nothing
-  packages/build --clippy --system S                      lints for a system; warnings are errors
+  tools/packages/build --out DIR --sign KEY.pem                 everything that this machine can link
+  tools/packages/build --out DIR --only programs --system S     compiles, and packs nothing
+  tools/packages/build --out DIR --from BUILT                   packs BUILT/bin and BUILT/lib, and compiles nothing
+  tools/packages/build --clippy --system S                      lints for a system; warnings are errors
 
 DIR/bin/SYSTEM has the programs, DIR/lib/SYSTEM the native parts of the Python package, DIR/programs the folder that a server
 hands out, and DIR/release the files to publish. The last two are replaced. Exit code 3: a tool is missing.
@@ -30,7 +30,7 @@ def main() -> int:
     try:
         run_steps(arguments)
     except (Failure, OSError) as error:
-        print(f"packages/build: {error}", file=sys.stderr)
+        print(f"tools/packages/build: {error}", file=sys.stderr)
         return error.exit_code if isinstance(error, Failure) else 1
     except KeyboardInterrupt:
         return 130
@@ -43,7 +43,7 @@ def parse() -> argparse.Namespace:
     def path(text: str) -> Path:
         return Path(text).absolute()
 
-    parser = argparse.ArgumentParser(prog="packages/build", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(prog="tools/packages/build", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     mode = parser.add_mutually_exclusive_group(required=True)
     mode.add_argument("--out", type=path, metavar="DIR", help="where the files are written")
     mode.add_argument("--clippy", action="store_true", help="lint the program, and make nothing")

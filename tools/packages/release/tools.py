@@ -1,4 +1,4 @@
-"""Installs the pinned tools of packages/tools into a cache outside of the checkout."""
+"""Installs the pinned tools of tools/packages/tools into a cache outside of the checkout."""
 
 import fcntl
 import hashlib
@@ -26,7 +26,7 @@ def environment(name: str) -> Path:
                 run(sys.executable, "-m", "venv", venv)
                 run(venv / "bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement", requirements)
             except Failure as error:
-                raise MissingTool(f"packages/tools/{requirements.name} can't be installed: it needs Python with venv and pip") from error
+                raise MissingTool(f"tools/packages/tools/{requirements.name} can't be installed: it needs Python with venv and pip") from error
             (venv / "whole").touch()
     return venv / "bin"
 

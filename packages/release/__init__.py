@@ -1,1 +1,0 @@
-"""The code of `packages/build`. `cli` runs the steps; each other module makes one kind of file, or serves those that do."""
