@@ -1,7 +1,7 @@
 //! The Meetpoint rendezvous server: admits nodes to clusters, introduces them to each other, and serves STUN,
 //! TURN and REST.
 //!
-//! A join arrives in `http/control.rs`, passes through the broker (`broker_task.rs`), and is checked against
+//! A join arrives in `http/control.rs`, passes through the broker (`broker.rs`), and is checked against
 //! the registry in `service/admit.rs`. Packets are relayed in the crate `meetpoint-relay`.
 //!
 //! [`ServeArgs`] are the flags, [`ServeArgs::validate`] makes a [`ServeConfig`] of them,
@@ -17,30 +17,25 @@
 //! * `publish`: public addresses for the offers of nodes;
 //! * `replication`: several servers with one registry. It enables the other four.
 //!
-//! # Who does what
+//! # Modules
 //!
-//! * `http` listens, answers the REST interface and carries the control channel's frames;
-//! * `broker_task` is the task that runs the broker;
-//! * `relay` configures and runs the STUN and TURN server, whose sockets and threads are in the crate `meetpoint-relay`;
-//! * `controls` is the lifecycle that all kinds of servers share: reload, drain and stop;
-//! * `gate` limits the connections of the listeners;
-//! * `identity` is the certificate of all listeners, and is reloaded while they run;
-//! * `api_tokens` has the admin and the viewer token, which can be replaced while the server runs;
-//! * `unverified_tls` is TLS for connections on which the server is authenticated in another way;
-//! * `embedded` is for programs that run a server inside themselves;
-//! * `seeds` checks the seeds at the start, and verifies them while the server runs;
-//! * `seed_link` is the link between a home server and a seed on another machine, and `seed` is the process there ([`Seed`]);
-//! * [`programs`] are the files that new machines install;
-//! * [`invitation`] has the lines that invite a machine, for REST and for the command;
-//! * `events` has the last events, and their readers;
-//! * `history` has the key figures of the last day;
-//! * `limits` has the limits of rates and connections;
-//! * `addons` has a folder for each add-on, and the points at which the core calls them;
-//! * `replication` runs this server as one of several, on the consensus of `meetpoint-raft`;
-//! * `service` has the use cases, `store` the SQL and the one task that writes. What a commit changes is published by one task
-//!   (`service/publisher.rs`).
+//! Each module uses only those above it in this list, except that the core calls the hooks in
+//! `addons`. A test in `tests/workspace` enforces this order.
 //!
-//! The modules are in layers, each of which uses only those below it. `structure.rs` of the package `meetpoint-tests` has their order.
+//! * `util`: the clock, randomness, pagination and other small utilities.
+//! * `types`: error codes, scopes, limits, warnings and other shared types.
+//! * `telemetry`: metrics, events and the history of key figures.
+//! * `config`: flags, the configuration file, the data directory and the secrets in it.
+//! * `store`: all SQL, and the single task that writes to the registry.
+//! * `net`: sockets, addresses, the TLS identity and connection limits.
+//! * `relay`: configures the STUN and TURN server, and links it to other servers and seeds.
+//! * `service`: the use cases, such as admitting a node or restoring a backup.
+//! * `seeds`: verifies the seeds of a cluster and maintains the links to them.
+//! * `broker`: the task that runs the broker's state machine.
+//! * `lifecycle`: reloading, draining and stopping.
+//! * `http`: the listener, the REST interface, the control channel and the dashboard.
+//! * `run`: assembles a [`Server`], a [`Seed`] or an embedded server.
+//! * `addons`: one module for each optional feature.
 //!
 //! Tasks talk by bounded channels. The unexpected end of any of them ends the server with an error.
 //!
@@ -55,63 +50,28 @@
 )]
 
 mod addons;
-mod addresses;
-mod api_scope;
-mod api_tokens;
-mod audit_chain;
-mod broker_channel;
-mod broker_task;
-mod clock;
+mod broker;
 mod config;
-mod config_reload;
-mod controls;
-mod data_dir;
-mod drain;
-mod embedded;
-mod events;
-mod fleet;
-#[cfg(feature = "fuzzing")]
-#[doc(hidden)]
-pub mod fuzzing;
-mod gate;
-mod history;
-mod hop;
 mod http;
-mod identity;
-pub mod invitation;
-mod limits;
-mod listen;
-mod metrics;
-mod mux;
-mod problem_code;
-pub mod programs;
+mod lifecycle;
+mod net;
 mod relay;
-mod reload_handle;
-#[cfg(feature = "replication")]
-mod replication;
-mod restore;
-mod secrets;
-mod seed;
-mod seed_facts;
-mod seed_link;
+mod run;
 mod seeds;
-mod server;
 mod service;
 mod store;
-mod token_fault;
-mod trusted_proxies;
-mod unverified_tls;
-mod uplink;
+mod telemetry;
+mod types;
 mod util;
-mod warning;
 
+#[cfg(feature = "replication")]
+pub use addons::replication::{RaftServer, RecoverError, Survivor};
 #[cfg(feature = "notify")]
 pub use addons::{NotifyArgs, NotifySettings};
 #[cfg(feature = "publish")]
 pub use addons::{PublicArgs, PublicProxy, PublicSettings};
-pub use audit_chain::{
-    AuditBroken, AuditChain, AuditEntry, AuditExtent, AuditHash, AuditHead, ParseHashError, canonical_json,
-};
+pub use config::data_dir::{DataError, give_to_owner_of, is_of_server};
+pub use config::secrets::SecretsError;
 pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, FORMER_SECRET_FILE, ForeignCluster, GivenToken,
     Invocation, LayerError, Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin,
@@ -119,30 +79,34 @@ pub use config::{
     RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting,
     StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
 };
-pub use config_reload::{ConfigSource, ReloadedConfig};
-pub use controls::Controls;
-pub use data_dir::{DataError, give_to_owner_of, is_of_server};
-pub use drain::Drain;
-pub use embedded::ClusterSecrets;
-pub use http::member::Member;
-pub use identity::IdentityError;
-pub use limits::{Block, ParsePolicyError, Policy, Quota};
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub use http::listener::fuzzing;
+pub use http::state::member::Member;
+pub use lifecycle::config_reload::{ConfigSource, ReloadedConfig};
+pub use lifecycle::controls::Controls;
+pub use lifecycle::drain::Drain;
+pub use lifecycle::reload_handle::ReloadHandle;
 pub use meetpoint_proto::shell;
 pub use meetpoint_raft_types::MoveAside;
 pub use meetpoint_relay::{StunError, machine_ips};
-pub use reload_handle::ReloadHandle;
-#[cfg(feature = "replication")]
-pub use replication::{RaftServer, RecoverError, Survivor};
-pub use restore::{BackupError, BackupInfo, Restored, restore, verify_backup};
-pub use secrets::SecretsError;
-pub use seed::Seed;
-pub use server::{Info, Listening, RunError, Server, StartError};
+pub use net::identity::IdentityError;
+pub use net::unverified_tls::unverified_connector;
+pub use run::embedded::ClusterSecrets;
+pub use run::seed_process::Seed;
+pub use run::server::{Info, Listening, RunError, Server, StartError};
+pub use service::programs;
+pub use service::restore::{BackupError, BackupInfo, Restored, restore, verify_backup};
 pub use service::{AuditError, COMMAND_METADATA, is_temporary_name, verify_audit};
 pub use store::{OpenError, newest_schema};
-pub use unverified_tls::unverified_connector;
+pub use types::audit_chain::{
+    AuditBroken, AuditChain, AuditEntry, AuditExtent, AuditHash, AuditHead, ParseHashError, canonical_json,
+};
+pub use types::invitation;
+pub use types::limits::{Block, ParsePolicyError, Policy, Quota};
+pub use types::warning::{CapacityWarning, CertificateWarning, Trouble, Warning};
 pub use util::date;
 pub use util::text_file::{read_secret, read_text};
-pub use warning::{CapacityWarning, CertificateWarning, Trouble, Warning};
 
 /// The REST contract, as it is committed in `openapi.yaml`.
 #[must_use]

@@ -30,8 +30,8 @@ use meetpoint_proto::{
 };
 
 use crate::config::{ConfigError, ServeConfig};
-use crate::listen::listening_ips;
-use crate::seed_facts::{Judged, class, describe, lookup};
+use crate::net::listen::listening_ips;
+use crate::types::seed_host::{Judged, class, describe, lookup};
 
 /// The name of the seed that a server without `--seed` gets.
 const DEFAULT_SEED: &str = "default";

@@ -29,23 +29,20 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "server/src",
         &[
-            "api_scope audit_chain clock hop limits mux problem_code reload_handle seed_facts shell token_fault unverified_tls uplink util warning",
-            "data_dir invitation metrics trusted_proxies",
-            "config events gate store",
-            "broker_channel listen programs secrets",
-            "addresses identity",
+            "util",
+            "types",
+            "telemetry",
+            "config",
+            "store",
+            "net",
             "relay",
-            "fleet",
-            "seed_link",
             "service",
-            "api_tokens restore seeds",
-            "broker_task config_reload",
-            "drain history",
-            "controls",
+            "seeds",
+            "broker",
+            "lifecycle",
             "http",
-            "fuzzing server",
+            "run",
             "addons",
-            "embedded replication seed",
         ],
     ),
     (
@@ -177,8 +174,8 @@ const ADDONS: [(&str, &str); 4] = [
 ];
 
 /// The files of the server's core that call the points in `addons/mod.rs` and `addons/absent.rs`.
-const ADDON_CALLERS: &str = "config/args.rs config/settings.rs config_reload.rs http/clusters.rs http/metrics.rs http/mod.rs \
-     http/raft_group.rs http/state.rs restore.rs server.rs server/leader_context.rs server/sockets.rs server/upkeep.rs \
+const ADDON_CALLERS: &str = "config/args.rs config/settings.rs lifecycle/config_reload.rs http/api/clusters.rs http/api/status/metrics.rs http/mod.rs \
+     http/state/raft_group.rs http/state.rs service/restore.rs run/server.rs run/server/leader_context.rs run/server/sockets.rs run/server/upkeep.rs \
      service/backup.rs service/error.rs service/machines.rs";
 
 /// The sources of a folder, without the files that have only tests. Tests may import everything.
@@ -242,7 +239,7 @@ fn names_after<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a s
 
 /// The add-ons that a source of the server must not name, and names by module, field or crate. `path` begins below `server/src`.
 fn forbidden_addons(path: &Path, source: &str) -> Vec<&'static str> {
-    if path == Path::new("addons/mod.rs") || path.starts_with("replication") {
+    if path == Path::new("addons/mod.rs") || path.starts_with("addons/replication") {
         return Vec::new();
     }
     let words = code_lines(source).flat_map(|(line, _)| line.split_whitespace());
@@ -299,7 +296,11 @@ fn neither_the_core_nor_another_addon_names_an_addon() {
     for entry in fs::read_dir(folder.join("addons")).unwrap() {
         let path = entry.unwrap().path();
         let is_listed = ADDONS.iter().any(|(addon, _)| path.ends_with(addon));
-        assert!(is_listed || path.is_file(), "{}: add it to the list in this test", path.display());
+        assert!(
+            is_listed || path.is_file() || path.ends_with("replication"),
+            "{}: add it to the list in this test",
+            path.display()
+        );
     }
     for path in sources(&folder) {
         let named =
@@ -311,11 +312,11 @@ fn neither_the_core_nor_another_addon_names_an_addon() {
 #[test]
 fn a_named_addon_is_found_however_it_is_written() {
     for (path, source, expected) in [
-        ("server.rs", "use crate::addons::{self, Addons};", 0),
-        ("server.rs", "use crate::addons::logs as entries;", 1),
-        ("server.rs", "use crate::addons::{\n    blocks,\n    logs,\n};", 2),
-        ("server.rs", "group\n    .addons\n    .logs", 1),
-        ("server.rs", "use meetpoint_logs::Logs;", 1),
+        ("run/server.rs", "use crate::addons::{self, Addons};", 0),
+        ("run/server.rs", "use crate::addons::logs as entries;", 1),
+        ("run/server.rs", "use crate::addons::{\n    blocks,\n    logs,\n};", 2),
+        ("run/server.rs", "group\n    .addons\n    .logs", 1),
+        ("run/server.rs", "use meetpoint_logs::Logs;", 1),
         ("addons/logs/http.rs", "use crate::addons::logs::store;", 0),
         ("addons/notify/mod.rs", "use super::publish;", 1),
         ("addons/mod.rs", "use meetpoint_logs::Logs;", 0),

@@ -5,7 +5,7 @@ use std::path::Path;
 use clap::Arg;
 use thiserror::Error;
 
-use crate::data_dir::files::{LOGS_FOLDER, RAFT_FOLDER};
+use crate::config::data_dir::files::{LOGS_FOLDER, RAFT_FOLDER};
 
 /// The flags and the stored data of a Cargo feature.
 struct Feature {

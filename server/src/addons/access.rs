@@ -6,7 +6,7 @@ use std::sync::Arc;
 use meetpoint_proto::access::{Action, Allowed, Rules, Subject};
 use meetpoint_proto::{ClusterName, NodeId, NodeName};
 
-use crate::broker_channel::{BrokerHandle, Gone};
+use crate::service::broker_channel::{BrokerHandle, Gone};
 use crate::service::{Service, ServiceError};
 
 /// A node under the rules of its cluster, as both were at one moment.

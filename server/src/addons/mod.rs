@@ -17,6 +17,8 @@ pub(crate) mod logs;
 mod notify;
 #[cfg(feature = "publish")]
 pub(crate) mod publish;
+#[cfg(feature = "replication")]
+pub(crate) mod replication;
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,19 +30,19 @@ use meetpoint_proto::id::TokenId;
 use meetpoint_proto::seed::Host;
 use prometheus_client::registry::Registry;
 
-use crate::broker_channel::BrokerHandle;
-use crate::clock::UnixMs;
 use crate::config::{ConfigError, ServeConfig};
 use crate::http::App;
-use crate::http::raft_group::RaftGroup;
-use crate::http::route_groups::Routes;
-use crate::identity::Identity;
-use crate::identity::overdue::{CertificateSource, OverdueCertificate};
-use crate::server::tasks::{Supervisor, Tasks};
+use crate::http::middleware::route_groups::Routes;
+use crate::http::state::raft_group::RaftGroup;
+use crate::net::identity::Identity;
+use crate::net::identity::overdue::{CertificateSource, OverdueCertificate};
+use crate::run::server::tasks::{Supervisor, Tasks};
+use crate::service::broker_channel::BrokerHandle;
 use crate::service::{Service, ServiceError};
 use crate::store::Tx;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::NodeRow;
+use crate::util::clock::UnixMs;
 #[cfg(feature = "notify")]
 pub use notify::config::{NotifyArgs, NotifySettings};
 #[cfg(feature = "publish")]

@@ -300,7 +300,7 @@ pub struct AccessArgs {
     #[arg(long, env = "MEETPOINT_NODES_PER_SOURCE", value_name = "COUNT", default_value = "1024", value_parser = super::count)]
     pub nodes_per_source: NonZeroU32,
     /// Has no effect any more; accepted so that existing command lines and files keep working.
-    #[arg(long, hide_short_help = true, env = "MEETPOINT_UNSOLICITED_AFTER", value_name = "TIME", default_value = "10m", value_parser = crate::limits::time)]
+    #[arg(long, hide_short_help = true, env = "MEETPOINT_UNSOLICITED_AFTER", value_name = "TIME", default_value = "10m", value_parser = crate::types::limits::time)]
     pub unsolicited_after: Duration,
     /// Serve a cluster whose home is another server, by the public key that the home server shows. It
     /// replaces this server's own cluster of the same name.
@@ -435,7 +435,7 @@ pub(super) fn port(text: &str) -> Result<u16, String> {
 pub(super) fn time_or_zero(text: &str) -> Result<Duration, String> {
     match text {
         "0s" => Ok(Duration::ZERO),
-        _ => crate::limits::time(text).map_err(|error| format!("{error}; or 0s")),
+        _ => crate::types::limits::time(text).map_err(|error| format!("{error}; or 0s")),
     }
 }
 

@@ -11,7 +11,7 @@ use meetpoint_proto::{ClusterNetwork, Code, NetworkType, SeedAddr};
 use thiserror::Error;
 
 use super::{MAX_ADMIN_TOKEN_LEN, MAX_SEEDS, MAX_STUN_PER_FAMILY, MIN_ADMIN_TOKEN_LEN, MIN_SECRET_CHARS};
-use crate::data_dir::details_of;
+use crate::config::data_dir::details_of;
 use crate::util::text_file::is_wrong_path;
 
 /// The configuration is refused. Nothing has been stored.

@@ -8,7 +8,7 @@ use meetpoint_io::http::IDLE_TIMEOUT;
 use meetpoint_turn::Cidr;
 
 use super::ConfigError;
-use crate::limits::{Block, Policy, Quota};
+use crate::types::limits::{Block, Policy, Quota};
 
 /// The most networks of `--trusted-proxy`. Each forwarded address is compared with all of them.
 const MAX_TRUSTED_PROXIES: usize = 64;

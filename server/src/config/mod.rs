@@ -1,10 +1,11 @@
 //! The server's configuration: parsed from flags, environment and file, then validated as a whole.
 //!
 //! Validation here reads the files that flags name, but touches no socket and no data directory. Settings that depend on the machine's
-//! sockets and addresses are checked in [`crate::listen`], [`crate::relay`] and [`crate::seeds`], also before anything is stored.
+//! sockets and addresses are checked in [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`], also before anything is stored.
 
 mod api_tokens;
 pub(crate) mod args;
+pub(crate) mod data_dir;
 mod error;
 mod file;
 mod hide;
@@ -13,6 +14,7 @@ mod limits;
 mod public_addr;
 pub(crate) mod quotas;
 mod raft_secret;
+pub(crate) mod secrets;
 mod seed;
 mod settings;
 mod streams;
@@ -25,7 +27,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{AddressClass, ClusterNetwork, SeedAddr, addr};
 use meetpoint_turn::MAX_PEER_BLOCKS;
 
-use crate::uplink::public_ip;
+use crate::util::uplink::public_ip;
 pub(crate) use api_tokens::read_api_token;
 pub use api_tokens::{MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN};
 use api_tokens::{admin_token, token_file};

@@ -12,7 +12,7 @@ use meetpoint_proto::{AddressClass, ClusterNetwork, SeedAddr, addr};
 
 use super::args::external;
 use super::{ConfigError, DEFAULT_HTTP, RelayAddr, ServeArgs};
-use crate::seed_facts::describe;
+use crate::types::seed_host::describe;
 
 /// The name of the seed. It is the same for every address, so that a restart with another address moves the seed.
 const SEED_NAME: &str = "main";

@@ -10,11 +10,18 @@
 //! WebSocket passes, [`polling`] carries the same messages. A server that does not lead holds the WebSockets of its nodes itself, and
 //! passes their messages over a [`link`].
 
+pub(crate) mod buffer;
+pub(crate) mod frames;
+pub(crate) mod join_limiter;
 #[cfg(feature = "replication")]
 pub(crate) mod link;
 pub(super) mod polling;
+pub(crate) mod polling_sessions;
+pub(crate) mod right;
 mod secret_proof;
+pub(crate) mod seed_links;
 pub(crate) mod socket;
+pub(crate) mod turn_socket;
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -41,12 +48,11 @@ use tracing::debug;
 
 use self::socket::{Socket, Upgrade};
 use super::App;
-use super::problem::{Problem, ProblemCode};
-use super::turn_socket;
-use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via, queue};
-use crate::clock::millis;
-use crate::hop::Hop;
-use crate::http::join_limiter::JoinPermit;
+use super::middleware::problem::{Problem, ProblemCode};
+use crate::http::control::join_limiter::JoinPermit;
+use crate::net::hop::Hop;
+use crate::service::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via, queue};
+use crate::util::clock::millis;
 
 /// How long one batch of messages may take to reach the kernel.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);

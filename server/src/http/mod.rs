@@ -3,73 +3,12 @@
 //! A handler extracts, authorises and maps, and has no SQL and no rules: the service and the broker decide. One list of routes
 //! makes both the router and the OpenAPI contract.
 
-mod api_tokens;
-pub(crate) mod arrival;
-mod attributes;
-mod audit;
-mod backup;
-mod buffer;
-mod clusters;
+pub(crate) mod api;
 pub(crate) mod control;
-mod dashboard;
-mod docs;
-pub(crate) mod events;
-pub(crate) mod extract;
-mod file_body;
-pub(crate) mod forwarded;
-pub(crate) mod frames;
-mod gzip;
-pub(crate) mod handoff;
-mod health;
-pub(crate) mod history;
-mod install;
-mod invitations;
-mod issuers;
-mod join_limiter;
-mod leases;
-mod limit;
-mod lockouts;
-mod logins;
-pub(crate) mod member;
-mod members;
-mod metrics;
-pub(crate) mod missing_relay;
-pub(crate) mod nodes;
-mod operations;
-pub(crate) mod path_item;
-mod paths;
-mod pending;
-mod plain;
-pub(crate) mod polling_sessions;
-mod probes;
-pub(crate) mod problem;
-pub(crate) mod process;
-pub(crate) mod process_summary;
-pub(crate) mod raft_group;
-mod readiness_check;
-mod refusals;
-mod relay;
-mod revocations;
-pub(crate) mod right;
-pub(crate) mod route_groups;
-mod rules;
-mod scoped_tokens;
-mod scopes;
-mod secrets;
-mod seed_invitations;
-pub(crate) mod seed_links;
-mod seed_proof;
-mod seeds;
-pub(crate) mod serve;
-mod servers;
-pub(crate) mod signed;
-mod sites;
+pub(crate) mod listener;
+pub(crate) mod middleware;
 pub(crate) mod state;
-pub(crate) mod status;
-pub(crate) mod tls;
-mod tokens;
-mod turn_socket;
-pub(crate) mod write_timeout;
+pub(crate) mod web;
 
 use std::time::Duration;
 
@@ -95,8 +34,14 @@ use tower_http::trace::TraceLayer;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::route_groups::{BulkRoutes, Routes};
+use self::api::access::rules;
+use self::api::status::metrics;
+use self::api::{backup, relay, servers};
+use self::control::{polling_sessions, seed_links, turn_socket};
+use self::middleware::route_groups::{BulkRoutes, Routes};
+use self::middleware::{forwarded, limit, problem};
 pub(crate) use self::state::App;
+use self::web::{dashboard, docs, install};
 use crate::addons;
 
 /// The largest request body. The largest valid one, a new join token, has under 1 KiB.
@@ -114,91 +59,6 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(polling::MAX_WAIT_MS as u64
 /// Concurrent requests on the `--metrics` listener.
 const MAX_SCRAPES: usize = 4;
 
-/// The contract's routes. [`scopes`] says which tokens may use each. No token is needed for `health`, `status`
-/// and `seed_proof`, a seed's own registration, a cluster's signed revocations, and requests that nodes or logins sign.
-fn api() -> OpenApiRouter<App> {
-    OpenApiRouter::with_openapi(docs::contract_head())
-        .routes(routes!(health::healthz))
-        .routes(routes!(health::readyz))
-        .routes(routes!(metrics::metrics))
-        .routes(routes!(status::status))
-        .routes(routes!(history::get))
-        .routes(routes!(clusters::list, clusters::add))
-        .routes(routes!(seed_proof::prove))
-        .routes(routes!(clusters::get, clusters::change, clusters::remove))
-        .routes(routes!(seeds::list, seeds::register))
-        .routes(routes!(seeds::get, seeds::put, seeds::change, seeds::remove))
-        .routes(routes!(seeds::drain::begin, seeds::drain::end))
-        .routes(routes!(seed_invitations::create))
-        .routes(routes!(nodes::list, nodes::forget))
-        .routes(routes!(nodes::get, nodes::rename, nodes::remove))
-        .routes(routes!(nodes::end_session))
-        .routes(routes!(nodes::replace))
-        .routes(routes!(members::list))
-        .routes(routes!(paths::list::list))
-        .routes(routes!(paths::explain))
-        .routes(routes!(leases::list))
-        .routes(routes!(leases::remove))
-        .routes(routes!(revocations::list, revocations::tell))
-        .routes(routes!(revocations::lift))
-        .routes(routes!(refusals::list))
-        .routes(routes!(tokens::list, tokens::create))
-        .routes(routes!(tokens::get, tokens::revoke))
-        .routes(routes!(tokens::remove_nodes))
-        .routes(routes!(invitations::create))
-        .routes(routes!(invitations::get))
-        .routes(routes!(logins::log_in))
-        .routes(routes!(pending::list))
-        .routes(routes!(pending::approve))
-        .routes(routes!(pending::deny))
-        .routes(routes!(secrets::list, secrets::add))
-        .routes(routes!(secrets::remove))
-        .routes(routes!(api_tokens::list))
-        .routes(routes!(api_tokens::replace))
-        .routes(routes!(api_tokens::drop_before))
-        .routes(routes!(scoped_tokens::list, scoped_tokens::create))
-        .routes(routes!(scoped_tokens::revoke))
-        .routes(routes!(events::watch))
-        .routes(routes!(events::create_ticket))
-        .routes(routes!(operations::reload))
-        .routes(routes!(operations::drain))
-        .routes(routes!(servers::list))
-        .routes(routes!(servers::remove))
-        .routes(routes!(servers::restart))
-        .routes(routes!(sites::list))
-        .routes(routes!(audit::list))
-        .merge(access_api())
-        .merge(relay_api())
-}
-
-/// The part of [`api`] about an application's users.
-fn access_api() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(issuers::list))
-        .routes(routes!(issuers::put, issuers::remove))
-        .routes(routes!(rules::explain))
-        .routes(routes!(nodes::set_attributes))
-        .routes(routes!(lockouts::list))
-        .routes(routes!(lockouts::put, lockouts::remove))
-}
-
-/// The part of [`api`] about the relay.
-fn relay_api() -> OpenApiRouter<App> {
-    OpenApiRouter::new()
-        .routes(routes!(relay::credentials::create))
-        .routes(routes!(relay::usage::list))
-        .routes(routes!(relay::usage::export))
-        .routes(routes!(relay::limits::list_quotas))
-        .routes(routes!(relay::limits::put_quota, relay::limits::remove_quota))
-        .routes(routes!(relay::limits::revoke, relay::limits::restore))
-        .routes(routes!(relay::users::list))
-        .routes(routes!(relay::users::put, relay::users::remove))
-        .routes(routes!(relay::secrets::list, relay::secrets::add))
-        .routes(routes!(relay::secrets::remove))
-        .routes(routes!(relay::list))
-        .routes(routes!(relay::end))
-}
-
 /// The contract's routes for control channels by long polling. Each such node has a request that waits.
 fn polling_api() -> OpenApiRouter<App> {
     OpenApiRouter::new()
@@ -211,7 +71,7 @@ fn polling_api() -> OpenApiRouter<App> {
 fn all_routes() -> Routes {
     let relay_sessions = polling_sessions::routes(polling::RELAY_PATH, post(turn_socket::open_polled));
     let core = Routes {
-        api: api(),
+        api: api::routes(),
         slow: OpenApiRouter::new().routes(routes!(backup::make)),
         polling: polling_api().merge(relay_sessions.into()),
         upgrades: Router::new().route(CONTROL_PATH, any(control::upgrade)),

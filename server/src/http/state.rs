@@ -1,5 +1,10 @@
 //! The state that all HTTP handlers share, grouped by subject.
 
+pub(crate) mod member;
+pub(crate) mod missing_relay;
+pub(crate) mod process_summary;
+pub(crate) mod raft_group;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -7,28 +12,29 @@ use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::api::status::StunPorts;
+use super::api::{events, health};
+use super::control::join_limiter::JoinLimiter;
 use super::control::polling::PollingChannels;
-use super::join_limiter::JoinLimiter;
-use super::member::Member;
-use super::problem::{Problem, ProblemCode};
-use super::raft_group::RaftGroup;
-use super::seed_links::Links;
-use super::status::StunPorts;
-use super::{events, health, limit, plain};
+use super::control::seed_links::Links;
+use super::middleware::problem::{Problem, ProblemCode};
+use super::middleware::{limit, plain};
 use crate::addons::Addons;
-use crate::addresses::AddressWatch;
-use crate::api_tokens::ApiTokens;
-use crate::broker_channel::BrokerHandle;
 use crate::config::{AccessLimits, RaftSecret};
-use crate::controls::Controls;
-use crate::gate::Gate;
-use crate::history::History;
-use crate::identity::Identity;
-use crate::metrics::Metrics;
-use crate::programs::Programs;
+use crate::lifecycle::controls::Controls;
+use crate::net::addresses::AddressWatch;
+use crate::net::gate::Gate;
+use crate::net::identity::Identity;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::Service;
-use crate::warning::Warning;
+use crate::service::api_tokens::ApiTokens;
+use crate::service::broker_channel::BrokerHandle;
+use crate::service::programs::Programs;
+use crate::telemetry::history::History;
+use crate::telemetry::metrics::Metrics;
+use crate::types::warning::Warning;
+use member::Member;
+use raft_group::RaftGroup;
 
 /// Concurrent control connections whose node has not authenticated yet. A handshake takes a few round trips, so thousands pass
 /// per second; each holds about 20 KB until the handshake's timeout at most.

@@ -3,7 +3,9 @@
 //!
 //! Each of several servers runs its own all the time, so relayed traffic continues when the leader changes.
 
+pub(crate) mod fleet;
 mod refusal_log;
+pub(crate) mod seed_link;
 mod sockets;
 
 use std::net::SocketAddr;
@@ -18,9 +20,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
-use crate::addresses::AddressWatch;
 use crate::config::ServeConfig;
-use crate::identity::{Identity, IdentityError};
+use crate::net::addresses::AddressWatch;
+use crate::net::identity::{Identity, IdentityError};
 use crate::util::random;
 
 pub(crate) use sockets::{ListenAddrs, TurnSockets};

@@ -10,7 +10,7 @@ use meetpoint_relay::{
 use meetpoint_turn::ListenerRole;
 
 use crate::config::{ConfigError, STUN_ALT_PORT, ServeConfig};
-use crate::warning::Warning;
+use crate::types::warning::Warning;
 
 /// The bound sockets of the STUN and TURN server.
 pub(crate) struct TurnSockets(pub(super) Sockets);

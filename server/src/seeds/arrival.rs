@@ -11,8 +11,8 @@ use meetpoint_proto::{SeedAddr, addr};
 use tracing::info;
 
 use super::linker::Linker;
-use crate::seed_facts::Checked;
 use crate::store::seeds::SeedRow;
+use crate::types::seed_host::Checked;
 
 const HTTPS_PORT: u16 = 443;
 

@@ -13,7 +13,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use crate::unverified_tls;
+use crate::net::unverified_tls;
 
 /// Longest body of a response. A proof has 250 bytes, a status or a problem some more.
 const MAX_BODY_BYTES: usize = 64 * 1024;

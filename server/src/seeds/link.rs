@@ -25,20 +25,20 @@ use tracing::{info, warn};
 
 use super::link_table::Link;
 use super::linker::Linker;
-use crate::clock::UnixMs;
-use crate::hop::Hop;
-use crate::mux::{self, Stream};
-use crate::seed_facts::Checked;
-use crate::seed_link::handshake::{HANDSHAKE_TIMEOUT, Secured, SeedHello};
-use crate::seed_link::messages::{
+use crate::net::hop::Hop;
+use crate::net::mux::{self, Stream};
+use crate::net::trusted_proxies::TrustedProxies;
+use crate::relay::seed_link::handshake::{HANDSHAKE_TIMEOUT, Secured, SeedHello};
+use crate::relay::seed_link::messages::{
     HEARTBEAT_INTERVAL, IDLE_TIMEOUT, MAX_QUEUED, SEED_IDLE_TIMEOUT, ToHome, ToSeed, receive, receive_within,
     send_all,
 };
-use crate::seed_link::transport::Transport;
-use crate::seed_link::{LinkError, MAX_CLIENTS, mux_config};
+use crate::relay::seed_link::transport::Transport;
+use crate::relay::seed_link::{LinkError, MAX_CLIENTS, mux_config};
 use crate::service::{LinkRequest, ServiceError};
 use crate::store::seeds::SeedRow;
-use crate::trusted_proxies::TrustedProxies;
+use crate::types::seed_host::Checked;
+use crate::util::clock::UnixMs;
 use relay::SeedRelay;
 
 /// Observations of one seed at once: a few for each of 100,000 nodes.

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::mpsc;
 
-use crate::clock::UnixMs;
-use crate::seed_link::messages::ToSeed;
+use crate::relay::seed_link::messages::ToSeed;
+use crate::util::clock::UnixMs;
 
 /// The open links of each cluster, ordered by name.
 #[derive(Default)]

@@ -13,16 +13,16 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::sites::Sites;
-use crate::broker_channel::BrokerHandle;
-use crate::clock::UnixMs;
-use crate::hop::Hop;
-use crate::mux::Stream;
-use crate::seed_facts::Checked;
-use crate::seed_link::failures::Failures;
-use crate::seed_link::{LinkError, transport};
+use crate::net::hop::Hop;
+use crate::net::mux::Stream;
+use crate::net::trusted_proxies::TrustedProxies;
+use crate::relay::seed_link::failures::Failures;
+use crate::relay::seed_link::{LinkError, transport};
 use crate::service::Service;
+use crate::service::broker_channel::BrokerHandle;
 use crate::store::seeds::SeedRow;
-use crate::trusted_proxies::TrustedProxies;
+use crate::types::seed_host::Checked;
+use crate::util::clock::UnixMs;
 
 /// Gives the HTTP listener a connection that a seed has passed on, with the client's address.
 pub(crate) type AcceptClient = Box<dyn Fn(Stream, SocketAddr, Hop) -> BoxFuture<'static, ()> + Send + Sync>;

@@ -19,7 +19,7 @@ use tracing::{info, warn};
 
 use super::http_client::{Request, fetch};
 use super::seed_identity::SeedIdentity;
-use crate::seed_facts::lookup;
+use crate::types::seed_host::lookup;
 
 /// The cluster that every server has.
 const CLUSTER: &str = "default";

@@ -17,9 +17,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::linker::Linker;
-use crate::clock::UnixMs;
-use crate::seed_facts::lookup;
-use crate::unverified_tls::unverified_connector;
+use crate::net::unverified_tls::unverified_connector;
+use crate::types::seed_host::lookup;
+use crate::util::clock::UnixMs;
 
 /// The maximum number of tunnels. A seed limits the connections from one address, and this
 /// server's link to it must still fit.

@@ -14,10 +14,10 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::info;
 
-use crate::events::{Event, Sender};
-use crate::fleet::RelayReport;
+use crate::relay::fleet::RelayReport;
 use crate::service::Service;
 use crate::store::seeds::SeedRow;
+use crate::telemetry::events::{Event, Sender};
 
 /// The state of a server or seed that has no link.
 pub(crate) const DOWN: &str = "down";

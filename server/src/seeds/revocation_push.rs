@@ -18,9 +18,9 @@ use tracing::{debug, warn};
 
 use super::http_client::{Request, fetch};
 use super::seed_identity::SeedIdentity;
-use crate::clock::UnixMs;
-use crate::seed_facts::lookup;
 use crate::service::{Cluster, MAX_REVOCATIONS_PER_REQUEST, Service};
+use crate::types::seed_host::lookup;
+use crate::util::clock::UnixMs;
 
 /// The interval between rounds if no node is removed.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5 * 60);

@@ -8,8 +8,8 @@ use meetpoint_proto::vouch::SeedProof;
 use meetpoint_proto::{PublicKey, SeedAddr, addr};
 use meetpoint_relay::machine_ips;
 
-use crate::addresses::AddressWatch;
-use crate::listen::listening_ips;
+use crate::net::addresses::AddressWatch;
+use crate::net::listen::listening_ips;
 
 /// The key and the addresses of this server as a seed.
 pub(crate) struct SeedIdentity {

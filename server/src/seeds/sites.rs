@@ -24,12 +24,12 @@ use super::link_table::LinkTable;
 use super::relay_tunnel::MAX_TUNNELS;
 use super::relays::Relays;
 use super::seed_identity::SeedIdentity;
-use crate::listen::listening_ips;
+use crate::net::listen::listening_ips;
 use crate::relay::ListenAddrs;
-use crate::seed_facts::lookup;
 use crate::service::{Cluster, Service};
 use crate::store::seeds::SeedRow;
-use crate::uplink::uplink_ips;
+use crate::types::seed_host::lookup;
+use crate::util::uplink::uplink_ips;
 
 /// How often names and interfaces are looked up.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);

@@ -21,10 +21,10 @@ use super::linker::Linker;
 use super::probe::{self, Proven, Unproven};
 use super::probe_cooldown::ProbeCooldown;
 use super::seed_identity::SeedIdentity;
-use crate::clock;
 use crate::config::SeedTiming;
-use crate::seed_facts::{Checked, class, lookup};
 use crate::store::seeds::SeedRow;
+use crate::types::seed_host::{Checked, class, lookup};
+use crate::util::clock;
 use crate::util::random;
 
 /// How many attempts run at once. The others wait.

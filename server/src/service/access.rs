@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use super::audit::{Action, Actor, record};
 use super::lockouts::check_owner;
 use super::{Service, ServiceError, machines};
-use crate::clock::UnixMs;
 use crate::store::attestations::{self, Attestation, Attestations};
 use crate::store::replica::ENFORCING_SCHEMA;
 use crate::store::{Change, nodes, older_schema, rules};
+use crate::util::clock::UnixMs;
 
 impl Service {
     /// A cluster's access rules, from memory.

@@ -13,11 +13,11 @@ use meetpoint_proto::{NodeId, NodeName, TokenScope};
 use super::passes::check_issuer;
 use super::passes::claims::{bad, check_end};
 use super::{ServiceError, is_temporary_name};
-use crate::clock::UnixMs;
 use crate::store::attestations::{Attestation, Attestations};
 use crate::store::nodes::{Holder, Resume, Standing};
 use crate::store::tokens::{TokenKind, TokenRow};
-use crate::token_fault::TokenFault;
+use crate::types::token_fault::TokenFault;
+use crate::util::clock::UnixMs;
 
 /// A node's right to join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,13 +11,13 @@ use sha2::{Digest, Sha256};
 use super::admission_state::{Admitted, Right};
 use super::joins::{Applicant, Outcome};
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::StoreError;
 use crate::store::attestations::Attestation;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::Resume;
 use crate::store::{cluster_secrets, nodes};
-use crate::token_fault::TokenFault;
+use crate::types::token_fault::TokenFault;
+use crate::util::clock::UnixMs;
 use crate::util::random;
 
 /// How long a membership certificate is valid. Peers check it without asking the server, so a peer that missed a removal may accept the

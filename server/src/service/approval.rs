@@ -13,11 +13,11 @@ use super::audit::{Action, Actor, record};
 use super::joins::{Applicant, Outcome};
 use super::revocations::MAX_REVOCATIONS;
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::pending::{self, Candidate, PendingRow, Waiting};
 use crate::store::revocations::{self, RevocationRow};
 use crate::store::{Change, NodeChange, Tx};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// Candidates that wait with one token. The limit is for each token, so that a leaked one does not keep out the machines of others.

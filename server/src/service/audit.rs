@@ -15,14 +15,14 @@ use sqlx::{Connection, SqliteConnection};
 use thiserror::Error;
 
 use super::{Service, ServiceError};
-use crate::api_scope::TokenName;
-use crate::audit_chain::{
-    AuditBroken, AuditChain, AuditEntry, AuditExtent, AuditHead, DROPPED, canonical_json,
-};
-use crate::clock::UnixMs;
-use crate::data_dir::files;
+use crate::config::data_dir::files;
 use crate::store::audit::{self, AuditFilter, AuditRow};
 use crate::store::{self, OpenError, Store, StoreError};
+use crate::types::api_scope::TokenName;
+use crate::types::audit_chain::{
+    AuditBroken, AuditChain, AuditEntry, AuditExtent, AuditHead, DROPPED, canonical_json,
+};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// Longest target, in characters: two of the longest names and ids.

@@ -18,12 +18,12 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::audit::{Action, Actor};
 use super::{DEFAULT_CLUSTER, Service, ServiceError};
 use crate::addons::{self, absent};
-use crate::clock::UnixMs;
-use crate::data_dir::files::ENCLOSED_FILES;
-use crate::data_dir::{DataDir, DataError};
-use crate::secrets;
+use crate::config::data_dir::files::ENCLOSED_FILES;
+use crate::config::data_dir::{DataDir, DataError};
+use crate::config::secrets;
 use crate::store::StoreError;
 use crate::store::backup::{self, Enclosed, FORMAT, Label};
+use crate::util::clock::UnixMs;
 
 /// The backup's file in the data directory, while it is made.
 pub(crate) const DRAFT: &str = "backup.draft";

@@ -41,7 +41,7 @@ mod tests {
 
     use super::super::establish_cluster;
     use super::super::tests::{CLUSTER, NOW, judged, open};
-    use crate::data_dir::{DataDir, files};
+    use crate::config::data_dir::{DataDir, files};
     use crate::store::Store;
 
     #[tokio::test]

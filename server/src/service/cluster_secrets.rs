@@ -14,8 +14,8 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::cluster_secrets::{self, ClusterSecretRow};
+use crate::util::clock::UnixMs;
 use crate::util::random;
 
 impl Service {

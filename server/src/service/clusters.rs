@@ -18,11 +18,11 @@ use tracing::{error, warn};
 use super::audit::{Action, Actor, record};
 use super::seeds::{apply, effective, fresh, registered_name};
 use super::{DEFAULT_CLUSTER, Service, ServiceError};
-use crate::clock::UnixMs;
-use crate::seed_facts::Judged;
 use crate::store::clusters::{self, ClusterId, ClusterLimits, ClusterRow};
 use crate::store::seeds::{self, SeedRow};
 use crate::store::{Store, StoreError, Tx, nodes};
+use crate::types::seed_host::Judged;
+use crate::util::clock::UnixMs;
 use crate::util::random;
 
 /// Clusters that one server is the home of. Each takes room in every table of the broker.

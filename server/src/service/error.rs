@@ -4,10 +4,10 @@ use meetpoint_proto::{Code, NamePattern, NodeId, NodeName, SeedAddr, SeedName, T
 use thiserror::Error;
 
 use crate::addons::absent::MissingFeature;
-use crate::problem_code::ProblemCode;
-use crate::secrets::SecretsError;
+use crate::config::secrets::SecretsError;
 use crate::store::StoreError;
-use crate::token_fault::TokenFault;
+use crate::types::problem_code::ProblemCode;
+use crate::types::token_fault::TokenFault;
 
 /// Why a use case was refused.
 #[derive(Debug, Error)]

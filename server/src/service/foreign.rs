@@ -13,9 +13,9 @@ use sha2::{Digest, Sha256};
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::foreign::{self, ForeignRow};
 use crate::store::{Store, Tx};
+use crate::util::clock::UnixMs;
 
 /// The maximum number of foreign clusters. Each takes room in every table of the broker, and more than a few are a mistake.
 const MAX_FOREIGN: usize = 64;

@@ -6,10 +6,10 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Issuer, Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::attestations;
 use crate::store::issuers::{self, IssuerRow};
-use crate::warning::Warning;
+use crate::types::warning::Warning;
+use crate::util::clock::UnixMs;
 
 /// The most issuers of a cluster.
 const MAX_ISSUERS: usize = 16;

@@ -19,11 +19,11 @@ use tokio_util::task::TaskTracker;
 
 use super::admission_state::{AccessRows, AdmissionState, Admitted, Changes, Right};
 use super::{ServiceError, machines};
-use crate::clock::UnixMs;
 use crate::store::attestations::{self, Attestation};
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, Holders, Join, Resume};
 use crate::store::{Change, Job, Store, StoreError, Tx, issuers, lockouts, tokens};
+use crate::util::clock::UnixMs;
 
 /// Joins of one cluster that wait for the writer: some seconds' worth. Further ones are refused, and their nodes try again.
 const MAX_WAITING: usize = 8192;

@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 use super::audit::{Action, Actor, record};
 use super::node_acts::RecentDecisions;
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::leases::{self, LeaseRow};
 use crate::store::{Change, StoreError, Tx, decisions};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// Leases of one cluster, with the free ones: some 17 MB of registry if all have a state.

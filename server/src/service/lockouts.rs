@@ -8,10 +8,10 @@ use sqlx::SqliteExecutor;
 use super::audit::{Action, Actor, record};
 use super::passes::claims::check_end;
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::attestations::{self, Attestation};
 use crate::store::clusters::ClusterId;
 use crate::store::lockouts;
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// The most lock-outs of a cluster.

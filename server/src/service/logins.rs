@@ -14,10 +14,10 @@ use meetpoint_proto::{JoinToken, NodeId};
 use super::admission_state::check_state;
 use super::audit::Actor;
 use super::{Cluster, NewToken, Service, ServiceError, approval};
-use crate::clock::UnixMs;
 use crate::store::pending::{self, Candidate};
 use crate::store::tokens::{self, TokenKind, TokenRow};
 use crate::store::{Tx, revocations};
+use crate::util::clock::UnixMs;
 
 /// An invitation and its use.
 #[derive(Debug)]

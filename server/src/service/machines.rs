@@ -12,11 +12,11 @@ use serde_json::json;
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError, revocations};
 use crate::addons;
-use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, NodeRow};
 use crate::store::tokens::{self, TokenRow};
 use crate::store::{StoreError, Tx};
+use crate::util::clock::UnixMs;
 
 /// The key in a node's metadata by which a command says that it uses a machine's key only for a while. The value is the command's name.
 /// Such a node is not reported as offline when it leaves.

@@ -15,8 +15,8 @@ use tracing::info;
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
+use crate::util::clock::UnixMs;
 
 /// Entries of one node and action at once, and the interval between further ones.
 const BURST: u32 = 100;

@@ -17,11 +17,11 @@ use super::admit::RESUME_LIFETIME_MS;
 use super::joins::Applicant;
 use super::lockouts::check_owner;
 use super::{Admission, Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::attestations::{self, Attestation};
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::Resume;
 use crate::store::{Change, StoreError, Tx, issuers};
+use crate::util::clock::UnixMs;
 use crate::util::random;
 
 /// A verified pass for relay credentials.

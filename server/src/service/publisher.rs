@@ -21,15 +21,15 @@ use tracing::{error, info, warn};
 use super::cache::Cache;
 use super::relay_keys::{sound_secrets, user};
 use super::{Cluster, DEFAULT_CLUSTER, Foreign, ForeignClusters};
-use crate::broker_channel::BrokerHandle;
-use crate::data_dir::DataDir;
-use crate::events::{Event, Hub, Sender};
-use crate::secrets;
+use crate::config::data_dir::DataDir;
+use crate::config::secrets;
+use crate::service::broker_channel::BrokerHandle;
 use crate::store::clusters::{ClusterId, ClusterLimits, ClusterRow};
 use crate::store::foreign::ForeignRow;
 use crate::store::relay::SecretRow;
 use crate::store::seeds::{Placement, SeedRow};
 use crate::store::{Commit, NodeChange, Rows};
+use crate::telemetry::events::{Event, Hub, Sender};
 
 /// The status in the event for a deleted seed.
 const DELETED: &str = "deleted";

@@ -12,9 +12,9 @@ use super::admit::{RESUME_LIFETIME_MS, resume_hash};
 use super::audit::{Action, Actor, record};
 use super::joins::{self, Applicant};
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::nodes::Resume;
-use crate::token_fault::TokenFault;
+use crate::types::token_fault::TokenFault;
+use crate::util::clock::UnixMs;
 use crate::util::random;
 
 /// The initiator of a node's registration.

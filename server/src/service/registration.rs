@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, Machine};
+use crate::util::clock::UnixMs;
 
 /// The delay before a registry that could not be read is asked again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);

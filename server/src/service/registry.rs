@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::StoreError;
 use crate::store::nodes::{self, NodeRow};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// Nodes in one query to the broker, and in one transaction: joins wait meanwhile.

@@ -19,11 +19,11 @@ use tracing::warn;
 use super::audit::{Action, Actor, record};
 use super::cache::RelaySecrets;
 use super::{Service, ServiceError};
-use crate::clock::{UnixMs, signed_millis};
-use crate::data_dir::DataDir;
-use crate::secrets;
+use crate::config::data_dir::DataDir;
+use crate::config::secrets;
 use crate::store::relay::{self, SecretRow, UserRow};
 use crate::store::{Store, StoreError, Tx};
+use crate::util::clock::{UnixMs, signed_millis};
 use crate::util::page::Page;
 use crate::util::random;
 

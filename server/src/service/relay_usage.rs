@@ -9,9 +9,9 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{MAX_LIFETIME_S, Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::relay_usage::{self, UsageFilter, UsageRow};
 use crate::store::{Tx, relay_limits};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// How long the bytes of a day are kept: a quarter, and time to bill it.

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::{nodes, tokens};
+use crate::util::clock::UnixMs;
 
 impl Service {
     /// Gives a node a name that no other node has. If it is present, it joins anew.

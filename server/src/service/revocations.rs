@@ -13,9 +13,9 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{CERTIFICATE_LIFETIME_S, Cluster, Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::revocations::{self, RevocationRow};
 use crate::store::{Tx, leases, nodes, pending};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// Removed nodes of one cluster: as many as it may have nodes.

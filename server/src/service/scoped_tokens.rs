@@ -9,9 +9,9 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::scoped_tokens::{self, ScopedTokenRow};
 use crate::store::{StoreError, clusters};
+use crate::util::clock::UnixMs;
 
 /// The maximum number of tokens, with the expired ones. They are listed in one response.
 const MAX_TOKENS: usize = 1_000;

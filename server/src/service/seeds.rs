@@ -19,11 +19,11 @@ use serde_json::{Value, json};
 use super::admission_state::{check_scope, check_state};
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
-use crate::clock::UnixMs;
-use crate::seed_facts::{Checked, lookup};
 use crate::store::seeds::{Placement, SeedRow};
 use crate::store::{Tx, tokens};
-use crate::token_fault::TokenFault;
+use crate::types::seed_host::{Checked, lookup};
+use crate::types::token_fault::TokenFault;
+use crate::util::clock::UnixMs;
 
 use edit::{Edited, Seeds, approve, delete, is_same_place, noted, put, register};
 pub(super) use edit::{apply, effective, fresh, registered_name};

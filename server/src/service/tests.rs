@@ -26,13 +26,13 @@ use tokio_util::task::TaskTracker;
 
 use super::admit::RESUME_LIFETIME_MS;
 use super::*;
-use crate::broker_channel;
-use crate::data_dir::DataDir;
-use crate::data_dir::files;
-use crate::seed_facts::Judged;
+use crate::config::data_dir::DataDir;
+use crate::config::data_dir::files;
+use crate::service::broker_channel;
 use crate::store::test_replicas::CheckedReplicas;
 use crate::store::tokens::TokenKind;
 use crate::store::{StoreError, newest_schema, nodes, older_schema};
+use crate::types::seed_host::Judged;
 
 const NEW_TOKEN: NewToken = NewToken {
     label: String::new(),

@@ -11,9 +11,9 @@ use sqlx::SqliteConnection;
 
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
-use crate::clock::UnixMs;
 use crate::store::tokens::{self, TokenKind, TokenRow};
 use crate::store::{attestations, nodes};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 use crate::util::random;
 

@@ -19,10 +19,10 @@ use tokio_util::task::TaskTracker;
 use tracing::warn;
 
 use super::Service;
-use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, Note};
 use crate::store::{Store, StoreError};
+use crate::util::clock::UnixMs;
 
 /// Nodes with a note that is not written yet: more than can be connected at once.
 const MAX_NOTES: usize = 1 << 20;

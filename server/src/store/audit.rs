@@ -3,7 +3,7 @@
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::{StoreError, Unparsed, bytes};
-use crate::audit_chain::{AuditEntry, AuditHash, AuditHead};
+use crate::types::audit_chain::{AuditEntry, AuditHash, AuditHead};
 
 /// An entry with its hash.
 #[derive(Debug, Clone)]

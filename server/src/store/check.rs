@@ -11,7 +11,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, SqliteConnection};
 
 use super::{BUSY_TIMEOUT, OpenError, Store, StoreError};
-use crate::data_dir::files;
+use crate::config::data_dir::files;
 
 /// How long a start may check a registry. A disk reads some hundred megabytes in this time.
 pub(crate) const START_CHECK_TIMEOUT: Duration = Duration::from_secs(3);

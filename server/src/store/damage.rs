@@ -9,7 +9,7 @@ use data_encoding::HEXLOWER;
 use tracing::error;
 
 use super::StoreError;
-use crate::data_dir::files::REGISTRY;
+use crate::config::data_dir::files::REGISTRY;
 use crate::util::page::Page;
 
 /// A column, as `table.column`, whose value does not parse.

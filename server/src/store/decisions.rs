@@ -5,7 +5,7 @@ use sqlx::SqliteConnection;
 
 use super::StoreError;
 use super::clusters::ClusterId;
-use crate::clock::UnixMs;
+use crate::util::clock::UnixMs;
 
 /// The value that was decided under this name.
 pub(crate) async fn find(

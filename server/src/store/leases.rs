@@ -8,7 +8,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_rows, parse_text, with_name};
-use crate::clock::{UnixMs, signed_millis};
+use crate::util::clock::{UnixMs, signed_millis};
 use crate::util::page::Page;
 
 /// A lease, held or free.

@@ -48,7 +48,7 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 
-use crate::metrics::instruments::{SqliteOp, SqliteTimes};
+use crate::telemetry::metrics::instruments::{SqliteOp, SqliteTimes};
 pub(crate) use check::check_at_start;
 pub(crate) use damage::{Damaged, Unparsed};
 use damage::{parse_page, parse_rows, with_id, with_name};

@@ -4,7 +4,7 @@ use sqlx::SqliteConnection;
 
 use super::clusters::ClusterId;
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_rows, parse_text, with_name};
-use crate::api_scope::{Scopes, TokenName};
+use crate::types::api_scope::{Scopes, TokenName};
 
 /// A scoped token, without its value.
 #[derive(Debug, Clone, Copy)]

@@ -25,7 +25,7 @@ use tracing::{error, info, warn};
 
 use super::changeset::{self, Capture, Changeset};
 use super::{Rows, StoreError, Tx};
-use crate::metrics::instruments::{SqliteOp, SqliteTimes};
+use crate::telemetry::metrics::instruments::{SqliteOp, SqliteTimes};
 
 /// The maximum number of use cases in one transaction.
 const MAX_JOBS_PER_COMMIT: usize = 64;

@@ -23,7 +23,7 @@ fn guarded() -> Vec<(String, Vec<String>)> {
     for (name, operation) in operations(&contract) {
         let Some(security) = operation["security"].as_array() else { continue };
         let scopes: Vec<_> = security.iter().filter_map(|one| one["scoped"][0].as_str()).collect();
-        assert!(!scopes.is_empty(), "{name}: add it to server/src/http/scopes/table.rs");
+        assert!(!scopes.is_empty(), "{name}: add it to server/src/http/middleware/scopes/table.rs");
         let is_for_viewer = security.iter().any(|one| one.get("viewer").is_some());
         assert_eq!(scopes.contains(&"read"), is_for_viewer, "{name}: its handler and its scopes differ");
         guarded.push((name, scopes.into_iter().map(str::to_owned).collect()));

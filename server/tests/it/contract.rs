@@ -105,7 +105,7 @@ fn check_examples(contract: &Value, name: &str, content: &Value) {
         let examples: Vec<&Value> = content.get("example").into_iter().chain(named).collect();
         assert!(
             !examples.is_empty(),
-            "{name}, {media_type}: no example; see server/src/http/docs/examples.json"
+            "{name}, {media_type}: no example; see server/src/http/web/docs/examples.json"
         );
         for example in examples {
             let found = misfit(contract, &content["schema"], example);

@@ -34,9 +34,9 @@ enum Opened {
 type Route = (&'static str, &'static str, Opened);
 
 const BY_TOKEN: [Route; 6] = [
-    ("http/events.rs", "/v1/events", Opened::EventStream),
-    ("http/events/socket.rs", "/v1/events", Opened::Socket),
-    ("http/events/socket.rs", "/v1/events", Opened::SocketByTicket),
+    ("http/api/events.rs", "/v1/events", Opened::EventStream),
+    ("http/api/events/socket.rs", "/v1/events", Opened::Socket),
+    ("http/api/events/socket.rs", "/v1/events", Opened::SocketByTicket),
     ("addons/blocks/http/messages.rs", "/v1/clusters/default/messages", Opened::Socket),
     ("addons/blocks/http/messages.rs", "/messages", Opened::SocketByTicket),
     ("addons/logs/http/socket.rs", "/v1/clusters/default/logs/orders/socket", Opened::Socket),
@@ -49,11 +49,11 @@ const BY_NODE: [Route; 3] = [
 /// The other files with long-lived connections.
 const OTHERS: [&str; 13] = [
     // The export is limited as a backup is.
-    "http/relay/usage.rs",
+    "http/api/relay/usage.rs",
     // `a_backup_breaks_off_with_its_token`
-    "http/backup.rs",
+    "http/api/backup.rs",
     // The relay ends these as any stream: `relay_streams_end_with_their_node_or_secret`.
-    "http/turn_socket.rs",
+    "http/control/turn_socket.rs",
     // The broker ends control channels of all transports: `removed_node_is_refused_and_members_are_notified`.
     "http/control.rs",
     "http/control/link/upgrade.rs",
@@ -61,14 +61,14 @@ const OTHERS: [&str; 13] = [
     // `tests/tests/publishing/access.rs`
     "addons/publish/http/tunnel.rs",
     // `a_stolen_seed_has_no_secret_of_the_service_and_ends_when_it_is_deleted`
-    "http/seed_links.rs",
+    "http/control/seed_links.rs",
     // Downloads of the program need no right.
-    "http/install.rs",
+    "http/web/install.rs",
     // These have no route of their own.
     "http/control/socket.rs",
-    "http/file_body.rs",
-    "http/frames.rs",
-    "http/right.rs",
+    "http/web/file_body.rs",
+    "http/control/frames.rs",
+    "http/control/right.rs",
 ];
 
 /// The source files that upgrade a connection, stream a response or open a session.

@@ -34,13 +34,13 @@ use self::path_alias::{BlockPath, ClusterPath, with_alias, with_alias_at};
 pub(super) use self::signed::SignatureCache;
 use self::signed::{Caller, SignedBody, read, with_body};
 use super::service::{BlocksError, Found};
-use crate::broker_channel::Gone;
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::extract::{Body, Path};
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::route_groups::{BulkRoutes, Routes};
-use crate::http::signed::{signature, signer};
+use crate::http::middleware::extract::{Body, Path};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::route_groups::{BulkRoutes, Routes};
+use crate::http::middleware::signed::{signature, signer};
+use crate::service::broker_channel::Gone;
+use crate::util::clock::UnixMs;
 
 /// The largest body of a request that syncs blocks.
 const MAX_SYNC_BYTES: usize = meetpoint_proto::directory::sync::MAX_QUESTION_LEN;

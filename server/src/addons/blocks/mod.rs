@@ -11,10 +11,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 use tracing::{info, warn};
 
 use super::Context;
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::server::tasks::Supervisor;
-use crate::server::upkeep::RETURN_TIMEOUT;
+use crate::run::server::tasks::Supervisor;
+use crate::run::server::upkeep::RETURN_TIMEOUT;
+use crate::util::clock::UnixMs;
 pub(super) use http::routes;
 use service::Blocks;
 

@@ -25,10 +25,10 @@ use thiserror::Error;
 use tokio::sync::{Mutex, Semaphore};
 
 use crate::addons::access::Access;
-use crate::broker_channel::{BrokerHandle, Gone};
-use crate::clock::UnixMs;
-use crate::data_dir::files::BLOCKS_FOLDER;
+use crate::config::data_dir::files::BLOCKS_FOLDER;
+use crate::service::broker_channel::{BrokerHandle, Gone};
 use crate::service::{Service, ServiceError};
+use crate::util::clock::UnixMs;
 
 pub(crate) use changes::BlockChange;
 pub(crate) use health::{Holding, Rare};

@@ -26,12 +26,13 @@ use utoipa_axum::routes;
 use self::audit::Audited;
 pub(super) use self::session::NodeSessions;
 use self::views::{LogPage, LogSettings, LogView};
-use crate::clock::UnixMs;
-use crate::http::extract::{Admin, Body, PageQuery, Path, Query, Reader};
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::route_groups::{BulkRoutes, Routes};
-use crate::http::{App, polling_sessions};
+use crate::http::App;
+use crate::http::control::polling_sessions;
+use crate::http::middleware::extract::{Admin, Body, PageQuery, Path, Query, Reader};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::route_groups::{BulkRoutes, Routes};
 use crate::service::Actor;
+use crate::util::clock::UnixMs;
 
 /// The largest body or WebSocket message with an entry of a log. JSON may spell each character in six bytes, which makes eight
 /// for each byte of a payload in base64.

@@ -24,9 +24,9 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::Context;
-use crate::data_dir::files::LOGS_FOLDER;
+use crate::config::data_dir::files::LOGS_FOLDER;
 use crate::http::App;
-use crate::server::tasks::Supervisor;
+use crate::run::server::tasks::Supervisor;
 use crate::store::StoreError;
 pub(super) use http::routes;
 

@@ -87,7 +87,7 @@ pub struct NotifyArgs {
     )]
     notify_kinds: Vec<NotifyKind>,
     /// Time after which a node that is not connected counts as offline.
-    #[arg(long, env = "MEETPOINT_NOTIFY_OFFLINE_AFTER", value_name = "TIME", default_value = "10m", value_parser = crate::limits::time)]
+    #[arg(long, env = "MEETPOINT_NOTIFY_OFFLINE_AFTER", value_name = "TIME", default_value = "10m", value_parser = crate::types::limits::time)]
     notify_offline_after: Duration,
     /// Names of nodes that may be offline without a notification, such as laptops. A star stands for any characters.
     #[arg(long, env = "MEETPOINT_NOTIFY_IGNORE", value_name = "NAME", value_delimiter = ',')]

@@ -12,12 +12,12 @@ use utoipa_axum::routes;
 
 use super::config::{Channel, ChannelKind};
 use super::notifier::{Delivery, DeliveryState};
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::extract::Admin;
-use crate::http::problem::Problem;
-use crate::http::route_groups::Routes;
+use crate::http::middleware::extract::Admin;
+use crate::http::middleware::problem::Problem;
+use crate::http::middleware::route_groups::Routes;
 use crate::service::Action;
+use crate::util::clock::UnixMs;
 
 pub(crate) fn routes() -> Routes {
     let api = OpenApiRouter::new().routes(routes!(list));

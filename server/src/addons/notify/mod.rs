@@ -10,11 +10,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::Context;
-use crate::clock::UnixMs;
 use crate::config::ServeConfig;
 use crate::http::App;
-use crate::server::tasks::Supervisor;
+use crate::run::server::tasks::Supervisor;
 use crate::service::ServiceError;
+use crate::util::clock::UnixMs;
 pub(super) use http::routes;
 use notifier::{Notifier, Sources};
 

@@ -26,9 +26,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::config::{Channel, ChannelKind, NotifySettings};
-use crate::clock::{self, UnixMs};
 use crate::service::{Service, ServiceError};
 use crate::store::StoreError;
+use crate::util::clock::{self, UnixMs};
 use crate::util::random;
 use ledger::Ledger;
 use notification::{Content, Notification};

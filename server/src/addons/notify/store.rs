@@ -2,8 +2,8 @@
 
 use sqlx::{SqliteConnection, SqliteExecutor};
 
-use crate::clock::UnixMs;
 use crate::store::StoreError;
+use crate::util::clock::UnixMs;
 
 /// The record that a subject was reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,12 +13,12 @@ use utoipa_axum::routes;
 
 use super::publishing::{Published, unix_ms};
 use super::store::{Grant, PublisherRow};
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::extract::{Admin, Body, Path, Reader, whole};
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::route_groups::Routes;
+use crate::http::middleware::extract::{Admin, Body, Path, Reader, whole};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::route_groups::Routes;
 use crate::service::ServiceError;
+use crate::util::clock::UnixMs;
 
 const DEFAULT_MAX_ADDRESSES: u32 = 10;
 const DEFAULT_MAX_CONNECTIONS: u32 = 4_096;

@@ -19,10 +19,10 @@ mod store;
 
 use std::sync::Arc;
 
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::identity::overdue::{CertificateSource, OverdueCertificate};
-use crate::server::tasks::Supervisor;
+use crate::net::identity::overdue::{CertificateSource, OverdueCertificate};
+use crate::run::server::tasks::Supervisor;
+use crate::util::clock::UnixMs;
 pub(super) use http::routes;
 use publishing::Publishing;
 pub(super) use service::pass_on_grant;

@@ -4,8 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::http::HeaderMap;
 
-use crate::http::forwarded::by_forwarded_for;
-use crate::trusted_proxies::TrustedProxies;
+use crate::http::middleware::forwarded::by_forwarded_for;
+use crate::net::trusted_proxies::TrustedProxies;
 
 /// Only X-Forwarded-For is trusted for visitors of published names, because they can forge `Forwarded`.
 impl meetpoint_ingress::Proxies for TrustedProxies {

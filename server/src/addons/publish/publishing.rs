@@ -27,11 +27,11 @@ use tracing::{debug, info, warn};
 
 use super::config::PublicSettings;
 use super::store::{PublicationRow, PublisherRow};
-use crate::clock::UnixMs;
-use crate::identity::Identity;
+use crate::net::identity::Identity;
+use crate::net::trusted_proxies::TrustedProxies;
 use crate::service::{Actor, Service, ServiceError};
 use crate::store::clusters::ClusterId;
-use crate::trusted_proxies::TrustedProxies;
+use crate::util::clock::UnixMs;
 pub(crate) use rules::AddressSpace;
 use rules::{Request, Settlement, Verdict, grant_of};
 pub(crate) use sockets::PublicSockets;

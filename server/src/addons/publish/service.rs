@@ -5,12 +5,12 @@ use meetpoint_proto::id::TokenId;
 use serde_json::json;
 
 use super::store::{self, Grant, PublicationRow, PublisherRow, Subject};
-use crate::clock::UnixMs;
 use crate::service::audit::{Action, Actor, record};
 use crate::service::{Service, ServiceError, machines};
 use crate::store::Tx;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::NodeRow;
+use crate::util::clock::UnixMs;
 
 /// The grants of all clusters.
 const MAX_PUBLISHERS: usize = 1_000;

@@ -10,7 +10,7 @@ use meetpoint_proto::seed::Host;
 use super::publishing::{Parts, PublicSockets, Publishing};
 use crate::addons::Context;
 use crate::config::{ConfigError, ServeConfig};
-use crate::identity::Identity;
+use crate::net::identity::Identity;
 
 /// The parts of publishing that can refuse a configuration, and so are made before anything is stored.
 #[derive(Clone)]

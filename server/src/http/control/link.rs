@@ -17,8 +17,8 @@ pub(crate) use follower::HeldConnections;
 pub(crate) use leader::accept;
 pub(crate) use upgrade::{ControlUpgrade, is_control_request};
 
-use crate::broker_channel::Via;
-use crate::http::arrival::ByteStream;
+use crate::http::listener::arrival::ByteStream;
+use crate::service::broker_channel::Via;
 
 /// A link that a server has opened.
 pub(crate) struct ControlLink {

@@ -29,12 +29,12 @@ use utoipa::ToSchema;
 
 use self::delivery::{Delivery, Poll};
 use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, Route, admit, opening_headers};
-use crate::broker_channel::{Gone, Via};
-use crate::hop::Hop;
 use crate::http::App;
-use crate::http::extract::Body;
-use crate::http::join_limiter::JoinPermit;
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::control::join_limiter::JoinPermit;
+use crate::http::middleware::extract::Body;
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::net::hop::Hop;
+use crate::service::broker_channel::{Gone, Via};
 use crate::util::random;
 
 /// Concurrent requests of one channel: one for each direction, and a repetition of each.
@@ -42,7 +42,7 @@ const MAX_REQUESTS_PER_CHANNEL: usize = 4;
 
 /// The open channels, by token. Their number is bounded by the broker's limit on nodes and the limit on joining connections.
 #[derive(Default)]
-pub(in crate::http) struct PollingChannels(Mutex<HashMap<String, Arc<Channel>>>);
+pub(crate) struct PollingChannels(Mutex<HashMap<String, Arc<Channel>>>);
 
 struct Channel {
     conn: ConnId,
@@ -61,7 +61,7 @@ struct Inbound {
 }
 
 /// The channel that a request names. It is found before the body is read.
-pub(in crate::http) struct NamedChannel {
+pub(crate) struct NamedChannel {
     channel: Arc<Channel>,
     _permit: OwnedSemaphorePermit,
 }
@@ -79,7 +79,7 @@ impl FromRequestParts<App> for NamedChannel {
 }
 
 /// The token by which a request names its channel.
-pub(in crate::http) fn channel_token(headers: &HeaderMap) -> Result<&str, Problem> {
+pub(crate) fn channel_token(headers: &HeaderMap) -> Result<&str, Problem> {
     let missing = || {
         Problem::new(
             ProblemCode::BadRequest,
@@ -95,7 +95,7 @@ fn unknown_channel() -> Problem {
 
 /// A new channel, or the reason why the server takes no node now.
 #[derive(Serialize, ToSchema)]
-pub(in crate::http) struct OpenedChannel {
+pub(crate) struct OpenedChannel {
     /// The secret token for the header `meetpoint-channel`; `null` if the node is refused.
     channel: Option<String>,
     /// The text of the message `rejected`, if the node is refused.
@@ -104,7 +104,7 @@ pub(in crate::http) struct OpenedChannel {
 
 /// Messages of the node.
 #[derive(Deserialize, ToSchema)]
-pub(in crate::http) struct NodeMessages {
+pub(crate) struct NodeMessages {
     /// The number of the first message. A node's messages count from 0; those that the server has already are skipped.
     first: u64,
     /// The text of each message.
@@ -116,7 +116,7 @@ pub(in crate::http) struct NodeMessages {
 
 /// A request for the server's messages.
 #[derive(Deserialize, ToSchema)]
-pub(in crate::http) struct MessagePoll {
+pub(crate) struct MessagePoll {
     /// How many messages the node has received so far. The server forgets these.
     received: u64,
     /// How long the server waits if it has no further message; 20,000 at most count.
@@ -125,7 +125,7 @@ pub(in crate::http) struct MessagePoll {
 
 /// Messages of the server.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub(in crate::http) struct ServerMessages {
+pub(crate) struct ServerMessages {
     /// The number of the first message. A server's messages count from 0.
     first: u64,
     /// The text of each message.
@@ -141,7 +141,7 @@ pub(in crate::http) struct ServerMessages {
     post, path = "/v1/control/open", tag = "control", operation_id = "open_channel",
     responses((status = OK, body = OpenedChannel, description = "The channel's token, or the refusal"))
 )]
-pub(in crate::http) async fn open(
+pub(crate) async fn open(
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     binding: Option<Extension<ChannelBinding>>,
@@ -201,7 +201,7 @@ async fn start(app: App, source: SocketAddr, route: Route, permit: JoinPermit) -
     params(("meetpoint-channel" = String, Header, description = "The channel's token")),
     responses((status = NO_CONTENT, description = "The server has the messages"))
 )]
-pub(in crate::http) async fn send(
+pub(crate) async fn send(
     State(app): State<App>,
     named: NamedChannel,
     Body(NodeMessages { first, messages, close }): Body<NodeMessages>,
@@ -234,7 +234,7 @@ pub(in crate::http) async fn send(
     params(("meetpoint-channel" = String, Header, description = "The channel's token")),
     responses((status = OK, body = ServerMessages, description = "The messages that the node has not acknowledged, if any"))
 )]
-pub(in crate::http) async fn receive(
+pub(crate) async fn receive(
     named: NamedChannel,
     Body(MessagePoll { received, wait_ms }): Body<MessagePoll>,
 ) -> Result<Json<ServerMessages>, Problem> {

@@ -13,7 +13,7 @@ use meetpoint_proto::secret::channel::{ChannelBinding, DIFFERS, PROOF_HEADER, SE
 use serde::{Deserialize, Serialize};
 
 use super::super::App;
-use super::super::problem::{Problem, ProblemCode};
+use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::ServiceError;
 
 /// The server's answer to a node's proofs.

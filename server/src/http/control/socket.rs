@@ -26,7 +26,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig, WebSocketC
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::NoUpgrade;
-use crate::http::buffer::Buffer;
+use crate::http::control::buffer::Buffer;
 
 /// The initial size of tungstenite's buffer; most messages have a few hundred bytes.
 const MESSAGE_BYTES: usize = 512;

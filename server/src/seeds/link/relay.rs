@@ -12,10 +12,10 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::clock::UnixMs;
-use crate::fleet::{Member, RelayName, Request, SeedUsers};
-use crate::seed_link::messages::{HEARTBEAT_INTERVAL, SEED_HEARTBEAT_INTERVAL, ToSeed};
+use crate::relay::fleet::{Member, RelayName, Request, SeedUsers};
+use crate::relay::seed_link::messages::{HEARTBEAT_INTERVAL, SEED_HEARTBEAT_INTERVAL, ToSeed};
 use crate::service::{Cluster, Service};
+use crate::util::clock::UnixMs;
 
 /// How often a seed is asked for its users' bytes. A user can exceed a quota for so long.
 const USAGE_INTERVAL: Duration = Duration::from_secs(5);

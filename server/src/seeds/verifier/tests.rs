@@ -46,7 +46,7 @@ impl Scan {
         let seed_identity = SeedIdentity {
             key: SigningKey::from_bytes(&[1; 32]),
             http: "127.0.0.9:8080".parse().unwrap(),
-            addresses: crate::addresses::AddressWatch::fixed(None),
+            addresses: crate::net::addresses::AddressWatch::fixed(None),
             own_addrs: vec![],
             proxied: None,
         };

@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::data_dir::DataDir;
-use crate::data_dir::files;
+use crate::config::data_dir::DataDir;
+use crate::config::data_dir::files;
 use crate::service::tests::open;
 use crate::service::{DEFAULT_CLUSTER, NewToken};
 

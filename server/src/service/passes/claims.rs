@@ -9,11 +9,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::signature;
-use crate::clock::UnixMs;
 use crate::service::{Issuer, ServiceError};
 use crate::store::attestations::{Attestation, PassRecord};
 use crate::store::clusters::ClusterId;
 use crate::store::issuers::IssuerKey;
+use crate::util::clock::UnixMs;
 
 /// How far the backend's clock may be ahead. The end of a pass has no leeway, because certificates and connections end with it.
 const LEEWAY_S: u64 = 60;

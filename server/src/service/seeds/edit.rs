@@ -15,13 +15,13 @@ use meetpoint_proto::{
 };
 
 use super::{NewSeed, SignedRegistration};
-use crate::clock::UnixMs;
 use crate::config::MAX_SEEDS;
-use crate::seed_facts::{Checked, class, describe};
 use crate::service::ServiceError;
 use crate::store::Tx;
 use crate::store::clusters::ClusterId;
 use crate::store::seeds::{self, Placement, SeedRow};
+use crate::types::seed_host::{Checked, class, describe};
+use crate::util::clock::UnixMs;
 
 /// Seeds of one cluster that wait for approval. They are counted separately, so that the holder of a token can't use up the
 /// operator's share.

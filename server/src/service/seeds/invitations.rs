@@ -17,10 +17,8 @@ use meetpoint_proto::{
 
 use super::edit::{Seeds, apply, check_address, check_count, fresh, placed, put, registered_name};
 use super::{AuditedEdit, NewSeed};
-use crate::clock::UnixMs;
-use crate::seed_facts::lookup;
-use crate::seed_link::handshake::Enrolment;
-use crate::seed_link::invitation::SeedInvitation;
+use crate::relay::seed_link::handshake::Enrolment;
+use crate::relay::seed_link::invitation::SeedInvitation;
 use crate::service::admission_state::check_state;
 use crate::service::audit::{Action, Actor};
 use crate::service::clusters::store_limits;
@@ -30,6 +28,8 @@ use crate::store::Tx;
 use crate::store::clusters::{ClusterId, ClusterLimits};
 use crate::store::seeds::{Placement, SeedRow, invited_placement, set_invited_placement};
 use crate::store::tokens::{self, TokenRow};
+use crate::types::seed_host::lookup;
+use crate::util::clock::UnixMs;
 
 /// The label that marks a token as an invitation. Only the operator can choose labels.
 const LABEL: &str = "seed invitation";

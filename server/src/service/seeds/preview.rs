@@ -4,10 +4,10 @@ use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
 
 use super::NewSeed;
 use super::edit::{Seeds, approve, delete, effective, put};
-use crate::clock::UnixMs;
-use crate::seed_facts::lookup;
 use crate::service::{Service, ServiceError};
 use crate::store::seeds::SeedRow;
+use crate::types::seed_host::lookup;
+use crate::util::clock::UnixMs;
 
 /// The edited seed, and the effective network that the cluster would have.
 type Preview = Result<(SeedRow, EffectiveNetwork), ServiceError>;

@@ -12,7 +12,7 @@ use super::super::tests::{CLUSTER, NOW, judged, start};
 use super::edit::MAX_PENDING;
 use super::*;
 use crate::config::MAX_SEEDS;
-use crate::events::{Filter, Kind};
+use crate::telemetry::events::{Filter, Kind};
 
 const KIND: [ClusterNetwork; 3] = [ClusterNetwork::Private, ClusterNetwork::Public, ClusterNetwork::Dynamic];
 const ACTOR: &Actor = &Actor::SERVER;

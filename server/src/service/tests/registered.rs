@@ -3,7 +3,7 @@
 use meetpoint_proto::{Evidence, NetworkClass};
 
 use super::*;
-use crate::data_dir::files;
+use crate::config::data_dir::files;
 
 /// Any number of deferred updates, for known and unknown nodes, takes few statements.
 #[tokio::test]

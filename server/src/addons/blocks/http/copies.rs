@@ -13,10 +13,10 @@ use utoipa::ToSchema;
 use super::MetadataView;
 use super::path_alias::ClusterPath;
 use super::signed::CallerBody;
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::extract::Path;
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::middleware::extract::Path;
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::util::clock::UnixMs;
 
 /// The state of a program's copy of the metadata: a version up to which it is complete, or digests of ranges.
 #[derive(Deserialize, ToSchema)]
@@ -83,7 +83,7 @@ pub(super) struct TemperatureSyncBody {
     #[schema(pattern = "^[0-9a-f]{40}$")]
     after: Option<String>,
     /// Without `after`: only blocks that were used since then, in milliseconds since 1970.
-    #[serde(default, deserialize_with = "crate::http::extract::whole")]
+    #[serde(default, deserialize_with = "crate::http::middleware::extract::whole")]
     #[schema(minimum = 0)]
     since: Option<i64>,
 }

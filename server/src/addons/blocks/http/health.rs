@@ -12,8 +12,8 @@ use super::Caller;
 use super::peers::MetricsView;
 use crate::addons::blocks::service::{Holding, Rare};
 use crate::http::App;
-use crate::http::extract::{PageQuery, Path, Query};
-use crate::http::problem::Problem;
+use crate::http::middleware::extract::{PageQuery, Path, Query};
+use crate::http::middleware::problem::Problem;
 use crate::util::page::Page;
 
 /// The distribution of a cluster's blocks, and a page of the rare ones, which have too few present holders.

@@ -28,15 +28,15 @@ use self::query::SubscriptionQuery;
 use self::subscription::Subscription;
 use super::path_alias::ClusterPath;
 use crate::addons::access::Access;
-use crate::api_tokens::VerifiedToken;
-use crate::clock::UnixMs;
 use crate::http::App;
+use crate::http::api::events::Watcher;
 use crate::http::control::NoUpgrade;
-use crate::http::events::Watcher;
-use crate::http::extract::{Path, Query};
-use crate::http::frames::{self, End, is_too_long, send};
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::right::Right;
+use crate::http::control::frames::{self, End, is_too_long, send};
+use crate::http::control::right::Right;
+use crate::http::middleware::extract::{Path, Query};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::api_tokens::VerifiedToken;
+use crate::util::clock::UnixMs;
 
 /// The longest message: the same as the longest REST body.
 const MAX_MESSAGE_BYTES: usize = crate::http::MAX_BODY_BYTES;

@@ -7,12 +7,12 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::signed::Caller;
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::problem::Problem;
-use crate::http::process_summary::ProcessSummary;
-use crate::http::status::StunPorts;
+use crate::http::api::status::StunPorts;
+use crate::http::middleware::problem::Problem;
+use crate::http::state::process_summary::ProcessSummary;
 use crate::service::DEFAULT_CLUSTER;
+use crate::util::clock::UnixMs;
 
 /// The capabilities of every server. Others depend on its configuration.
 const CAPABILITIES: [&str; 3] = ["blocks", "registry", "stun"];

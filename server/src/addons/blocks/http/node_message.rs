@@ -9,11 +9,11 @@ use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
 use super::signed::{SignedBody, batch_id, read};
-use crate::clock::UnixMs;
-use crate::http::extract::{Admin, Denied};
-use crate::http::nodes::parse_id;
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::api::nodes::parse_id;
+use crate::http::middleware::extract::{Admin, Denied};
+use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::Actor;
+use crate::util::clock::UnixMs;
 
 /// A message of a node, which signs it, or of an operator, who names the node.
 #[derive(ToSchema)]

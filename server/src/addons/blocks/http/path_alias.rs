@@ -8,7 +8,7 @@ use utoipa::openapi::path::{Parameter, PathItem};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use crate::http::App;
-use crate::http::path_item::{ALIAS_SUFFIX, operations};
+use crate::http::web::path_item::{ALIAS_SUFFIX, operations};
 use crate::service::DEFAULT_CLUSTER;
 
 /// The prefix that a short path omits.

@@ -18,10 +18,10 @@ use super::node_message::{NodeMessage, VerifiedMessage};
 use super::path_alias::ClusterPath;
 use super::signed::Caller;
 use crate::addons::blocks::service::{MessageOrigin, Peer};
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::extract::{Admin, Body, Denied, PageQuery, Path, Query};
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::middleware::extract::{Admin, Body, Denied, PageQuery, Path, Query};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
 /// The result of an announcement.

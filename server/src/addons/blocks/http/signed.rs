@@ -17,11 +17,11 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use utoipa::ToSchema;
 
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::extract::{Body, Reader};
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::signed::{decode, refused, signature, signer};
+use crate::http::middleware::extract::{Body, Reader};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::signed::{decode, refused, signature, signer};
+use crate::util::clock::UnixMs;
 
 /// Signatures in [`SignatureCache`]. A node needs a new one every few minutes.
 const MAX_CACHED_SIGNATURES: usize = 8_192;

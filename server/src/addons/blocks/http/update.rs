@@ -9,11 +9,11 @@ use serde_json::json;
 
 use super::node_message::{NodeMessage, VerifiedMessage};
 use super::path_alias::BlockPath;
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::extract::{Admin, Body, Denied, Path};
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::middleware::extract::{Admin, Body, Denied, Path};
+use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::Action;
+use crate::util::clock::UnixMs;
 
 /// Reports uses of a block.
 #[utoipa::path(

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{Blocks, BlocksError};
-use crate::clock::UnixMs;
+use crate::util::clock::UnixMs;
 
 /// How often the collected changes are published.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ use meetpoint_proto::directory::copy::{
 };
 
 use super::{Blocks, BlocksError};
-use crate::clock::UnixMs;
+use crate::util::clock::UnixMs;
 
 impl Blocks {
     /// The metadata changes, for a node of the cluster or a caller with an API token.

@@ -9,10 +9,10 @@ use meetpoint_proto::wire::Profile;
 use meetpoint_proto::{ClusterName, NodeId, NodeName, PresenceId};
 
 use super::{Blocks, BlocksError};
-use crate::clock::UnixMs;
 use crate::service::register::Registrant;
 use crate::service::{Actor, ServiceError};
 use crate::store::nodes::NodeRow;
+use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 use crate::util::random;
 

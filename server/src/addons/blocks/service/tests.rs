@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::health::Health;
 use super::*;
-use crate::broker_task::tests::{Rig, id, join, rig};
+use crate::broker::tests::{Rig, id, join, rig};
 use crate::service::Actor;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;

@@ -10,8 +10,8 @@ use meetpoint_directory::Totals;
 use meetpoint_proto::{ClusterName, NodeId};
 
 use super::{Blocks, BlocksError};
-use crate::clock::UnixMs;
 use crate::service::ServiceError;
+use crate::util::clock::UnixMs;
 
 /// Nodes per query to the broker, so that introductions are not delayed for long.
 const NODES_PER_QUERY: usize = 500;

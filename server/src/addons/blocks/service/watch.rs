@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
 use super::{Blocks, BlocksError};
-use crate::clock::UnixMs;
+use crate::util::clock::UnixMs;
 use crate::util::page::MAX_LIMIT;
 
 /// How often the rare blocks are polled. A cached result may be older.

@@ -10,7 +10,7 @@ use meetpoint_proto::name::{folded_name, is_same_name};
 
 use crate::addons::access::Access;
 use crate::http::App;
-use crate::http::problem::Problem;
+use crate::http::middleware::problem::Problem;
 use crate::service::ServiceError;
 
 /// The action that a kept message needs at its receiver.

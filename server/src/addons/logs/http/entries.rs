@@ -15,8 +15,8 @@ use super::operate;
 use super::query::{EntriesQuery, TrimQuery};
 use super::views::{AppendedView, EntryView, NewEntry};
 use crate::http::App;
-use crate::http::extract::{Admin, Body, Path, Query};
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::middleware::extract::{Admin, Body, Path, Query};
+use crate::http::middleware::problem::{Problem, ProblemCode};
 
 /// The entries of a page if the request has no `limit`.
 const DEFAULT_LIMIT: u32 = 100;

@@ -12,9 +12,9 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use super::operate;
 use super::query::DeadLetterQuery;
 use crate::http::App;
-use crate::http::extract::{Admin, PageQuery, Path, Query};
-use crate::http::path_item::operations;
-use crate::http::problem::Problem;
+use crate::http::middleware::extract::{Admin, PageQuery, Path, Query};
+use crate::http::middleware::problem::Problem;
+use crate::http::web::path_item::operations;
 
 /// Deletes a group.
 ///

@@ -10,8 +10,8 @@ use utoipa::ToSchema;
 
 use super::operate;
 use crate::http::App;
-use crate::http::extract::{Admin, PageQuery, Path, Query, Reader};
-use crate::http::problem::Problem;
+use crate::http::middleware::extract::{Admin, PageQuery, Path, Query, Reader};
+use crate::http::middleware::problem::Problem;
 
 /// The messages of one name that are kept for one member.
 #[derive(Serialize, ToSchema)]

@@ -31,12 +31,14 @@ use super::CLUSTER_KEY_HEADER;
 use super::access::{is_listed, refuse_denied};
 use super::audit::Audited;
 use crate::addons::access::Access;
+use crate::http::App;
 use crate::http::control::NoUpgrade;
-use crate::http::extract::Path;
-use crate::http::polling_sessions::PollingSessions;
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::right::Right;
-use crate::http::{App, frames, signed};
+use crate::http::control::frames;
+use crate::http::control::polling_sessions::PollingSessions;
+use crate::http::control::right::Right;
+use crate::http::middleware::extract::Path;
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::signed;
 use crate::store::nodes::Machine;
 
 /// The sessions of one node. It uses one; earlier ones may not have been noticed to be broken yet.

@@ -19,13 +19,13 @@ use super::MAX_ENTRY_BYTES;
 use super::entries::create;
 use super::query::SocketQuery;
 use super::session::UNSENT_ANSWERS;
-use crate::api_tokens::VerifiedToken;
 use crate::http::App;
 use crate::http::control::NoUpgrade;
-use crate::http::extract::{Admin, Path, Query};
-use crate::http::frames::{self, End};
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::right::Right;
+use crate::http::control::frames::{self, End};
+use crate::http::control::right::Right;
+use crate::http::middleware::extract::{Admin, Path, Query};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::api_tokens::VerifiedToken;
 
 /// The end of a socket whose server has begun or stopped to lead.
 const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server changes: connect again");

@@ -5,8 +5,8 @@ use meetpoint_proto::logs::{Append, Entry, GroupInfo, LogInfo, Outcome, Settings
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::extract::whole;
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::middleware::extract::whole;
+use crate::http::middleware::problem::{Problem, ProblemCode};
 
 /// The settings of a log. By default it keeps all entries.
 #[derive(Serialize, Deserialize, ToSchema)]

@@ -8,9 +8,9 @@ use serde_json::json;
 use super::outbox::Outbox;
 use super::watch::Watch;
 use crate::addons::notify::store::Update;
-use crate::clock::UnixMs;
 use crate::service::Service;
 use crate::store::StoreError;
+use crate::util::clock::UnixMs;
 
 /// The state of notifications. Memory has the newest, so that a full disk can be reported too.
 pub(super) struct Ledger {

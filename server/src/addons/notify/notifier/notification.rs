@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use super::survey::{Node, Refusal};
 use super::watch::Report;
-use crate::clock::UnixMs;
-use crate::identity::overdue::OverdueCertificate;
+use crate::net::identity::overdue::OverdueCertificate;
 use crate::service::DEFAULT_CLUSTER;
 use crate::store::pending::Candidate;
+use crate::types::warning::Trouble;
+use crate::util::clock::UnixMs;
 use crate::util::date::{rfc3339, span, utc};
-use crate::warning::Trouble;
 
 /// The subjects that `data` lists. Standard Webhooks recommends bodies below 20 KB.
 const MAX_LISTED: usize = 20;

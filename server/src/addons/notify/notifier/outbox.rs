@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 use super::notification::{Notification, quote};
 use super::tracked::Tracked;
 use crate::addons::notify::config::ChannelKind;
-use crate::clock::UnixMs;
+use crate::util::clock::UnixMs;
 
 /// The wait after the first failed attempt. It doubles with each further one.
 const FIRST_BACKOFF: Duration = Duration::from_secs(2);

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use meetpoint_broker::{Broker, RefusedView};
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
 
-use crate::broker_channel::BrokerHandle;
-use crate::clock::UnixMs;
-use crate::identity::overdue::{CertificateSource, OverdueCertificate};
-use crate::metrics::process::free_bytes;
+use crate::net::identity::overdue::{CertificateSource, OverdueCertificate};
+use crate::service::broker_channel::BrokerHandle;
 use crate::service::{COMMAND_METADATA, Service, ServiceError};
 use crate::store::StoreError;
 use crate::store::nodes::NodeRow;
 use crate::store::pending::Candidate;
-use crate::warning::{Trouble, Troubles};
+use crate::telemetry::metrics::process::free_bytes;
+use crate::types::warning::{Trouble, Troubles};
+use crate::util::clock::UnixMs;
 
 /// Nodes in one query of the registry and of the broker, whose loop waits meanwhile.
 const NODES_PER_QUERY: u32 = 500;

@@ -17,10 +17,10 @@ use super::survey::{Node, Refusal, Survey};
 use super::tracked::Tracked;
 use crate::addons::notify::config::{NotifyKind, NotifyRules};
 use crate::addons::notify::store::Mark;
-use crate::clock::UnixMs;
-use crate::identity::overdue::OverdueCertificate;
+use crate::net::identity::overdue::OverdueCertificate;
 use crate::store::pending::Candidate;
-use crate::warning::Trouble;
+use crate::types::warning::Trouble;
+use crate::util::clock::UnixMs;
 
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);

@@ -9,9 +9,10 @@ use axum::response::{IntoResponse as _, Response};
 use hyper_util::rt::TokioIo;
 use meetpoint_ingress::{ByteStream, TUNNEL_PROTOCOL};
 
-use crate::http::extract::Path;
-use crate::http::problem::{Problem, ProblemCode};
-use crate::http::{App, signed};
+use crate::http::App;
+use crate::http::middleware::extract::Path;
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::signed;
 
 pub(super) async fn upgrade(
     State(app): State<App>,

@@ -8,7 +8,7 @@ use meetpoint_ingress::{CertificateSettings, Certificates, GivenCertificate, Hos
 use meetpoint_proto::seed::Host;
 
 use crate::addons::publish::config::PublicSettings;
-use crate::identity::Identity;
+use crate::net::identity::Identity;
 use crate::service::{Service, ServiceError};
 
 struct RegistryVault(Arc<Service>);

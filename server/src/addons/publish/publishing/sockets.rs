@@ -18,8 +18,8 @@ use tracing::warn;
 
 use crate::addons::publish::config::{PublicProxy, PublicSettings};
 use crate::config::{ConfigError, ServeConfig};
-use crate::listen::bind_http;
-use crate::trusted_proxies::TrustedProxies;
+use crate::net::listen::bind_http;
+use crate::net::trusted_proxies::TrustedProxies;
 
 /// Timeout for the PROXY header of a trusted proxy.
 const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -28,10 +28,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
-use crate::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing, queue};
-use crate::clock::millis;
 use crate::http::control::Inbox;
 use crate::http::control::secret_proof::Verdict;
+use crate::service::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing, queue};
+use crate::util::clock::millis;
 
 use keepalives::{Delegated, Handling};
 

@@ -23,10 +23,10 @@ use tracing::debug;
 
 use super::ControlLink;
 use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
-use crate::broker_channel::{Gone, Linked, Outbox, Outgoing, Via};
 use crate::http::App;
+use crate::http::control::join_limiter::JoinPermit;
 use crate::http::control::{Inbox as _, admit, secret_proof};
-use crate::http::join_limiter::JoinPermit;
+use crate::service::broker_channel::{Gone, Linked, Outbox, Outgoing, Via};
 
 /// Outputs that wait for one link: some 32 MB. A server with more is not reading, and its link
 /// ends.

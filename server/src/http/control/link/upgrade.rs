@@ -26,15 +26,16 @@ use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use super::HeldConnections;
-use crate::controls::Controls;
-use crate::drain::Drain;
-use crate::hop::Hop;
-use crate::http::arrival::{ByteStream, Security};
+use crate::http::control::turn_socket;
 use crate::http::control::{Route, Socket, Upgrade, converse, refuse, secret_proof};
-use crate::http::problem::{self, Problem, ProblemCode};
-use crate::http::serve::MAX_HEAD_BYTES;
-use crate::http::{forwarded, limit, turn_socket};
-use crate::trusted_proxies::TrustedProxies;
+use crate::http::listener::arrival::{ByteStream, Security};
+use crate::http::listener::serve::MAX_HEAD_BYTES;
+use crate::http::middleware::problem::{self, Problem, ProblemCode};
+use crate::http::middleware::{forwarded, limit};
+use crate::lifecycle::controls::Controls;
+use crate::lifecycle::drain::Drain;
+use crate::net::hop::Hop;
+use crate::net::trusted_proxies::TrustedProxies;
 
 /// How long a request waits for a leader and its verdict. An election takes less.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);

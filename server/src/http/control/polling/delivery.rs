@@ -16,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::ServerMessages;
-use crate::broker_channel::{Connection, MAX_WAITING_MESSAGES, Outgoing};
-use crate::clock::sleep_until;
-use crate::http::join_limiter::JoinPermit;
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::control::join_limiter::JoinPermit;
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::broker_channel::{Connection, MAX_WAITING_MESSAGES, Outgoing};
+use crate::util::clock::sleep_until;
 
 /// How long a channel waits for the repetition of a disconnected poll.
 const REPEAT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -18,9 +18,9 @@ use crate::addons::blocks::http::copies::{MetadataSyncBody, MetadataSyncView};
 use crate::addons::blocks::http::signed::{SignedBody, batch_id, read};
 use crate::addons::blocks::http::{AcceptedView, SyncView};
 use crate::addons::blocks::service::MessageOrigin;
-use crate::clock::UnixMs;
 use crate::http::App;
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::util::clock::UnixMs;
 
 const ACCEPTED: &str = "system:accepted";
 const PROBLEM: &str = "system:problem";

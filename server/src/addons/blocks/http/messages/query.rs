@@ -6,7 +6,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::{BLOCK_LOCATION, BLOCK_TEMPERATURE, METADATA_UPDATE, NODE_ANNOUNCE, NODE_LEAVE, NODE_STATUS};
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::middleware::problem::{Problem, ProblemCode};
 
 /// The message types that a client can subscribe to.
 const TYPES: [&str; 6] =

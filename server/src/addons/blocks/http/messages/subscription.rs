@@ -15,9 +15,9 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{BLOCK_LOCATION, BLOCK_TEMPERATURE, METADATA_UPDATE, PING, text};
 use crate::addons::blocks::http::MetadataView;
 use crate::addons::blocks::service::{BlockChange, RareWatch};
-use crate::events::{Filter, Kind};
 use crate::http::App;
-use crate::http::events::PING_INTERVAL;
+use crate::http::api::events::PING_INTERVAL;
+use crate::telemetry::events::{Filter, Kind};
 
 const GAP: &str = "system:gap";
 

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::addons::logs::http::query::SocketQuery;
 use crate::addons::logs::http::views::{AppendedView, EntryView, NewEntry};
-use crate::http::frames::End;
-use crate::http::problem::{Problem, ProblemCode};
+use crate::http::control::frames::End;
+use crate::http::middleware::problem::{Problem, ProblemCode};
 
 /// The id of the request that joins the group, which also names the reader.
 const READER: u64 = 1;

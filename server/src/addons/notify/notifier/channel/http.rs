@@ -19,7 +19,7 @@ use super::stream;
 use crate::addons::notify::config::HttpFormat;
 use crate::addons::notify::notifier::notification::Notification;
 use crate::addons::notify::notifier::outbox::{Failure, Retry};
-use crate::clock::UnixMs;
+use crate::util::clock::UnixMs;
 
 /// How long the body of a refusal may take. It only adds to the explanation.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);

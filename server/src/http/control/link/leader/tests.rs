@@ -10,9 +10,9 @@ use tokio::io::{DuplexStream, duplex};
 use tokio::time::timeout;
 
 use super::*;
-use crate::broker_task::tests::{id, join_at};
+use crate::broker::tests::{id, join_at};
 use crate::config::ServeArgs;
-use crate::server::Server;
+use crate::run::server::Server;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -6,7 +6,7 @@ use crate::addons::notify::config::ChannelKind;
 use crate::addons::notify::notifier::notification::Content;
 use crate::addons::notify::notifier::outbox::Outbox;
 use crate::addons::notify::notifier::{DeliveryState, channel};
-use crate::clock::UnixMs;
+use crate::util::clock::UnixMs;
 
 /// A mail server that takes two minutes for each reply, and never answers the line `ignored`. Returns whether it got a message.
 async fn slow_server(stream: DuplexStream, ignored: &str) -> bool {

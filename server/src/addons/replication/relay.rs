@@ -1,0 +1,107 @@
+//! The STUN and TURN server of one of several servers. It runs whichever server leads, with the credentials of the registry.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use meetpoint_raft::Tasks;
+use meetpoint_relay::RelayKeys;
+use tokio::sync::watch;
+use tokio_util::task::TaskTracker;
+use tracing::{error, warn};
+
+use super::registry::RegistryFile;
+use super::stun_router::StunRouter;
+use crate::config::ServeConfig;
+use crate::config::data_dir::files;
+use crate::net::addresses::AddressWatch;
+use crate::net::identity::Identity;
+use crate::relay::{self, RunningTurn, TurnEnds, TurnServer, TurnSockets};
+use crate::run::server::StartError;
+use crate::service::relay_keys;
+use crate::store;
+
+/// The STUN and TURN server of one of several servers.
+pub(super) struct Relay {
+    pub(super) running: RunningTurn,
+    /// Carries the STUN server's observations to the broker.
+    pub(super) stun_router: StunRouter,
+    keys: watch::Sender<RelayKeys>,
+    identity: Arc<Identity>,
+    registry: PathBuf,
+}
+
+impl Relay {
+    /// `own` is the certificate that is used without `--tls-cert`.
+    pub(super) fn start(
+        config: &ServeConfig,
+        own: &Arc<Identity>,
+        tasks: &Tasks,
+        addresses: AddressWatch,
+    ) -> Result<Self, StartError> {
+        let sockets = TurnSockets::bind(config)?;
+        let listen_addrs = sockets.listen_addrs();
+        let given = config.tls.as_ref().map(Identity::load).transpose()?;
+        let identity = given.map_or_else(|| Arc::clone(own), Arc::new);
+        let announces_hashes = config.relay.as_ref().is_some_and(|relay| relay.username_anonymity);
+        let keys = watch::Sender::new(relay_keys::closed(announces_hashes)?);
+        let keys_now = keys.subscribe();
+        let (turn, ends) = TurnServer::new(config, config.http, sockets, &identity, keys_now, &addresses)?;
+        let TurnEnds { handle, channels, .. } = ends;
+        let stun_router = StunRouter::new(channels, tasks);
+        let leading = stun_router.clone();
+        let connect = Arc::new(move || leading.lead());
+        let running = RunningTurn { listen_addrs, handle, connect, addresses };
+        let stop = tasks.stop();
+        tasks.spawn_essential("STUN server", async move {
+            let part = relay::run(Some(turn), TaskTracker::new(), stop.clone(), stop.clone()).await;
+            if !stop.is_cancelled() {
+                error!(part, "a part of the server has ended");
+            }
+        });
+        let registry = config.data.join(files::REGISTRY);
+        Ok(Self { running, stun_router, keys, identity, registry })
+    }
+
+    /// Uses the credentials of the registry while another server leads, and changes them with it.
+    pub(super) async fn follow(&self, registry: &RegistryFile) {
+        loop {
+            if let Err(error) = self.read_keys().await {
+                warn!(%error, "the relay's credentials stay as they were");
+            }
+            // Another server may have given this one its certificate.
+            self.renew_certificate();
+            registry.credentials_changed().await;
+        }
+    }
+
+    async fn read_keys(&self) -> Result<(), StartError> {
+        let registry = store::peek_relay(&self.registry).await?;
+        if let Some(mut registry) = registry {
+            let keys = self.keys.borrow().clone();
+            self.keys.send_replace(relay_keys::read(&keys, &mut registry).await?);
+        }
+        Ok(())
+    }
+
+    /// Uses the credentials of this server's own service while it leads.
+    pub(super) async fn lead(&self, mut keys: watch::Receiver<RelayKeys>) {
+        loop {
+            let now = keys.borrow_and_update().clone();
+            self.keys.send_replace(now);
+            if keys.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// The certificate for clients: the operator's, or the one that all servers share.
+    pub(super) fn identity(&self) -> &Arc<Identity> {
+        &self.identity
+    }
+
+    pub(super) fn renew_certificate(&self) {
+        if let Err(error) = self.identity.reload() {
+            warn!(%error, "this server goes on with the certificate that it has");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Passes the broker's events on to the log, the event hub and the audit log.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Instant;
+
+use meetpoint_broker::Event;
+use meetpoint_proto::rules::Found;
+use meetpoint_proto::wire::TicketOutcome;
+use meetpoint_proto::{ClusterName, Code, NodeId, PresenceId};
+use meetpoint_relay::StunRequest;
+use tracing::{debug, info, warn};
+
+use super::{BrokerTask, PAIR_LIFETIME};
+use crate::service::{Actor, ServiceError};
+use crate::telemetry::events::{self, Sender};
+use crate::types::token_fault::TokenFault;
+use crate::util::clock::UnixMs;
+
+/// The word for the path that an introduction led to.
+pub(crate) const fn path_word(outcome: TicketOutcome) -> &'static str {
+    match outcome {
+        TicketOutcome::Direct { .. } => "direct",
+        TicketOutcome::Relayed => "relay",
+        TicketOutcome::Failed => "none",
+    }
+}
+
+/// The time that it took to find a direct path.
+pub(crate) const fn elapsed_ms(outcome: TicketOutcome) -> Option<u32> {
+    match outcome {
+        TicketOutcome::Direct { elapsed_ms } => Some(elapsed_ms),
+        TicketOutcome::Relayed | TicketOutcome::Failed => None,
+    }
+}
+
+impl BrokerTask {
+    pub(super) fn event(&mut self, event: Event) {
+        let now = UnixMs::now();
+        match event {
+            Event::Joined { presence, cluster, node, name } => {
+                info!(%cluster, %node, %name, session = %presence, "joined");
+                self.meetings.joined();
+                let announce = events::Event::NodeAnnounce { node, name, session: presence };
+                self.publish(&cluster, Sender::Node(node), &announce);
+            }
+            Event::ClockSet { from_ms, to_ms } => {
+                let by_s = i128::from(to_ms) / 1000 - i128::from(from_ms) / 1000;
+                warn!(
+                    by_s,
+                    "the clock was set, or the machine has slept: all nodes get new certificates. \
+                     Join tokens made before may have expired"
+                );
+            }
+            Event::Left { presence, cluster, node, graceful } => {
+                self.end_at_relays(&cluster, node, presence);
+                info!(%cluster, %node, graceful, "left");
+                self.service.note_seen(now, &cluster, node);
+                self.publish(&cluster, Sender::Node(node), &events::Event::NodeLeave { node, graceful });
+            }
+            Event::Rejected { source, code, member: None } => {
+                self.rejected(source, code);
+                // Refusals by the registry are counted when its answer arrives.
+                if matches!(code, Code::BadSignature | Code::RateLimited) {
+                    self.limiters.count_failure(source.ip());
+                }
+            }
+            Event::Rejected { code, member: Some((cluster, node)), .. } => {
+                info!(%cluster, %node, %code, "rejected");
+                self.meetings.rejected(code);
+                self.judged_unfit(&cluster, node, "rejected", code);
+            }
+            Event::OnProbation { cluster, node, code, row } => {
+                info!(%cluster, %node, %code, row, "on probation");
+                self.judged_unfit(&cluster, node, "on_probation", code);
+            }
+            Event::Classified { cluster, node, class, evidence, observed, relayed, row } => {
+                let seen_as = observed.map(tracing::field::display);
+                info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "classified");
+                self.service.note_class(&cluster, node, (class, evidence, observed));
+                let judged =
+                    events::Event::node_class(node, Found { class, evidence, relayed }, observed, row);
+                self.publish(&cluster, Sender::Server, &judged);
+            }
+            Event::Introduced { cluster, ticket, from, to, presences: [a, b] } => {
+                self.tell_relays(&cluster, StunRequest::Introduced { a, b, lifetime: PAIR_LIFETIME });
+                info!(%cluster, %ticket, %from, %to, "introduced");
+                self.meetings.introduced();
+                let status = events::Event::NodeStatus {
+                    node: from,
+                    status: "introduced",
+                    peer: Some(to),
+                    reason: None,
+                };
+                self.publish(&cluster, Sender::Node(from), &status);
+            }
+            Event::Path { cluster, path } => {
+                let change = events::Event::PathChange {
+                    nodes: path.nodes,
+                    path: path_word(path.outcome),
+                    rtt_ms: path.rtt.map(|rtt| rtt.as_secs_f64() * 1000.0),
+                    elapsed_ms: elapsed_ms(path.outcome),
+                };
+                self.publish(&cluster, Sender::Server, &change);
+            }
+            Event::PathEnded { cluster, nodes } => {
+                self.publish(&cluster, Sender::Server, &events::Event::PathEnd { nodes });
+            }
+            Event::TicketEnded { cluster, ticket, direct_after, sides } => {
+                self.meetings.ended(&sides, direct_after);
+                let direct_after_ms = direct_after.map(|after| after.as_secs_f64() * 1000.0);
+                info!(%cluster, %ticket, direct_after_ms, "introduction ended");
+            }
+        }
+    }
+
+    fn end_at_relays(&mut self, cluster: &ClusterName, node: NodeId, presence: PresenceId) {
+        if self.broker.is_removed(cluster, &node) {
+            self.tell_relays(cluster, StunRequest::removed(presence));
+        }
+        self.tell_relays(cluster, StunRequest::Ended { presence });
+    }
+
+    fn judged_unfit(&self, cluster: &ClusterName, node: NodeId, status: &'static str, code: Code) {
+        let status = events::Event::NodeStatus { node, status, peer: None, reason: Some(code.as_str()) };
+        self.publish(cluster, Sender::Server, &status);
+    }
+
+    fn publish(&self, cluster: &ClusterName, sender: Sender, event: &events::Event) {
+        self.service.events().publish(cluster, sender, event);
+    }
+
+    /// Writes a refused join to the audit log, at a bounded rate.
+    pub(super) fn note_refusal(&mut self, actor: Actor, cluster: &ClusterName, error: &ServiceError) {
+        if let Some(left_out) = self.noted_refusals.pass(Instant::now()) {
+            self.service.note_refusal(UnixMs::now(), actor, cluster.to_string(), error, left_out);
+        }
+    }
+
+    /// Counts a refused proof of the cluster secret as a failed join, and logs it at a bounded rate.
+    pub(super) fn secret_differs(&mut self, source: SocketAddr) {
+        if let Some(left_out) = self.logged_secrets.pass(Instant::now()) {
+            warn!(
+                source = %source.ip(),
+                left_out,
+                "the cluster secret differs: a node was refused. Compare the secrets of both sides; if they are the same, something \
+                 between them ends TLS"
+            );
+        }
+        self.rejected(source, Code::BadSecret);
+        self.limiters.count_failure(source.ip());
+    }
+
+    /// Handles a refused pass, join token or cluster secret: writes an audit entry, and counts a failed join if it can be a guess. A repeated
+    /// refusal that is no guess is recorded only once, because forgotten devices retry for years.
+    pub(super) fn right_refused(
+        &mut self,
+        node: NodeId,
+        source: IpAddr,
+        cluster: &ClusterName,
+        error: &ServiceError,
+    ) {
+        let is_guess = match error {
+            // The node has proven that it holds the token.
+            ServiceError::BadToken(TokenFault::Revoked | TokenFault::Expired | TokenFault::UsedUp) => false,
+            ServiceError::BadToken(TokenFault::Unknown(token)) => self.limiters.is_new_token(*token),
+            ServiceError::BadPass(_) => false,
+            _ => true,
+        };
+        if is_guess {
+            self.limiters.count_failure(source);
+        }
+        let before = self.broker.refused(cluster, &node);
+        if is_guess || before.is_none_or(|before| before.code != error.code()) {
+            self.note_refusal(Actor::node(node, source), cluster, error);
+        }
+    }
+
+    pub(super) fn rejected(&mut self, source: SocketAddr, code: Code) {
+        // Unauthenticated clients can cause these at will, so they are logged at debug level only.
+        debug!(%source, %code, "rejected");
+        self.meetings.rejected(code);
+    }
+}

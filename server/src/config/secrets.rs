@@ -1,0 +1,131 @@
+//! The server's secrets in the data directory: the join token, the server's key as a seed, and the secret of
+//! time-limited relay credentials. The tokens of the REST interface are in `api_tokens`.
+//!
+//! A join token is an Ed25519 seed and not an HMAC key: nodes sign with it, and the server stores only its public
+//! half, so nobody can join with what the registry contains.
+//!
+//! All credential secrets are in the registry, because replacing one and noting how long the old one is still needed
+//! has to be one commit. The current one is also in a file, for programs that mint credentials themselves. If that
+//! file has another secret at the start, the server uses it: so an operator can set one.
+
+use ed25519_dalek::SigningKey;
+use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::{JoinToken, token};
+use meetpoint_raft_types::MoveAside;
+use thiserror::Error;
+
+use crate::config::data_dir::files::{CREDENTIAL_SECRET, JOIN_TOKEN, SEED_KEY};
+use crate::config::data_dir::{DataDir, DataError};
+use crate::config::{MIN_ADMIN_TOKEN_LEN, ServeConfig};
+use crate::util::random;
+
+const MOVE_FILE: MoveAside = MoveAside("the file");
+
+/// A secret can't be generated, read or written.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum SecretsError {
+    /// The data directory can't be used.
+    #[error(transparent)]
+    Data(#[from] DataError),
+    /// The stored join token is malformed.
+    #[error("{JOIN_TOKEN} in the data directory: {}. Restore the file, or to generate a new token, {MOVE_FILE}", .0)]
+    JoinToken(#[from] token::ParseTokenError),
+    /// The stored admin or viewer token is too short.
+    #[error(
+        "{file} in the data directory has fewer than {MIN_ADMIN_TOKEN_LEN} characters. Restore the file, or to generate a new token, {MOVE_FILE}"
+    )]
+    ApiToken {
+        /// The file.
+        file: &'static str,
+    },
+    /// The viewer token would give full access.
+    #[error("the viewer token is the same as the admin token; set another one")]
+    SameToken,
+    /// The record of a replaced token is damaged.
+    #[error(
+        "{file} in the data directory is damaged. Restore the file, or to stop accepting the replaced token, {MOVE_FILE}"
+    )]
+    TokenBefore {
+        /// The file.
+        file: &'static str,
+    },
+    /// The stored credential secret is malformed.
+    #[error("{CREDENTIAL_SECRET} in the data directory: {}. Restore the file, or to generate a new secret, {MOVE_FILE}", .0)]
+    Credential(#[from] meetpoint_turn::SecretError),
+    /// The stored seed key is malformed.
+    #[error(
+        "{SEED_KEY} in the data directory is damaged. Restore the file, or to generate a new key, {MOVE_FILE}. Servers that pinned the old key will reject this server"
+    )]
+    SeedKey,
+    /// The system's random number generator failed.
+    #[error("the system's random number generator failed: {0}")]
+    Random(#[from] getrandom::Error),
+}
+
+impl SecretsError {
+    /// Whether the cause is a full disk or quota.
+    pub(crate) fn is_for_space(&self) -> bool {
+        match self {
+            Self::Data(DataError::Io { source, .. }) => {
+                matches!(source.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
+            }
+            _ => false,
+        }
+    }
+}
+
+/// The join token: the configured one, else the stored one, else a new one, which is stored. The stored one is
+/// rewritten if the server's fingerprint has changed.
+pub(crate) fn join_token(
+    config: &ServeConfig,
+    data: &DataDir,
+    fingerprint: Fingerprint,
+) -> Result<JoinToken, SecretsError> {
+    if let Some(given) = &config.join_token {
+        return Ok(given.clone());
+    }
+    let stored = data.read(JOIN_TOKEN)?.map(|text| text.parse::<JoinToken>()).transpose()?;
+    let token = match &stored {
+        Some(stored) => stored.with_fingerprint(fingerprint),
+        None => JoinToken::mint(random::bytes()?, fingerprint),
+    };
+    if stored.is_none_or(|stored| stored.reveal() != token.reveal()) {
+        data.write_secret(JOIN_TOKEN, &format!("{}\n", token.reveal()))?;
+    }
+    Ok(token)
+}
+
+/// Writes another fingerprint into the stored join token, if there is one.
+pub(crate) fn repin_join_token(data: &DataDir, fingerprint: Fingerprint) -> Result<(), SecretsError> {
+    let Some(stored) = data.read(JOIN_TOKEN)? else { return Ok(()) };
+    let token = stored.parse::<JoinToken>()?.with_fingerprint(fingerprint);
+    Ok(data.write_secret(JOIN_TOKEN, &format!("{}\n", token.reveal()))?)
+}
+
+/// The key by which this server proves that it is a seed: the stored one, else a new one, which is stored.
+pub(crate) fn seed_key(data: &DataDir) -> Result<SigningKey, SecretsError> {
+    if let Some(text) = data.read(SEED_KEY)? {
+        // A key has the text form of a fingerprint: both are 32 bytes.
+        let bytes: Fingerprint = text.parse().map_err(|_| SecretsError::SeedKey)?;
+        return Ok(SigningKey::from_bytes(bytes.as_bytes()));
+    }
+    let bytes = random::bytes()?;
+    data.write_secret(SEED_KEY, &format!("{}\n", Fingerprint::from_bytes(bytes)))?;
+    Ok(SigningKey::from_bytes(&bytes))
+}
+
+/// The secret of STUN and relay credentials in the data directory, if there is one.
+pub(crate) fn credential_secret(data: &DataDir) -> Result<Option<String>, SecretsError> {
+    let Some(text) = data.read(CREDENTIAL_SECRET)? else { return Ok(None) };
+    meetpoint_turn::Secret::new(text.as_bytes())?;
+    Ok(Some(text))
+}
+
+/// Writes the current secret to the data directory, for programs that mint credentials themselves.
+pub(crate) fn write_credential_secret(data: &DataDir, secret: &str) -> Result<(), SecretsError> {
+    if data.read(CREDENTIAL_SECRET)?.as_deref() != Some(secret) {
+        data.write_secret(CREDENTIAL_SECRET, &format!("{secret}\n"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,159 @@
+//! REST: a cluster's access rules, and which of them apply to two nodes.
+
+mod query;
+mod schema;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use meetpoint_broker::Broker;
+use meetpoint_proto::NodeId;
+use meetpoint_proto::access::{Allowed, Document, Rules, Subject};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use self::query::{PairQuery, PutQuery};
+use self::schema::AccessRules;
+use crate::http::App;
+use crate::http::middleware::extract::{Admin, Body, Path, Query, Reader};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::ServiceError;
+use crate::util::clock::UnixMs;
+
+/// The largest document: 2,000 rules and as many tests, of 260 bytes each.
+pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
+
+/// Shows a cluster's access rules.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "get_rules", security(("viewer" = []), ("admin" = [])),
+    responses(
+        (status = OK, body = AccessRules, description = "The rules")
+    )
+)]
+pub(crate) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+) -> Result<Json<Document>, Problem> {
+    app.service.cluster(&cluster)?;
+    Ok(Json(app.service.rules(&cluster).ok_or(ServiceError::NoRules)?.document().clone()))
+}
+
+/// Replaces a cluster's access rules.
+///
+/// A document with a mistake or a failing test is refused, and the detail names the place. Connections that the new rules forbid end.
+#[utoipa::path(
+    put, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "put_rules", security(("admin" = [])),
+    params(PutQuery),
+    request_body = AccessRules,
+    responses(
+        (status = OK, body = AccessRules, description = "The rules")
+    )
+)]
+pub(crate) async fn put(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+    Query(PutQuery { dry_run }): Query<PutQuery>,
+    Body(document): Body<Document>,
+) -> Result<Json<Document>, Problem> {
+    app.service.cluster(&cluster)?;
+    let rules = tokio::task::spawn_blocking(move || Rules::new(document))
+        .await
+        .map_err(|_| Problem::new(ProblemCode::Internal, "the rules could not be checked"))?
+        .map_err(|error| Problem::new(ProblemCode::Invalid, error.to_string()))?;
+    let document = rules.document().clone();
+    if dry_run != Some(true) {
+        app.service.put_rules(UnixMs::now(), actor, &cluster, rules).await?;
+    }
+    Ok(Json(document))
+}
+
+/// Removes the access rules: all nodes may do everything.
+#[utoipa::path(
+    delete, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "remove_rules", security(("admin" = [])),
+    responses(
+        (status = NO_CONTENT, description = "Removed")
+    )
+)]
+pub(crate) async fn remove(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+) -> Result<StatusCode, Problem> {
+    app.service.remove_rules(UnixMs::now(), actor, &cluster).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// What the rules allow one node at another.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct AccessExplanation {
+    /// Whether the cluster has access rules.
+    has_rules: bool,
+    /// The patterns of the allowed actions. Empty if the node can't reach the other.
+    allowed: Vec<String>,
+    /// The rules that allow them.
+    rules: Vec<MatchingRule>,
+    /// The rooms that both nodes are in.
+    shared_rooms: Vec<String>,
+}
+
+/// A rule that applies to two nodes.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct MatchingRule {
+    /// The rule's place in the document, from 0.
+    index: usize,
+    /// The rule's name.
+    name: Option<String>,
+    /// The patterns of the actions that it allows.
+    allow: Vec<String>,
+}
+
+/// Names the rules that let one node reach another.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/rules/explain", tag = "access", operation_id = "explain_rules", security(("viewer" = []), ("admin" = [])),
+    params(PairQuery),
+    responses(
+        (status = OK, body = AccessExplanation, description = "The rules that apply")
+    )
+)]
+pub(crate) async fn explain(
+    _: Reader,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+    Query(pair): Query<PairQuery>,
+) -> Result<Json<AccessExplanation>, Problem> {
+    let name = app.service.cluster(&cluster)?.name.clone();
+    let (from_id, from) = subject(&app, &cluster, &pair.from).await?;
+    let (to_id, to) = subject(&app, &cluster, &pair.to).await?;
+    let rooms = move |broker: &Broker| [from_id, to_id].map(|node| broker.rooms_of(&name, &node));
+    let [mut shared_rooms, of_peer] = app.broker.query(rooms).await?;
+    shared_rooms.retain(|room| of_peer.contains(room));
+    let Some(all) = app.service.rules(&cluster) else {
+        return Ok(Json(AccessExplanation {
+            has_rules: false,
+            allowed: Allowed::all().0,
+            rules: Vec::new(),
+            shared_rooms,
+        }));
+    };
+    let share_room = !shared_rooms.is_empty();
+    let view = |index: usize| {
+        let rule = &all.document().rules[index];
+        MatchingRule { index, name: rule.name.clone(), allow: rule.allow.0.clone() }
+    };
+    let rules = all.between(&from, &to, share_room).into_iter().map(view).collect();
+    Ok(Json(AccessExplanation {
+        has_rules: true,
+        allowed: all.allowed(&from, &to, share_room).0,
+        rules,
+        shared_rooms,
+    }))
+}
+
+/// The node with this name or id, as the rules see it.
+async fn subject(app: &App, cluster: &str, word: &str) -> Result<(NodeId, Subject), ServiceError> {
+    let node = app.service.node_named(cluster, word).await?;
+    let attestation = app.service.attestation(cluster, node.id.as_bytes()).await?;
+    Ok((node.id, Subject::new(node.name.as_str(), attestation.attributes)))
+}

@@ -1,0 +1,71 @@
+//! Query parameters of the audit log.
+
+use meetpoint_proto::number::unix_ms;
+use serde::Deserialize;
+use utoipa::IntoParams;
+use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
+
+use crate::http::middleware::extract::PageQuery;
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::Action;
+use crate::store::audit::AuditFilter;
+use crate::types::audit_chain::AuditHead;
+
+/// The page and the filter of a request for audit entries.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AuditQuery {
+    /// The maximum number of entries.
+    #[param(minimum = 1, maximum = 500, default = 100)]
+    limit: Option<u32>,
+    /// `next` of the page before, or the number of an entry; leave it out for the first page. `SEQ:HASH` of an entry is refused if a
+    /// restoration has replaced that entry.
+    #[param(pattern = "^[0-9]{1,19}(:[0-9a-f]{64})?$")]
+    after: Option<String>,
+    /// Only entries of this action.
+    #[param(schema_with = action_schema)]
+    action: Option<String>,
+    /// Only entries at or after this time.
+    since_unix_ms: Option<i64>,
+    /// Only entries before this time.
+    until_unix_ms: Option<i64>,
+}
+
+impl AuditQuery {
+    /// The entry before the page, if `after` has its hash.
+    pub(super) fn anchor(&self) -> Option<AuditHead> {
+        self.after.as_deref()?.parse().ok()
+    }
+
+    /// The page asked for.
+    pub(super) fn page(self) -> PageQuery {
+        PageQuery::new(self.limit, self.anchor().map(|anchor| anchor.seq.to_string()).or(self.after))
+    }
+
+    /// The entries asked for.
+    pub(super) fn filter(&self) -> Result<AuditFilter, Problem> {
+        Ok(AuditFilter {
+            action: self.action.as_deref().map(known_action).transpose()?,
+            since_ms: in_ms("since_unix_ms", self.since_unix_ms)?,
+            until_ms: in_ms("until_unix_ms", self.until_unix_ms)?,
+        })
+    }
+}
+
+fn in_ms(name: &str, time: Option<i64>) -> Result<Option<i64>, Problem> {
+    let checked = time.and_then(|time| u64::try_from(time).ok()).map(unix_ms).transpose();
+    checked.map_err(|error| Problem::new(ProblemCode::BadQuery, format!("{name}: {error}")))?;
+    Ok(time)
+}
+
+fn action_schema() -> Object {
+    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(Action::WORDS.iter().copied())).build()
+}
+
+fn known_action(word: &str) -> Result<&'static str, Problem> {
+    let known = Action::WORDS.iter().find(|known| **known == word);
+    known.copied().ok_or_else(|| {
+        Problem::new(ProblemCode::BadQuery, format!("action: one of {}", Action::WORDS.join(", ")))
+    })
+}

@@ -1,0 +1,50 @@
+//! `POST /v1/backup`: the registry, keys and tokens as one file.
+
+use axum::extract::State;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
+use axum::http::{HeaderName, HeaderValue};
+use axum::response::{IntoResponse, Response};
+use data_encoding::BASE64;
+
+use crate::http::App;
+use crate::http::control::right::Right;
+use crate::http::middleware::extract::Admin;
+use crate::http::middleware::problem::Problem;
+use crate::http::web::file_body::file_body;
+use crate::service::api_tokens::VerifiedToken;
+use crate::util::clock::UnixMs;
+
+/// RFC 9530, section 3: the digest of the whole.
+const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
+
+/// Makes a backup.
+///
+/// A backup is a SQLite file with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
+/// can impersonate this server and its clusters. `Repr-Digest` is its SHA-256. The server goes on meanwhile; one backup is made at a
+/// time.
+#[utoipa::path(
+    post, path = "/v1/backup", tag = "backup", operation_id = "make_backup", security(("admin" = [])),
+    responses(
+        (status = OK, body = String, content_type = "application/vnd.sqlite3", description = "The backup",
+            headers(("repr-digest" = String, description = "`sha-256=:BASE64:` (RFC 9530)")))
+    )
+)]
+pub(crate) async fn make(
+    Admin(actor): Admin,
+    token: VerifiedToken,
+    State(app): State<App>,
+) -> Result<Response, Problem> {
+    let (service, fingerprint) = (std::sync::Arc::clone(&app.service), app.keys.identity.fingerprint());
+    let backup = async move { service.backup(UnixMs::now(), actor, fingerprint).await };
+    let backup = app.finish(backup).await?;
+    let digest = format!("sha-256=:{}:", BASE64.encode(&backup.sha256));
+    let digest = HeaderValue::try_from(digest).unwrap_or(HeaderValue::from_static(""));
+    let headers = [
+        (CONTENT_TYPE, HeaderValue::from_static("application/vnd.sqlite3")),
+        (CONTENT_LENGTH, HeaderValue::from(backup.bytes)),
+        (CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"meetpoint-backup.db\"")),
+        (REPR_DIGEST, digest),
+    ];
+    let body = Right::Token(token).limit_body(app, file_body(backup.file.into(), backup.permit));
+    Ok((headers, body).into_response())
+}

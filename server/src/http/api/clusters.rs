@@ -1,0 +1,248 @@
+//! REST: lists, adds, changes and removes clusters.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use meetpoint_proto::{ClusterName, ClusterNetwork, PublicKey};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::addons;
+use crate::http::App;
+use crate::http::middleware::extract::{Admin, Body, Path, Reader, whole};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::{Cluster, Foreign};
+use crate::util::clock::UnixMs;
+
+/// The highest `max_nodes` of a cluster: about 200 MB of registry.
+const MAX_NODES: u32 = 1_000_000;
+
+/// A cluster.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ClusterView {
+    /// The cluster's name.
+    #[schema(example = "default")]
+    name: String,
+    /// Whether the cluster's home is another server. Its members are then admitted by their membership certificates, and are not
+    /// stored.
+    foreign: bool,
+    /// The type that the cluster was created with: `PRIVATE`, `PUBLIC` or `DYNAMIC`. A foreign cluster shows `DYNAMIC`.
+    #[serde(rename = "type")]
+    #[schema(example = "DYNAMIC")]
+    kind: &'static str,
+    /// The effective network type: `PUBLIC` or `PRIVATE`. A foreign cluster has the type of this server's own cluster.
+    #[schema(example = "PUBLIC")]
+    effective: &'static str,
+    /// The cluster's public key, which another server needs to admit its members (`--foreign-cluster`).
+    public_key: String,
+    /// Whether nodes can join without a token.
+    open_join: bool,
+    /// Whether nodes that can only be relayed are admitted.
+    admit_relayed: bool,
+    /// The maximum number of registered nodes. `null` for a foreign cluster.
+    #[schema(example = 100_000)]
+    max_nodes: Option<i64>,
+    /// The number of registered nodes, present or not. 0 for a foreign cluster.
+    nodes: i64,
+    /// The number of present nodes.
+    nodes_present: usize,
+    /// When the cluster was created.
+    created_unix_ms: i64,
+}
+
+/// Changes to a cluster.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ClusterChange {
+    /// Admit nodes that can only be relayed.
+    admit_relayed: Option<bool>,
+    /// The maximum number of registered nodes. Lowering it removes no node.
+    #[serde(default, deserialize_with = "whole")]
+    #[schema(minimum = 1, maximum = 1_000_000, example = 1000)]
+    max_nodes: Option<u32>,
+}
+
+/// A cluster to serve.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewCluster {
+    /// The cluster's name.
+    #[schema(example = "fleet")]
+    name: String,
+    /// `PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). The type can't be changed later.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    /// `public_key` of the cluster at its home, if that is another server.
+    public_key: Option<String>,
+}
+
+/// All clusters of the server.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ClusterList {
+    /// The clusters, ordered by name.
+    items: Vec<ClusterView>,
+}
+
+/// Lists the clusters.
+#[utoipa::path(
+    get, path = "/v1/clusters", tag = "clusters", operation_id = "list_clusters", security(("viewer" = []), ("admin" = [])),
+    responses(
+        (status = OK, body = ClusterList, description = "The clusters")
+    )
+)]
+pub(crate) async fn list(_: Reader, State(app): State<App>) -> Result<Json<ClusterList>, Problem> {
+    let mut items = Vec::new();
+    let foreign = app.service.cache().foreign();
+    for cluster in app.service.cache().clusters().values().filter(|own| !foreign.contains_key(&own.name)) {
+        items.push(view(&app, cluster).await?);
+    }
+    for cluster in foreign.values() {
+        items.push(foreign_view(&app, cluster).await?);
+    }
+    items.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(Json(ClusterList { items }))
+}
+
+/// Shows a cluster.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "get_cluster", security(("viewer" = []), ("admin" = [])),
+    responses(
+        (status = OK, body = ClusterView, description = "The cluster")
+    )
+)]
+pub(crate) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+) -> Result<Json<ClusterView>, Problem> {
+    let name = app.service.cluster_name(&cluster)?;
+    let view = match app.service.cache().foreign().get(&name) {
+        Some(foreign) => foreign_view(&app, foreign).await?,
+        None => view(&app, &*app.service.cluster(&cluster)?).await?,
+    };
+    Ok(Json(view))
+}
+
+/// Adds a cluster.
+///
+/// A cluster is served now and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
+/// cluster that is served already changes nothing.
+#[utoipa::path(
+    post, path = "/v1/clusters", tag = "clusters", operation_id = "add_cluster", security(("admin" = [])),
+    request_body = NewCluster,
+    responses(
+        (status = CREATED, body = ClusterView, description = "The cluster was added"),
+        (status = OK, body = ClusterView, description = "The cluster was served already")
+    )
+)]
+pub(crate) async fn add(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Body(new): Body<NewCluster>,
+) -> Result<(StatusCode, Json<ClusterView>), Problem> {
+    let invalid = |field: &str, error: &dyn std::fmt::Display| {
+        Problem::new(ProblemCode::Invalid, format!("{field}: {error}"))
+    };
+    let name: ClusterName = new.name.parse().map_err(|error| invalid("name", &error))?;
+    let (view, is_new) = match (new.public_key, new.kind) {
+        (Some(_), Some(_)) => {
+            return Err(invalid("type", &"a foreign cluster has the one of its home; leave it out"));
+        }
+        (Some(key), None) => {
+            let key: PublicKey = key.parse().map_err(|error| invalid("public_key", &error))?;
+            key.key().map_err(|error| invalid("public_key", &error))?;
+            let (cluster, is_new) = app.service.add_foreign(UnixMs::now(), &actor, name, key).await?;
+            (foreign_view(&app, &cluster).await?, is_new)
+        }
+        (None, kind) => {
+            let kind = kind.map_or(Ok(ClusterNetwork::Dynamic), |kind| kind.parse());
+            let kind = kind.map_err(|error| invalid("type", &error))?;
+            let (cluster, is_new) = app.service.add_cluster(UnixMs::now(), &actor, name, kind).await?;
+            (view(&app, &cluster).await?, is_new)
+        }
+    };
+    Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(view)))
+}
+
+/// Removes a cluster.
+///
+/// A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A cluster whose home is
+/// this server must have no registered nodes; its tokens and secrets are removed with it.
+#[utoipa::path(
+    delete, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "remove_cluster", security(("admin" = [])),
+    responses(
+        (status = NO_CONTENT, description = "The cluster was removed")
+    )
+)]
+pub(crate) async fn remove(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+) -> Result<StatusCode, Problem> {
+    app.service.remove_cluster(UnixMs::now(), &actor, &cluster).await?;
+    addons::cluster_removed(&app).await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Changes a cluster.
+///
+/// Omitted fields stay as they are.
+#[utoipa::path(
+    patch, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "change_cluster", security(("admin" = [])),
+    request_body = ClusterChange,
+    responses(
+        (status = OK, body = ClusterView, description = "The cluster as it is now")
+    )
+)]
+pub(crate) async fn change(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+    Body(change): Body<ClusterChange>,
+) -> Result<Json<ClusterView>, Problem> {
+    if change.max_nodes.is_some_and(|most| !(1..=MAX_NODES).contains(&most)) {
+        return Err(Problem::new(ProblemCode::Invalid, "max_nodes: from 1 to 1000000"));
+    }
+    let ClusterChange { admit_relayed, max_nodes } = change;
+    let max_nodes = max_nodes.map(i64::from);
+    let changed =
+        app.service.limit_cluster(UnixMs::now(), &actor, &cluster, admit_relayed, max_nodes).await?;
+    if admit_relayed == Some(true) {
+        crate::http::state::missing_relay::log(&app);
+    }
+    Ok(Json(view(&app, &changed).await?))
+}
+
+async fn view(app: &App, cluster: &Cluster) -> Result<ClusterView, Problem> {
+    let name = cluster.name.clone();
+    Ok(ClusterView {
+        name: name.to_string(),
+        foreign: false,
+        kind: cluster.kind.as_str(),
+        effective: cluster.effective.as_str(),
+        public_key: cluster.public_key().to_string(),
+        open_join: cluster.open_join,
+        admit_relayed: cluster.limits.admit_relayed,
+        max_nodes: Some(cluster.limits.max_nodes),
+        nodes: app.service.node_count(name.as_str()).await?,
+        nodes_present: app.broker.query(move |broker| broker.present(&name)).await?,
+        created_unix_ms: cluster.created_ms,
+    })
+}
+
+async fn foreign_view(app: &App, cluster: &Foreign) -> Result<ClusterView, Problem> {
+    let name = cluster.name.clone();
+    Ok(ClusterView {
+        name: name.to_string(),
+        foreign: true,
+        kind: ClusterNetwork::Dynamic.as_str(),
+        effective: app.service.cache().effective_here().as_str(),
+        public_key: cluster.home.to_string(),
+        open_join: false,
+        admit_relayed: false,
+        max_nodes: None,
+        nodes: 0,
+        created_unix_ms: cluster.created_ms,
+        nodes_present: app.broker.query(move |broker| broker.present(&name)).await?,
+    })
+}

@@ -1,0 +1,283 @@
+//! REST: explains the path between two nodes.
+
+pub(crate) mod list;
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use axum::Json;
+use axum::extract::State;
+use meetpoint_broker::{Broker, PairAttempt, PresenceView, RefusedView};
+use meetpoint_proto::explain::{self, Attempt, BlackHole, Evidence, Outcome, Party};
+use meetpoint_proto::wire::{CandidateKind, TicketOutcome};
+use meetpoint_proto::{ClusterName, Filtering, Mapping, NatBehavior, NetworkClass, NodeId, NodeName};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::refusals::Refusal;
+use crate::http::App;
+use crate::http::middleware::extract::{Path, Reader};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::ServiceError;
+use crate::util::clock::{UnixMs, millis};
+
+/// An explanation of the path between two nodes.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PairView {
+    /// The explanation in a sentence.
+    #[schema(
+        example = "alice: a port-restricted NAT; bob: a full-cone NAT; they met directly 90 s ago, after 84 ms"
+    )]
+    text: String,
+    /// The two nodes, in the order of the request's path.
+    nodes: Vec<PairNode>,
+    /// The pair's introductions in the last hour, newest first, at most four.
+    introductions: Vec<PairIntroduction>,
+}
+
+/// One of the two nodes.
+#[derive(Serialize, ToSchema)]
+struct PairNode {
+    /// The node's public key, in base32.
+    id: String,
+    /// The node's name.
+    #[schema(example = "alice")]
+    name: String,
+    /// Whether the node is connected.
+    present: bool,
+    /// The node's class.
+    #[schema(example = "Private")]
+    class: Option<&'static str>,
+    /// The mapping behavior of the node's NAT, as the node has measured it.
+    mapping: Option<&'static str>,
+    /// The filtering behavior of the node's NAT, as the node has measured it.
+    filtering: Option<&'static str>,
+    /// The last refusal, if the node was refused and is not present.
+    refused: Option<Refusal>,
+}
+
+/// An introduction.
+#[derive(Serialize, ToSchema)]
+struct PairIntroduction {
+    /// How long ago the introduction began.
+    ago_ms: u64,
+    /// `pending`, `direct`, `relayed`, or `failed`: neither node has reported a path.
+    #[schema(example = "direct")]
+    outcome: &'static str,
+    /// The time from the introduction to the first verified packet, if a direct path was found.
+    elapsed_ms: Option<u32>,
+    /// Both sides; the one that asked comes first.
+    sides: Vec<PairSide>,
+}
+
+/// A side of an introduction, as it was then.
+#[derive(Serialize, ToSchema)]
+struct PairSide {
+    /// The node's id.
+    id: String,
+    /// The node's class.
+    class: Option<&'static str>,
+    /// The mapping behavior of the node's NAT, as the node has measured it.
+    mapping: Option<&'static str>,
+    /// The filtering behavior of the node's NAT, as the node has measured it.
+    filtering: Option<&'static str>,
+    /// The types of the node's candidates: `host`, `srflx`, `mapped`, `relay`.
+    offered: Vec<&'static str>,
+    /// The result that the node reported: `direct`, `relayed` or `failed`.
+    said: Option<&'static str>,
+}
+
+/// The broker's view of the two nodes.
+struct PairState {
+    present: [Option<PresenceView>; 2],
+    refused: [Option<RefusedView>; 2],
+    attempts: Vec<PairAttempt>,
+    black_hole: Option<BlackHole>,
+}
+
+impl PairState {
+    /// Whether both nodes have IPv6, and the server has seen neither of them by it.
+    fn has_unused_ipv6(&self) -> bool {
+        let is_unseen = |node: &PresenceView| {
+            node.has_ipv6 && !node.observed.is_empty() && node.observed.iter().all(SocketAddr::is_ipv4)
+        };
+        self.present.iter().all(|node| node.as_ref().is_some_and(is_unseen))
+    }
+}
+
+/// Explains why two nodes have a direct path, or why not.
+///
+/// The explanation uses their NATs' behavior and the results of their last introductions.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/paths/{a}/{b}", tag = "nodes", operation_id = "explain_path", security(("viewer" = []), ("admin" = [])),
+    params(
+        ("a" = String, Path, description = "A node: its id or its name"),
+        ("b" = String, Path, description = "The other node: its id or its name")
+    ),
+    responses(
+        (status = OK, body = PairView, description = "The explanation")
+    )
+)]
+pub(crate) async fn explain(
+    _: Reader,
+    State(app): State<App>,
+    Path((cluster, a, b)): Path<(String, String, String)>,
+) -> Result<Json<PairView>, Problem> {
+    let name = app.service.cluster_name(&cluster)?;
+    app.service.effective(&name)?;
+    let registered = [app.service.node_named(&cluster, &a).await, app.service.node_named(&cluster, &b).await];
+    let ids = registered.each_ref().map(|row| row.as_ref().ok().map(|row| row.id));
+    let words = [a, b];
+    let asked = words.clone();
+    let known = app.broker.query(move |broker| known(broker, &name, &asked, ids)).await?;
+    let mut nodes = Vec::with_capacity(registered.len());
+    for (at, row) in registered.into_iter().enumerate() {
+        nodes.push(match (&known.present[at], row, &known.refused[at]) {
+            (Some(presence), ..) => PairNode::present(presence),
+            (None, Ok(row), refused) => PairNode::absent(row.id, &row.name, row.class, refused.as_ref()),
+            (None, Err(_), Some(refused)) => {
+                PairNode::absent(refused.node, &refused.name, None, Some(refused))
+            }
+            (None, Err(ServiceError::UnknownNode), None) => {
+                let text = app.service.unknown_name(&cluster, &words[at]).await;
+                return Err(Problem::new(ProblemCode::UnknownNode, text));
+            }
+            (None, Err(error), None) => return Err(error.into()),
+        });
+    }
+    Ok(Json(PairView::new(nodes, &known)))
+}
+
+/// Looks up both nodes in the broker. `ids` has the id of each one that is registered.
+fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Option<NodeId>; 2]) -> PairState {
+    let present = words.each_ref().map(|word| broker.find(cluster, word));
+    let id = |at: usize| present[at].as_ref().map(|presence| presence.node).or(ids[at]);
+    let attempts = match (id(0), id(1)) {
+        (Some(a), Some(b)) => broker.pair(Instant::now(), cluster, a, b),
+        _ => Vec::new(),
+    };
+    let refused = [0, 1].map(|at| match id(at).or_else(|| words[at].parse().ok()) {
+        Some(id) => broker.refused(cluster, &id).cloned(),
+        None => broker.refused_by_name(cluster, &words[at].parse().ok()?).cloned(),
+    });
+    let black_hole = id(0).zip(id(1)).and_then(|(a, b)| broker.black_hole(cluster, a, b));
+    PairState { present, refused, attempts, black_hole }
+}
+
+impl PairNode {
+    /// An absent node, which is registered or was refused.
+    fn absent(
+        id: NodeId,
+        name: &NodeName,
+        class: Option<NetworkClass>,
+        refused: Option<&RefusedView>,
+    ) -> Self {
+        Self {
+            id: id.to_string(),
+            name: name.to_string(),
+            present: false,
+            class: class.map(NetworkClass::as_str),
+            mapping: None,
+            filtering: None,
+            refused: refused.map(|refused| Refusal::new(refused, UnixMs::now())),
+        }
+    }
+
+    fn present(presence: &PresenceView) -> Self {
+        let behavior = presence.behavior.unwrap_or_default();
+        Self {
+            id: presence.node.to_string(),
+            name: presence.name.to_string(),
+            present: true,
+            class: presence.class.map(|(class, _)| class.as_str()),
+            mapping: behavior.mapping.map(Mapping::as_str),
+            filtering: behavior.filtering.map(Filtering::as_str),
+            refused: None,
+        }
+    }
+}
+
+impl PairView {
+    fn new(nodes: Vec<PairNode>, known: &PairState) -> Self {
+        let introductions: Vec<PairIntroduction> = known.attempts.iter().map(PairIntroduction::new).collect();
+        let attempts: Vec<Attempt> = known.attempts.iter().map(attempt).collect();
+        let party = |at: usize| Party {
+            name: &nodes[at].name,
+            present: nodes[at].present,
+            class: known.present[at].as_ref().and_then(|presence| presence.class).map(|(class, _)| class),
+            behavior: known.present[at].as_ref().and_then(|presence| presence.behavior),
+            polls: known.present[at].as_ref().is_some_and(|presence| presence.polls),
+        };
+        let evidence = Evidence { parties: [party(0), party(1)], attempts: &attempts, path: None };
+        let mut text = explain::sentence(&evidence);
+        if let Some(black_hole) = known.black_hole {
+            text = format!("{text}; but {}", black_hole.explanation());
+        }
+        if known.has_unused_ipv6() {
+            text += "; both have IPv6, but do not reach the server by it: an IPv6 address at the server would let them meet without a NAT";
+        }
+        for node in &nodes {
+            if let Some(refused) = &node.refused {
+                text = format!("{text}; {} {}", node.name, refused.sentence());
+            }
+        }
+        Self { text, nodes, introductions }
+    }
+}
+
+/// Combines the reports of both sides; the faster of two successes counts.
+fn attempt(attempt: &PairAttempt) -> Attempt {
+    let direct = attempt.said.iter().flatten().filter_map(|said| match said {
+        TicketOutcome::Direct { elapsed_ms } => Some(*elapsed_ms),
+        TicketOutcome::Relayed | TicketOutcome::Failed => None,
+    });
+    let is_relayed = attempt.said.iter().flatten().any(|said| *said == TicketOutcome::Relayed);
+    let outcome = match direct.min() {
+        Some(elapsed_ms) => Outcome::Direct { elapsed_ms },
+        None if attempt.over && is_relayed => Outcome::Relayed,
+        None if attempt.over => Outcome::Failed,
+        None => Outcome::Pending,
+    };
+    Attempt { ago_ms: millis(attempt.ago), outcome }
+}
+
+impl PairIntroduction {
+    fn new(view: &PairAttempt) -> Self {
+        let Attempt { ago_ms, outcome } = attempt(view);
+        let (word, elapsed_ms) = match outcome {
+            Outcome::Pending => ("pending", None),
+            Outcome::Direct { elapsed_ms } => ("direct", Some(elapsed_ms)),
+            Outcome::Relayed => ("relayed", None),
+            Outcome::Failed => ("failed", None),
+        };
+        let sides = (0..2).map(|at| PairSide::new(view, at)).collect();
+        Self { ago_ms, outcome: word, elapsed_ms, sides }
+    }
+}
+
+const fn kind_word(kind: CandidateKind) -> &'static str {
+    match kind {
+        CandidateKind::Host => "host",
+        CandidateKind::Srflx => "srflx",
+        CandidateKind::Mapped => "mapped",
+        CandidateKind::Relay => "relay",
+    }
+}
+
+impl PairSide {
+    fn new(view: &PairAttempt, at: usize) -> Self {
+        let behavior: NatBehavior = view.behaviors[at].unwrap_or_default();
+        Self {
+            id: view.nodes[at].to_string(),
+            class: view.classes[at].map(NetworkClass::as_str),
+            mapping: behavior.mapping.map(Mapping::as_str),
+            filtering: behavior.filtering.map(Filtering::as_str),
+            offered: view.offered[at].iter().map(|kind| kind_word(*kind)).collect(),
+            said: view.said[at].map(|said| match said {
+                TicketOutcome::Direct { .. } => "direct",
+                TicketOutcome::Relayed => "relayed",
+                TicketOutcome::Failed => "failed",
+            }),
+        }
+    }
+}

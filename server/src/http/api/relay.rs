@@ -1,0 +1,216 @@
+//! REST: the allocations of all servers and seeds.
+
+pub(crate) mod credentials;
+mod ice;
+pub(crate) mod limits;
+mod query;
+pub(crate) mod secrets;
+pub(crate) mod usage;
+pub(crate) mod users;
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use meetpoint_broker::seed_relay_id;
+use meetpoint_turn::Transport;
+use serde::Serialize;
+use serde_json::json;
+use utoipa::ToSchema;
+
+use crate::http::App;
+use crate::http::middleware::extract::{Admin, Cursor, PageQuery, Path, Query, Reader};
+
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::relay::fleet::{Fault, Listed, Missing, RelayName};
+use crate::service::Action;
+use crate::util::clock::UnixMs;
+use crate::util::page::Page;
+
+/// The relayed traffic in one direction.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct TrafficView {
+    /// Datagrams.
+    packets: u64,
+    /// Payload bytes.
+    bytes: u64,
+}
+
+/// An allocation on the relay.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SessionView {
+    /// The allocation's id.
+    id: String,
+    /// The server or seed that has the allocation, by its id in `GET /v1/sites`.
+    #[schema(example = "seed:paris")]
+    relay: String,
+    /// The seed's cluster; null for a server.
+    cluster: Option<String>,
+    /// The allocation's user.
+    user: String,
+    /// The client's address.
+    #[schema(example = "20.0.0.7:40001")]
+    client: String,
+    /// The client's transport: `udp`, `tcp` or `tls`.
+    #[schema(example = "udp")]
+    transport: &'static str,
+    /// The allocation's relayed addresses.
+    relayed: Vec<String>,
+    /// Seconds until the allocation expires unless its client refreshes it.
+    lifetime_left_s: u64,
+    /// From the client to peers.
+    to_peer: TrafficView,
+    /// From peers to the client.
+    to_client: TrafficView,
+}
+
+/// A page of allocations.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SessionPage {
+    /// Ordered by id.
+    items: Vec<SessionView>,
+    /// Give it as `after` for the next page. Absent on the last one.
+    next: Option<String>,
+    /// The relays whose allocations this page lacks.
+    missing: Vec<MissingRelayView>,
+}
+
+/// A relay that has not listed its allocations.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct MissingRelayView {
+    /// The server's or seed's id in `GET /v1/sites`.
+    relay: String,
+    /// The seed's cluster; null for a server.
+    cluster: Option<String>,
+    /// `silent`: it does not answer. `outdated`: it needs an upgrade.
+    #[schema(example = "silent")]
+    reason: &'static str,
+}
+
+/// As many digits as always fit into a `u128`.
+impl Cursor for u128 {
+    const PATTERN: Option<&str> = Some("^[0-9]{1,38}$");
+}
+
+impl From<[u64; 2]> for TrafficView {
+    fn from([packets, bytes]: [u64; 2]) -> Self {
+        Self { packets, bytes }
+    }
+}
+
+impl From<Listed> for SessionView {
+    fn from(Listed { id, relay, session }: Listed) -> Self {
+        Self {
+            id: id.to_string(),
+            relay: relay.id,
+            cluster: relay.cluster.as_ref().map(ToString::to_string),
+            user: session.user,
+            client: session.client.to_string(),
+            transport: match session.transport {
+                Transport::Udp => "udp",
+                Transport::Tcp => "tcp",
+                Transport::Tls => "tls",
+            },
+            relayed: session.relayed.iter().map(ToString::to_string).collect(),
+            lifetime_left_s: session.lifetime_left_s.into(),
+            to_peer: session.to_peer.into(),
+            to_client: session.to_client.into(),
+        }
+    }
+}
+
+impl From<Missing> for MissingRelayView {
+    fn from(Missing { relay, fault }: Missing) -> Self {
+        let reason = match fault {
+            Fault::Silent => "silent",
+            Fault::Outdated => "outdated",
+        };
+        Self { relay: relay.id, cluster: relay.cluster.as_ref().map(ToString::to_string), reason }
+    }
+}
+
+impl From<Missing> for Problem {
+    fn from(missing: Missing) -> Self {
+        let MissingRelayView { relay, reason, .. } = missing.into();
+        Self::new(ProblemCode::RelayUnreachable, format!("the relay {relay} is {reason}"))
+    }
+}
+
+/// Lists the allocations of all servers and seeds.
+///
+/// A page that ends within a seed may have fewer than `limit` entries.
+#[utoipa::path(
+    get, path = "/v1/relay/sessions", tag = "relay", operation_id = "list_relay_sessions", security(("viewer" = []), ("admin" = [])),
+    params(PageQuery<u128>),
+    responses(
+        (status = OK, body = SessionPage, description = "A page of allocations")
+    )
+)]
+pub(crate) async fn list(
+    _: Reader,
+    State(app): State<App>,
+    Query(page): Query<PageQuery<u128>>,
+) -> Result<Json<SessionPage>, Problem> {
+    let (after, limit) = page.parse::<u128>()?;
+    relay(&app)?;
+    let (Page { items, next }, missing) = app.service.fleet().sessions(after, limit).await;
+    let missing = missing.into_iter().chain(unlinked_seeds(&app)).map(MissingRelayView::from).collect();
+    Ok(Json(SessionPage { items: items.into_iter().map(SessionView::from).collect(), next, missing }))
+}
+
+/// Deletes an allocation.
+///
+/// Its client can make another one as long as its credentials are valid.
+#[utoipa::path(
+    delete, path = "/v1/relay/sessions/{id}", tag = "relay", operation_id = "end_relay_session", security(("admin" = [])),
+    params(("id" = String, Path, description = "The allocation's id")),
+    responses(
+        (status = NO_CONTENT, description = "Ended")
+    )
+)]
+pub(crate) async fn end(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(id): Path<String>,
+) -> Result<StatusCode, Problem> {
+    relay(&app)?;
+    let unknown = || Problem::new(ProblemCode::UnknownRelaySession, "there is no such allocation");
+    let id: u128 = id.parse().map_err(|_| unknown())?;
+    let Some(listed) = app.service.fleet().session(id).await? else {
+        let seed = unlinked_seeds(&app).into_iter().find(|seed| seed.relay.has_session(id));
+        return Err(seed.map_or_else(unknown, Problem::from));
+    };
+    let service = Arc::clone(&app.service);
+    let end = async move {
+        // The audit entry is written first: an entry for an allocation that expires meanwhile does less harm than a deletion without an
+        // entry.
+        let Listed { relay, session, .. } = &listed;
+        let detail = json!({ "user": session.user, "client": session.client.to_string(), "relay": relay.id });
+        service.note(UnixMs::now(), actor, Action::RelaySessionEnd, id.to_string(), detail).await?;
+        service.fleet().end_session(listed).await.map_err(Problem::from)
+    };
+    if app.finish(end).await? { Ok(StatusCode::NO_CONTENT) } else { Err(unknown()) }
+}
+
+/// Fails if neither a server nor a seed relays. A seed without a link may still do so.
+fn relay(app: &App) -> Result<(), Problem> {
+    let is_on = app.stun.relay().is_some()
+        || app.service.fleet().reports().iter().any(|report| !report.site.relay.ips.is_empty())
+        || !unlinked_seeds(app).is_empty();
+    if is_on { Ok(()) } else { Err(Problem::new(ProblemCode::RelayOff, "this server does not relay")) }
+}
+
+/// The enrolled seeds on other machines that have no link now.
+fn unlinked_seeds(app: &App) -> Vec<Missing> {
+    let mut missing = Vec::new();
+    for cluster in app.service.cache().clusters().values() {
+        for seed in cluster.seeds.iter().filter(|seed| seed.approved && seed.public_key.is_some()) {
+            let relay = RelayName { id: seed_relay_id(&seed.addr.name), cluster: Some(cluster.name.clone()) };
+            if app.links.linker.sites.is_remote(seed) && !app.service.fleet().has(&relay) {
+                missing.push(Missing { relay, fault: Fault::Silent });
+            }
+        }
+    }
+    missing
+}

@@ -1,0 +1,168 @@
+//! REST: time-limited credentials, for the bearer of a token or a pass.
+
+use std::net::{IpAddr, SocketAddr};
+
+use axum::extract::{ConnectInfo, FromRequestParts, Request, State};
+use axum::http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_ORIGIN, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa::openapi::schema::{AnyOfBuilder, ObjectBuilder, SchemaFormat, Type};
+
+use super::ice::{self, Client, IceServer};
+use super::relay;
+use crate::http::App;
+use crate::http::middleware::extract::{Admin, Body, Caller, Denied, bearer, whole};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::scopes;
+use crate::service::api_tokens::VerifiedToken;
+use crate::service::broker_channel::Via;
+use crate::service::{Actor, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
+use crate::util::clock::UnixMs;
+
+/// A request for credentials.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewCredentials {
+    /// The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`. With a pass it is ignored and may be
+    /// left out: the user is `CLUSTER/OWNER`.
+    #[serde(default)]
+    #[schema(
+        required = true,
+        min_length = 1,
+        max_length = 128,
+        pattern = "^(?!node:)[!-~]+$",
+        example = "alice"
+    )]
+    user: String,
+    /// The credentials' lifetime in seconds; half a day if absent.
+    #[serde(default, deserialize_with = "whole")]
+    #[schema(minimum = 1, maximum = 604_800, example = 43_200)]
+    lifetime_s: Option<u64>,
+    /// The region whose relays come first in `iceServers`. One without an open relay is ignored.
+    #[schema(example = "eu")]
+    region: Option<String>,
+    #[schema(value_type = Option<String>, schema_with = client_ip_schema)]
+    client_ip: Option<IpAddr>,
+}
+
+fn client_ip_schema() -> AnyOfBuilder {
+    let address = |format: &str| {
+        ObjectBuilder::new().schema_type(Type::String).format(Some(SchemaFormat::Custom(format.to_owned())))
+    };
+    let description = "The client's public address, so that it gets the relays nearest to the nodes of its network. With a pass it is \
+                       ignored: the caller's address counts.";
+    AnyOfBuilder::new()
+        .item(address("ipv4"))
+        .item(address("ipv6"))
+        .item(ObjectBuilder::new().schema_type(Type::Null))
+        .description(Some(description))
+}
+
+/// Credentials for STUN and TURN.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Credentials {
+    /// Expiry and user, for the TURN client.
+    #[schema(example = "1800000000:alice")]
+    username: String,
+    /// The password for the servers' relays. It is shown only here, and is not stored.
+    password: String,
+    /// When the credentials expire.
+    expires_unix_ms: i64,
+    /// The two best relays among servers and seeds, each with its credentials, for `new RTCPeerConnection({iceServers})`.
+    #[serde(rename = "iceServers")]
+    ice_servers: Vec<IceServer>,
+}
+
+/// Extractor: who asks for credentials.
+pub(crate) enum Requester {
+    Operator(Actor, VerifiedToken),
+    /// The bearer of this pass, which is not verified yet.
+    Pass(String),
+}
+
+impl FromRequestParts<App> for Requester {
+    type Rejection = Denied;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
+        // Tokens come first, because the operator's own may look like a JWT.
+        match Admin::from_request_parts(parts, app).await {
+            Ok(Admin(actor)) => Ok(Self::Operator(actor, Caller::from_request_parts(parts, app).await?.0)),
+            Err(denied) => {
+                let pass = bearer(&parts.headers).ok().filter(|token| token.split('.').count() == 3);
+                pass.map(|pass| Self::Pass(pass.to_owned())).ok_or(denied)
+            }
+        }
+    }
+}
+
+/// Makes time-limited credentials for STUN and TURN.
+///
+/// The bearer may also be a pass with `"relay": true` and without `node`. The credentials then expire with it at the latest.
+#[utoipa::path(
+    post, path = "/v1/relay/credentials", tag = "relay", operation_id = "create_relay_credentials", security(("admin" = [])),
+    request_body = NewCredentials,
+    responses(
+        (status = OK, body = Credentials, description = "The credentials")
+    )
+)]
+pub(crate) async fn create(
+    requester: Requester,
+    State(app): State<App>,
+    ConnectInfo(source): ConnectInfo<SocketAddr>,
+    via: Option<Extension<Via>>,
+    Body(body): Body<NewCredentials>,
+) -> Result<Json<Credentials>, Problem> {
+    relay(&app)?;
+    let lifetime_s = body.lifetime_s.unwrap_or(DEFAULT_LIFETIME_S);
+    if !(1..=MAX_LIFETIME_S).contains(&lifetime_s) {
+        return Err(Problem::new(ProblemCode::Invalid, "lifetime_s: from 1 to 604800 (a week)"));
+    }
+    let now = UnixMs::now();
+    let wanted_unix_s = now.unsigned() / 1000 + lifetime_s;
+    let ip = if matches!(requester, Requester::Pass(_)) { Some(source.ip()) } else { body.client_ip };
+    let ((username, password), expires_unix_s) = match requester {
+        Requester::Operator(actor, token) => {
+            check_user(&body.user)?;
+            scopes::confine_relay_user(&app, token, &body.user)?;
+            (app.service.mint_for_operator(now, actor, &body.user, wanted_unix_s).await?, wanted_unix_s)
+        }
+        Requester::Pass(pass) => app.service.mint_for_pass(now, &pass, wanted_unix_s).await?,
+    };
+    let expires_unix_ms = i64::try_from(expires_unix_s * 1000).unwrap_or(i64::MAX);
+    let client = Client { username: &username, password: &password, region: body.region.as_deref(), ip };
+    let ice_servers = ice::servers(&app, via.as_deref(), &client).await?;
+    Ok(Json(Credentials { username, password, expires_unix_ms, ice_servers }))
+}
+
+/// Middleware: lets pages of any origin ask for credentials (CORS). The right is in a header that no browser adds by itself.
+pub(crate) async fn allow_pages(request: Request, next: Next) -> Response {
+    if request.uri().path() != "/v1/relay/credentials" || !request.headers().contains_key(ORIGIN) {
+        return next.run(request).await;
+    }
+    let mut response = if request.method() == Method::OPTIONS {
+        (StatusCode::NO_CONTENT, [(ACCESS_CONTROL_ALLOW_HEADERS, "authorization, content-type")])
+            .into_response()
+    } else {
+        next.run(request).await
+    };
+    response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    response
+}
+
+fn check_user(user: &str) -> Result<(), Problem> {
+    if !(1..=MAX_MINTED_USER_LEN).contains(&user.len()) || !user.bytes().all(|b| b.is_ascii_graphic()) {
+        return Err(Problem::new(ProblemCode::Invalid, "user: 1 to 128 visible ASCII characters"));
+    }
+    if meetpoint_turn::is_node_user(user) {
+        return Err(Problem::new(
+            ProblemCode::Invalid,
+            "user: names that begin with `node:` are the nodes' own",
+        ));
+    }
+    Ok(())
+}

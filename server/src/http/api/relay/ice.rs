@@ -1,0 +1,193 @@
+//! The best relays for a client, in the form of WebRTC's `RTCIceServer` (RFC 7064, RFC 7065).
+//!
+//! The request's `Host` is not used: a backend often reaches the server by an address that its users can't.
+
+mod ranking;
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use meetpoint_broker::{RelayAccess, Site, server_relay_id};
+use meetpoint_proto::addr;
+use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::seed::Host;
+use meetpoint_proto::wire::StunServer;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use self::ranking::Rating;
+use crate::http::App;
+use crate::http::middleware::problem::Problem;
+use crate::seeds::relays::Relay;
+use crate::service::broker_channel::Via;
+use crate::service::{Cluster, DEFAULT_CLUSTER};
+
+/// An `RTCIceServer`.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct IceServer {
+    /// The addresses for STUN, and for TURN over UDP, TCP and TLS.
+    urls: Vec<String>,
+    /// The username.
+    username: String,
+    /// The password.
+    credential: String,
+}
+
+/// A client, with its credential for the service's servers.
+pub(super) struct Client<'a> {
+    pub(super) username: &'a str,
+    pub(super) password: &'a str,
+    pub(super) region: Option<&'a str>,
+    pub(super) ip: Option<IpAddr>,
+}
+
+/// A relay that the client can use.
+struct Offer {
+    /// `None` for a server that has not reported.
+    relay: Option<Relay>,
+    entry: IceServer,
+    is_public: bool,
+}
+
+impl Offer {
+    fn new(
+        relay: Option<&Relay>,
+        site: &Site,
+        named_tls: Option<(Host, u16)>,
+        (username, credential): (String, String),
+    ) -> Option<Self> {
+        let entry = IceServer { urls: urls(site, named_tls), username, credential };
+        let is_public = site.relay.ips.iter().any(|ip| addr::is_public(*ip));
+        // Browsers refuse an entry without URLs.
+        let is_usable = !entry.urls.is_empty() && !site.relay.ips.is_empty();
+        is_usable.then(|| Self { relay: relay.cloned(), entry, is_public })
+    }
+}
+
+/// The best relays among the servers, and the seeds of the user's cluster.
+pub(super) async fn servers(
+    app: &App,
+    via: Option<&Via>,
+    client: &Client<'_>,
+) -> Result<Vec<IceServer>, Problem> {
+    let cluster = cluster_of(app, client.username);
+    let mut offers = of_servers(app, via, client);
+    if let Some(cluster) = &cluster {
+        offers.extend(of_seeds(app, cluster, client));
+    }
+    let measured = match cluster.zip(client.ip).filter(|_| offers.len() > 1) {
+        Some((cluster, ip)) => {
+            app.broker.query(move |broker| broker.relay_round_trips(Some(&cluster.name), Some(ip))).await?
+        }
+        None => Vec::new(),
+    };
+    let rate = |Offer { relay, entry, is_public }| {
+        let Some(relay) = relay else { return (Rating { is_public, ..Rating::default() }, entry) };
+        let rating = Rating {
+            state: relay.state,
+            is_in_region: client.region.zip(relay.region.as_deref()).is_some_and(|(a, b)| is_same_name(a, b)),
+            rtt: measured.iter().find(|trip| trip.relay == relay.report.id).map(|trip| trip.typical),
+            is_public,
+            load_percent: relay.load_percent(),
+        };
+        (rating, entry)
+    };
+    let mut entries = ranking::best(offers.into_iter().map(rate).collect());
+    if let [first, second] = entries.as_mut_slice() {
+        // Servers share the name in their certificate.
+        second.urls.retain(|url| !first.urls.contains(url));
+    }
+    entries.retain(|entry| !entry.urls.is_empty());
+    Ok(entries)
+}
+
+/// The cluster in a username of the form `TIME:CLUSTER/NAME`, or else the default one.
+fn cluster_of(app: &App, username: &str) -> Option<Arc<Cluster>> {
+    let named = username.split_once(':').and_then(|(_, user)| user.split_once('/'));
+    named
+        .map(|(name, _)| name)
+        .into_iter()
+        .chain([DEFAULT_CLUSTER])
+        .find_map(|name| app.service.cluster(name).ok())
+}
+
+/// The servers' relays. That of the server that was asked is the first one, and needs no report.
+fn of_servers(app: &App, via: Option<&Via>, client: &Client<'_>) -> Vec<Offer> {
+    let ports = &app.stun.ports;
+    let ips = app.stun.addresses.now().relay_ips().into_iter().flatten().map(|ip| ip.seen).collect();
+    let own = Site {
+        stun: app.service.cache().stun_servers(),
+        relay: RelayAccess { ips, tcp: ports.tcp, tls: ports.tls },
+    };
+    let offer = |relay: Option<&Relay>, site: &Site| {
+        let named_tls = app.keys.identity.certified_host().zip(ports.tls);
+        Offer::new(relay, site, named_tls, (client.username.to_owned(), client.password.to_owned()))
+    };
+    let is_asked = |relay: &Relay| match via {
+        Some(via) => relay.report.id == server_relay_id(Some(via.server)),
+        None => relay.report.link_rtt.is_none(),
+    };
+    let (asked, others): (Vec<Relay>, Vec<Relay>) =
+        app.links.linker.sites.relays.of_servers().into_iter().partition(is_asked);
+    let asked = offer(asked.first(), via.map_or(&own, |via| &*via.site));
+    asked
+        .into_iter()
+        .chain(others.iter().filter_map(|relay| offer(Some(relay), &relay.report.site)))
+        .collect()
+}
+
+fn of_seeds(app: &App, cluster: &Cluster, client: &Client<'_>) -> Vec<Offer> {
+    let offer = |relay: Relay| {
+        let credential = app.service.fleet().client_credential(&relay.report, client.username)?;
+        let mut site = relay.report.site.clone();
+        // A seed's certificate is self-signed, so browsers refuse it.
+        site.relay.tls = None;
+        Offer::new(Some(&relay), &site, None, credential)
+    };
+    let relays = &app.links.linker.sites.relays;
+    cluster.seeds.iter().filter_map(|seed| relays.of_seed(&cluster.name, seed)).filter_map(offer).collect()
+}
+
+/// `named_tls` is the name that the certificate is for, with the TLS port there.
+fn urls(site: &Site, named_tls: Option<(Host, u16)>) -> Vec<String> {
+    let address = |server: &StunServer| {
+        let listener = server.primary;
+        if !listener.ip().is_unspecified() {
+            return Some(listener);
+        }
+        let ip = site.relay.ips.iter().find(|ip| ip.is_ipv4() == listener.is_ipv4())?;
+        Some(SocketAddr::new(*ip, listener.port()))
+    };
+    let addrs: Vec<SocketAddr> = site.stun.iter().filter_map(address).collect();
+    let Some(first) = addrs.first() else { return Vec::new() };
+    // A browser allocates at each URL, so only UDP is listed for both address families.
+    let host = Host::Ip(first.ip());
+    let mut urls = vec![format!("stun:{first}")];
+    urls.extend(addrs.iter().map(|addr| format!("turn:{addr}?transport=udp")));
+    urls.extend(site.relay.tcp.map(|port| format!("turn:{host}:{port}?transport=tcp")));
+    let tls = named_tls.or_else(|| site.relay.tls.map(|port| (host, port)));
+    urls.extend(tls.map(|(host, port)| format!("turns:{host}:{port}?transport=tcp")));
+    urls
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listeners_on_all_addresses_are_named_by_the_relays() {
+        let server =
+            |addr: &str| StunServer { primary: addr.parse().unwrap(), alternate: None, alternate_port: None };
+        let site = Site {
+            stun: vec![server("0.0.0.0:3478"), server("[::]:3478")],
+            relay: RelayAccess { ips: vec!["2001:db8::1".parse().unwrap()], tcp: Some(80), tls: Some(5349) },
+        };
+        let expected = [
+            "stun:[2001:db8::1]:3478",
+            "turn:[2001:db8::1]:3478?transport=udp",
+            "turn:[2001:db8::1]:80?transport=tcp",
+            "turns:example.org:443?transport=tcp",
+        ];
+        assert_eq!(urls(&site, Some((Host::Dns("example.org".to_owned()), 443))), expected);
+    }
+}

@@ -1,0 +1,161 @@
+//! REST: relayed bytes by user and day.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse as _, Response};
+use futures_util::stream::try_unfold;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::query::UsageQuery;
+use super::relay;
+use crate::http::App;
+use crate::http::control::right::Right;
+use crate::http::middleware::extract::{PageQuery, Query, Reader};
+use crate::http::middleware::problem::Problem;
+use crate::service::api_tokens::VerifiedToken;
+use crate::service::{Service, ServiceError};
+use crate::store::relay_usage::{UsageFilter, UsageRow};
+use crate::util::page::{MAX_LIMIT, Page};
+
+const CSV_HEADER: &str = "day,user,bytes_to_peer,bytes_to_client\r\n";
+
+/// [`UsageQuery`] and [`PageQuery`].
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct UsagePageQuery {
+    period: Option<String>,
+    user: Option<String>,
+    limit: Option<u32>,
+    after: Option<String>,
+}
+
+/// The payload bytes that all servers have relayed for one user on one day.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RelayUsageView {
+    /// The day, in UTC.
+    day: String,
+    /// The user.
+    user: String,
+    /// From the user's clients to peers.
+    bytes_to_peer: i64,
+    /// From peers to the user's clients.
+    bytes_to_client: i64,
+}
+
+/// A page of relayed bytes.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RelayUsagePage {
+    /// Ordered by day and user.
+    items: Vec<RelayUsageView>,
+    /// Give it as `after` for the next page. Absent on the last one.
+    next: Option<String>,
+}
+
+impl From<UsageQuery> for UsageFilter {
+    fn from(query: UsageQuery) -> Self {
+        Self { period: query.period.unwrap_or_default(), user: query.user.unwrap_or_default() }
+    }
+}
+
+impl From<UsageRow> for RelayUsageView {
+    fn from((day, user, bytes_to_peer, bytes_to_client): UsageRow) -> Self {
+        Self { day, user, bytes_to_peer, bytes_to_client }
+    }
+}
+
+/// Lists the relayed bytes by day and user.
+///
+/// They are updated every 5 seconds, and kept for 100 days. The traffic of nodes is not included.
+#[utoipa::path(
+    get, path = "/v1/relay/usage", tag = "relay", operation_id = "list_relay_usage", security(("viewer" = []), ("admin" = [])),
+    params(UsageQuery, PageQuery),
+    responses(
+        (status = OK, body = RelayUsagePage, description = "A page of days and users")
+    )
+)]
+pub(crate) async fn list(
+    _: Reader,
+    State(app): State<App>,
+    Query(query): Query<UsagePageQuery>,
+) -> Result<Json<RelayUsagePage>, Problem> {
+    relay(&app)?;
+    let UsagePageQuery { period, user, limit, after } = query;
+    let (after, limit) = PageQuery::<String>::new(limit, after).parse::<String>()?;
+    let filter = UsageFilter::from(UsageQuery { period, user });
+    let Page { items, next } = app.service.relay_usage(&filter, &after.unwrap_or_default(), limit).await?;
+    Ok(Json(RelayUsagePage { items: items.into_iter().map(RelayUsageView::from).collect(), next }))
+}
+
+/// Exports the relayed bytes as CSV.
+///
+/// An apostrophe precedes text that a spreadsheet could run as a formula.
+#[utoipa::path(
+    get, path = "/v1/relay/usage.csv", tag = "relay", operation_id = "export_relay_usage", security(("viewer" = []), ("admin" = [])),
+    params(UsageQuery),
+    responses(
+        (status = OK, body = String, content_type = "text/csv", description = "All selected days and users",
+            example = json!("day,user,bytes_to_peer,bytes_to_client\r\n2026-11-22,\"alice\",1200,3400\r\n"))
+    )
+)]
+pub(crate) async fn export(
+    token: VerifiedToken,
+    State(app): State<App>,
+    Query(query): Query<UsageQuery>,
+) -> Result<Response, Problem> {
+    relay(&app)?;
+    let filter = Arc::new(UsageFilter::from(query));
+    let service = Arc::clone(&app.service);
+    let pages = try_unfold(Some(String::new()), move |after| {
+        csv_page(Arc::clone(&service), Arc::clone(&filter), after)
+    });
+    let body = Right::Token(token).limit_body(app, Body::from_stream(pages));
+    Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8")], body).into_response())
+}
+
+/// The lines behind a cursor, and the next cursor. The first cursor is empty.
+async fn csv_page(
+    service: Arc<Service>,
+    filter: Arc<UsageFilter>,
+    after: Option<String>,
+) -> Result<Option<(String, Option<String>)>, ServiceError> {
+    let Some(after) = after else { return Ok(None) };
+    let Page { items, next } = service.relay_usage(&filter, &after, MAX_LIMIT).await?;
+    let mut text = String::from(if after.is_empty() { CSV_HEADER } else { "" });
+    text.extend(
+        items
+            .iter()
+            .map(|(day, user, to_peer, to_client)| format!("{day},{},{to_peer},{to_client}\r\n", cell(user))),
+    );
+    Ok(Some((text, next)))
+}
+
+/// Quotes a text (RFC 4180), and disarms formulas. In many locales a spreadsheet also begins a cell at each semicolon.
+fn cell(text: &str) -> String {
+    let text = text.replace(char::is_control, "\u{fffd}").replace('"', "\"\"").replace(';', ";'");
+    let guard = if text.starts_with(char::is_alphanumeric) { "" } else { "'" };
+    format!("\"{guard}{text}\"")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_cell_is_a_formula() {
+        for (text, expected) in [
+            ("default/zoë", "default/zoë"),
+            ("=1+1", "'=1+1"),
+            (" @a", "' @a"),
+            ("a\",=1", "a\"\",=1"),
+            ("a;=1", "a;'=1"),
+            ("a\n=1", "a\u{fffd}=1"),
+        ] {
+            assert_eq!(cell(text), format!("\"{expected}\""));
+        }
+    }
+}

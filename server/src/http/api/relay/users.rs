@@ -1,0 +1,137 @@
+//! REST: static users of the relay.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::relay;
+use crate::http::App;
+use crate::http::middleware::extract::{Admin, Body, PageQuery, Path, Query, Reader, secret};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::service::{MAX_PASSWORD_LEN, MIN_PASSWORD_LEN};
+use crate::store::relay::UserRow;
+use crate::util::clock::UnixMs;
+use crate::util::page::Page;
+
+/// A user's new password.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PutUser {
+    /// 8 to 128 printable ASCII characters. If absent, the server makes one.
+    #[schema(min_length = 8, max_length = 128, pattern = "^[ -~]*$")]
+    #[serde(default, deserialize_with = "secret")]
+    password: Option<String>,
+}
+
+/// A static user.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct UserView {
+    /// The username of the TURN client.
+    #[schema(example = "alice")]
+    name: String,
+    /// When the user was created.
+    created_unix_ms: i64,
+    /// When the password was last set.
+    changed_unix_ms: i64,
+}
+
+/// A static user whose password was set.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PutUserView {
+    /// The user.
+    user: UserView,
+    /// The password, if the server made it. Shown here only; it is not stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    password: Option<String>,
+}
+
+/// A page of static users.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct UserPage {
+    /// Ordered by name.
+    items: Vec<UserView>,
+    /// Give it as `after` for the next page. Absent on the last one.
+    next: Option<String>,
+}
+
+impl From<UserRow> for UserView {
+    fn from(row: UserRow) -> Self {
+        Self { name: row.name, created_unix_ms: row.created_ms, changed_unix_ms: row.changed_ms }
+    }
+}
+
+/// Lists the static users.
+#[utoipa::path(
+    get, path = "/v1/relay/users", tag = "relay", operation_id = "list_relay_users", security(("viewer" = []), ("admin" = [])),
+    params(PageQuery),
+    responses(
+        (status = OK, body = UserPage, description = "A page of users")
+    )
+)]
+pub(crate) async fn list(
+    _: Reader,
+    State(app): State<App>,
+    Query(page): Query<PageQuery>,
+) -> Result<Json<UserPage>, Problem> {
+    relay(&app)?;
+    let (after, limit) = page.parse::<String>()?;
+    let Page { items: rows, next } = app.service.relay_users(after.as_deref(), limit).await?;
+    Ok(Json(UserPage { items: rows.into_iter().map(UserView::from).collect(), next }))
+}
+
+/// Adds a static user, or sets the password of one.
+///
+/// Its credentials are valid until it is removed. Only keys derived from the password are stored, which are as good as the password.
+#[utoipa::path(
+    put, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "put_relay_user", security(("admin" = [])),
+    params(("name" = String, Path, pattern = r"^(?!\.{1,2}$)[A-Za-z0-9._+@-]{1,63}$", description = "1 to 63 letters, digits and `.`, `_`, `-`, `+`, `@`; neither `.` nor `..`")),
+    request_body = PutUser,
+    responses(
+        (status = CREATED, body = PutUserView, description = "A new user"),
+        (status = OK, body = PutUserView, description = "A known user with a new password")
+    )
+)]
+pub(crate) async fn put(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(name): Path<String>,
+    Body(body): Body<PutUser>,
+) -> Result<(StatusCode, Json<PutUserView>), Problem> {
+    relay(&app)?;
+    app.keys.check_not_raft_secret(body.password.as_deref())?;
+    let is_good = |password: &String| {
+        // The OpaqueString profile (RFC 8265) leaves these as they are.
+        let is_printable = password.bytes().all(|b| b == b' ' || b.is_ascii_graphic());
+        is_printable && (MIN_PASSWORD_LEN..=MAX_PASSWORD_LEN).contains(&password.len())
+    };
+    if !body.password.as_ref().is_none_or(is_good) {
+        let detail = "password: 8 to 128 printable ASCII characters; leave it out to have one made";
+        return Err(Problem::new(ProblemCode::Invalid, detail));
+    }
+    let changed = app.service.put_relay_user(UnixMs::now(), &actor, &name, body.password.as_deref()).await?;
+    let status = if changed.is_new { StatusCode::CREATED } else { StatusCode::OK };
+    let view = PutUserView { user: changed.row.into(), password: changed.made_password };
+    Ok((status, Json(view)))
+}
+
+/// Removes a static user.
+///
+/// The user's allocations end.
+#[utoipa::path(
+    delete, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "remove_relay_user", security(("admin" = [])),
+    params(("name" = String, Path, description = "The user's name")),
+    responses(
+        (status = NO_CONTENT, description = "Removed")
+    )
+)]
+pub(crate) async fn remove(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(name): Path<String>,
+) -> Result<StatusCode, Problem> {
+    relay(&app)?;
+    app.service.remove_relay_user(UnixMs::now(), &actor, name).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,48 @@
+//! REST: empties the relay of a seed, and opens it again.
+
+use axum::Json;
+use axum::extract::State;
+
+use super::SeedView;
+use crate::http::App;
+use crate::http::middleware::extract::{Admin, Path};
+use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::util::clock::UnixMs;
+
+/// Drains a seed.
+///
+/// Nodes move to other relays, and new `iceServers` name others. No allocation is ended: the seed's `allocations` show when it is empty.
+#[utoipa::path(
+    put, path = "/v1/clusters/{cluster}/seeds/{name}/drain", tag = "seeds", operation_id = "drain_seed", security(("admin" = [])),
+    params(("name" = String, Path, description = "The seed's name")),
+    responses((status = OK, body = SeedView, description = "The seed"))
+)]
+pub(crate) async fn begin(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, name)): Path<(String, String)>,
+) -> Result<Json<SeedView>, Problem> {
+    if !app.links.linker.sites.is_remote(&app.service.seed(&cluster, &name)?) {
+        return Err(Problem::new(
+            ProblemCode::NotDrainable,
+            "the seed is private, or is a server of this service",
+        ));
+    }
+    let row = app.service.drain_seed(UnixMs::now(), &actor, &cluster, &name, true).await?;
+    Ok(Json(SeedView::new(&app, &cluster, row)))
+}
+
+/// Ends the draining of a seed.
+#[utoipa::path(
+    delete, path = "/v1/clusters/{cluster}/seeds/{name}/drain", tag = "seeds", operation_id = "undrain_seed", security(("admin" = [])),
+    params(("name" = String, Path, description = "The seed's name")),
+    responses((status = OK, body = SeedView, description = "The seed"))
+)]
+pub(crate) async fn end(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, name)): Path<(String, String)>,
+) -> Result<Json<SeedView>, Problem> {
+    let row = app.service.drain_seed(UnixMs::now(), &actor, &cluster, &name, false).await?;
+    Ok(Json(SeedView::new(&app, &cluster, row)))
+}

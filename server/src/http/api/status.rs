@@ -1,0 +1,193 @@
+//! REST: the server's public status, which contains no address and no node's name.
+
+pub(crate) mod history;
+pub(crate) mod metrics;
+pub(crate) mod operations;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use axum::Json;
+use axum::extract::State;
+use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::App;
+use crate::http::middleware::problem::Problem;
+use crate::http::state::process_summary::ProcessSummary;
+use crate::relay::ListenAddrs;
+use crate::service::DEFAULT_CLUSTER;
+use crate::types::warning::{CapacityWarning, Warning};
+use crate::util::clock::UnixMs;
+
+/// The server's state.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Status {
+    /// The server's version.
+    #[schema(example = "0.1.0")]
+    version: String,
+    /// The effective network type of the cluster `default`: `PUBLIC` or `PRIVATE`.
+    #[schema(example = "PUBLIC")]
+    effective: &'static str,
+    /// Warnings for the operator.
+    warnings: Vec<StatusWarning>,
+    /// The key with which this server proves that it is a seed (`/v1/seed-proof`).
+    seed_key: String,
+    /// The ports on which the server answers STUN.
+    stun: StunPorts,
+    /// The time since the server's start.
+    uptime_ms: u64,
+    /// The server's clock.
+    now_unix_ms: i64,
+    /// The clusters the server serves.
+    clusters: Vec<ClusterStatus>,
+}
+
+/// The ports on which a server answers STUN.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StunPorts {
+    /// The UDP port.
+    #[schema(example = 3478)]
+    pub(crate) udp: u16,
+    /// The TCP port, if there is one.
+    pub(crate) tcp: Option<u16>,
+    /// The TLS port, if there is one.
+    pub(crate) tls: Option<u16>,
+}
+
+impl StunPorts {
+    /// The first port of each kind.
+    pub(crate) fn of(addrs: &ListenAddrs) -> Self {
+        let first = |addrs: &[SocketAddr]| addrs.first().map(SocketAddr::port);
+        let udp = addrs.stun_servers(None).first().map_or(0, |stun| stun.primary.port());
+        Self { udp, tcp: first(&addrs.tcp), tls: first(&addrs.tls) }
+    }
+}
+
+/// A warning for the operator.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct StatusWarning {
+    /// The stable code, for programs.
+    #[schema(example = "open_join")]
+    code: &'static str,
+    /// The explanation, for people.
+    message: String,
+}
+
+/// A cluster's state.
+#[derive(Serialize, ToSchema)]
+struct ClusterStatus {
+    /// The cluster's name.
+    #[schema(example = "default")]
+    name: String,
+    /// Whether the cluster's home is another server.
+    foreign: bool,
+    /// The type that the cluster was created with. A foreign cluster shows `DYNAMIC`.
+    #[serde(rename = "type")]
+    #[schema(example = "DYNAMIC")]
+    kind: &'static str,
+    /// The cluster's effective network type.
+    #[schema(example = "PUBLIC")]
+    effective: &'static str,
+    /// Whether the cluster admits nodes that can only be relayed.
+    admit_relayed: bool,
+    /// Nodes that are present.
+    nodes_present: usize,
+}
+
+/// Shows the server's state and warnings.
+#[utoipa::path(
+    get, path = "/v1/status", tag = "status",
+    responses(
+        (status = OK, body = Status, description = "The state")
+    )
+)]
+pub(crate) async fn status(State(app): State<App>, process: ProcessSummary) -> Result<Json<Status>, Problem> {
+    let mut clusters = clusters(&app);
+    let names: Vec<_> = clusters.keys().cloned().collect();
+    let count = move |broker: &meetpoint_broker::Broker| -> Vec<usize> {
+        names.iter().map(|name| broker.present(name)).collect()
+    };
+    for (cluster, present) in clusters.values_mut().zip(app.broker.query(count).await?) {
+        cluster.nodes_present = present;
+    }
+    let effective = app.service.cache().effective_here();
+    let started = UnixMs(UnixMs::now().0.saturating_sub_unsigned(process.uptime_ms));
+    let mut warnings = warnings(&app, effective, started);
+    let (udp_proxy, nodes) = app.broker.query(|broker| (broker.udp_proxy(), broker.member_count())).await?;
+    let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
+    warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
+    warnings.extend(udp_proxy.map(|ip| StatusWarning::from(&Warning::UdpProxy(ip))));
+    Ok(Json(Status {
+        version: process.version,
+        effective: effective.as_str(),
+        warnings,
+        seed_key: app.keys.seed_identity.public_key().to_string(),
+        stun: process.stun,
+        uptime_ms: process.uptime_ms,
+        now_unix_ms: UnixMs::now().0,
+        clusters: clusters.into_values().collect(),
+    }))
+}
+
+/// The clusters' status, with `nodes_present` still zero.
+fn clusters(app: &App) -> BTreeMap<ClusterName, ClusterStatus> {
+    let (own, foreign) = (app.service.cache().clusters(), app.service.cache().foreign());
+    let here = app.service.cache().effective_here();
+    let admits_relayed = |name: &ClusterName| own.get(name).is_some_and(|own| own.limits.admit_relayed);
+    let own = own.values().map(|own| (&own.name, own.kind, own.effective, false));
+    // Foreign clusters come last, because one may replace an own cluster of the same name.
+    let all = own.chain(foreign.keys().map(|name| (name, ClusterNetwork::Dynamic, here, true)));
+    let status =
+        |(name, kind, effective, foreign): (&ClusterName, ClusterNetwork, EffectiveNetwork, bool)| {
+            let (shown, kind, effective) = (name.to_string(), kind.as_str(), effective.as_str());
+            let admit_relayed = !foreign && admits_relayed(name);
+            (
+                name.clone(),
+                ClusterStatus { name: shown, foreign, kind, effective, admit_relayed, nodes_present: 0 },
+            )
+        };
+    all.map(status).collect()
+}
+
+/// The warnings of the start, with the one about the cluster's network computed anew, and those that were noticed since.
+fn warnings(app: &App, effective: EffectiveNetwork, started: UnixMs) -> Vec<StatusWarning> {
+    let (of_cluster, others): (Vec<&Warning>, Vec<&Warning>) = app
+        .diagnostics
+        .start_warnings
+        .iter()
+        .partition(|warning| matches!(warning, Warning::PrivateOnly { .. }));
+    let others = others.into_iter().filter(|warning| !has_resolved_since(app, warning, started));
+    let private_only = Warning::PrivateOnly { no_seed: false };
+    let of_cluster = of_cluster.first().copied().unwrap_or(&private_only);
+    let holds = (effective == EffectiveNetwork::Private).then_some(of_cluster);
+    let plain = app.diagnostics.plain.is_seen().then_some(&Warning::PlainHttp);
+    let damage = app.service.registry_fault().map(|fault| Warning::RegistryDamaged(fault.to_owned()));
+    let troubles = app.raft_group.troubles.of_all.lock().clone();
+    let found: Vec<Warning> = damage
+        .into_iter()
+        .chain(app.raft_group.leaderless_since.map(|_| Warning::NoLeader))
+        .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
+        .chain(app.raft_group.list().iter().filter_map(|server| app.raft_group.lag_warning(server)))
+        .chain(app.access.gate.proxies.warning())
+        .chain(app.keys.identity.warnings(UnixMs::now()))
+        .chain(app.service.issuer_warnings())
+        .chain(app.stun.addresses.faults())
+        .chain(crate::http::state::missing_relay::warnings(app))
+        .collect();
+    holds.into_iter().chain(others).chain(plain).chain(&found).map(StatusWarning::from).collect()
+}
+
+/// Returns `true` for an `unresolved_seed` warning if the seed has been verified since startup.
+fn has_resolved_since(app: &App, warning: &Warning, started: UnixMs) -> bool {
+    let Warning::UnresolvedSeed(seed) = warning else { return false };
+    let seed = app.service.seed(DEFAULT_CLUSTER, seed.name.as_str());
+    seed.is_ok_and(|seed| seed.verified_ms >= Some(started.0))
+}
+
+impl From<&Warning> for StatusWarning {
+    fn from(warning: &Warning) -> Self {
+        Self { code: warning.code(), message: warning.to_string() }
+    }
+}

@@ -1,0 +1,9 @@
+//! Accepts connections, terminates TLS and serves HTTP on them.
+
+pub(crate) mod arrival;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
+pub(crate) mod handoff;
+pub(crate) mod serve;
+pub(crate) mod tls;
+pub(crate) mod write_timeout;

@@ -1,0 +1,18 @@
+//! The entry points of the fuzz targets in `tests/fuzz`. They are not part of the API.
+
+use std::io;
+use std::sync::Arc;
+
+use rustls::ServerConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+pub use crate::http::control::socket::receive_messages;
+use crate::http::listener::tls::TlsStream;
+
+/// Accepts a TLS connection as the HTTP listener does.
+pub async fn accept_tls(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    config: Arc<ServerConfig>,
+) -> io::Result<impl AsyncRead + AsyncWrite + Unpin> {
+    TlsStream::accept(stream, config).await
+}

@@ -1,0 +1,12 @@
+//! Extractors, limits, authorization and error responses that apply to many routes.
+
+pub(crate) mod extract;
+pub(crate) mod forwarded;
+pub(crate) mod gzip;
+pub(crate) mod limit;
+pub(crate) mod plain;
+pub(crate) mod probes;
+pub(crate) mod problem;
+pub(crate) mod route_groups;
+pub(crate) mod scopes;
+pub(crate) mod signed;

@@ -1,0 +1,63 @@
+//! Notices clients that use plain HTTP from the public internet: their tokens can be read on the way, so the operator is warned.
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::{AddressClass, addr};
+use parking_lot::Mutex;
+use tracing::warn;
+
+/// The least time between two warnings in the log, which any client can cause.
+const LOG_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Records whether a public client has used plain HTTP.
+#[derive(Default)]
+pub(crate) struct PlainHttp {
+    is_seen: AtomicBool,
+    told: Mutex<Option<Instant>>,
+}
+
+impl PlainHttp {
+    /// Records a connection without TLS that does not come from a trusted proxy.
+    pub(crate) fn note(&self, now: Instant, source: IpAddr) {
+        if addr::classify(source) != AddressClass::Public {
+            return;
+        }
+        self.is_seen.store(true, Ordering::Relaxed);
+        let mut told = self.told.lock();
+        if told.is_none_or(|at| now.saturating_duration_since(at) >= LOG_INTERVAL) {
+            *told = Some(now);
+            warn!(
+                %source,
+                "PLAIN HTTP FROM A PUBLIC ADDRESS: tokens that travel so can be read on the way; use https://, or name \
+                 the proxy that ends TLS by --trusted-proxy"
+            );
+        }
+    }
+
+    /// Whether a public client has used plain HTTP.
+    pub(crate) fn is_seen(&self) -> bool {
+        self.is_seen.load(Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_public_sources_cause_a_warning() {
+        let check = |source: &str, expect: bool| {
+            let plain = PlainHttp::default();
+            plain.note(Instant::now(), source.parse().unwrap());
+            assert_eq!(plain.is_seen(), expect, "{source}");
+        };
+        check("20.0.0.9", true);
+        check("::ffff:20.0.0.9", true);
+        check("2a00::9", true);
+        check("127.0.0.1", false);
+        check("10.0.0.9", false);
+        check("fd00::9", false);
+    }
+}

@@ -1,0 +1,127 @@
+//! A page for each problem, at the URI that its `type` names, and one that lists them all.
+//!
+//! The pages are for people who find a problem in a log and follow its link. They are static and contain nothing from a request.
+
+use std::fmt::Write;
+
+use axum::Router;
+use axum::extract::Path;
+use axum::http::HeaderValue;
+use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+
+use super::{PAGES_PATH, Problem, ProblemCode};
+use crate::http::App;
+
+/// Allows only the dashboard's style sheet and icon.
+const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// `/problems` and `/problems/CODE`.
+pub(crate) fn routes() -> Router<App> {
+    let one = |Path(word): Path<String>| std::future::ready(one(&word));
+    Router::new()
+        .route(PAGES_PATH, get(|| std::future::ready(page(&index()))))
+        .route(&format!("{PAGES_PATH}/{{code}}"), get(one))
+}
+
+fn one(word: &str) -> Response {
+    let code = ProblemCode::ALL.iter().find(|code| code.as_str() == word);
+    match code {
+        Some(code) => page(&text(*code)),
+        None => Problem::new(ProblemCode::NotFound, "no problem has this code").into_response(),
+    }
+}
+
+fn page(html: &str) -> Response {
+    let headers = [
+        (CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
+        (CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY)),
+    ];
+    (headers, html.to_owned()).into_response()
+}
+
+/// Wraps a page's body. `root` is the relative path from the page to `/`, because a proxy may add a path prefix.
+fn frame(root: &str, title: &str, body: &str) -> String {
+    format!(
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
+         <title>{title} · Meetpoint</title>\n<link rel=\"icon\" href=\"{root}/dashboard/icon.svg\" type=\"image/svg+xml\">\n\
+         <link rel=\"stylesheet\" href=\"{root}/dashboard/style.css\">\n</head>\n<body>\n<header class=\"bar\">\
+         <a class=\"brand\" href=\"{root}/\">Meetpoint</a></header>\n<main>\n{body}</main>\n\
+         <footer class=\"foot\"><a href=\"{root}/\">Dashboard</a><a href=\"{root}/docs/\">REST interface</a>\
+         <a href=\"{root}{PAGES_PATH}\">Problems</a></footer>\n</body>\n</html>\n"
+    )
+}
+
+fn text(code: ProblemCode) -> String {
+    let (word, status) = (code.as_str(), code.status());
+    // Writing to a string can't fail.
+    let mut body = String::new();
+    let _ = writeln!(
+        body,
+        "<div class=\"head\"><h1><code>{word}</code></h1><p class=\"soft\">HTTP status {status}</p></div>\n\
+         <section class=\"card\"><header><h2>What it means</h2></header><div class=\"body\"><p>{}</p></div></section>",
+        markup(code.meaning())
+    );
+    let causes: String = code.causes().iter().map(|cause| format!("<li>{}</li>", markup(cause))).collect();
+    let _ = writeln!(
+        body,
+        "<section class=\"card\"><header><h2>Likely causes</h2></header><div class=\"body\"><ul>{causes}</ul></div></section>\n\
+         <section class=\"card\"><header><h2>What to do</h2></header><div class=\"body\"><p>{}.</p></div></section>\n\
+         <p class=\"soft\">The answer's <code>detail</code> has details; its header <code>x-request-id</code> is \
+         in the server's log. <a href=\"..{PAGES_PATH}\">All problems</a></p>",
+        markup(&capitalised(code.hint()))
+    );
+    frame("..", word, &body)
+}
+
+fn index() -> String {
+    let row = |code: &ProblemCode| {
+        let (word, status) = (code.as_str(), code.status().as_u16());
+        let means = markup(code.meaning());
+        format!(
+            "<tr><td><a href=\".{PAGES_PATH}/{word}\"><code>{word}</code></a></td><td class=\"right\">{status}</td><td class=\"long\">{means}</td></tr>\n"
+        )
+    };
+    let rows: String = ProblemCode::ALL.iter().map(row).collect();
+    let body = format!(
+        "<div class=\"head\"><h1>Problems</h1><p class=\"soft\">Each refusal of the REST interface has one of these codes. Its \
+         <code>type</code> leads to the code's page here.</p></div>\n<section class=\"card\" aria-label=\"Problems\">\
+         <div class=\"frame whole\" tabindex=\"0\" role=\"region\" aria-label=\"Problems, scrollable\"><table><thead><tr><th scope=\"col\">Code</th>\
+         <th scope=\"col\" class=\"right\">Status</th><th scope=\"col\">What it means</th></tr></thead><tbody>\n{rows}</tbody></table></div></section>\n"
+    );
+    frame(".", "Problems", &body)
+}
+
+fn capitalised(text: &str) -> String {
+    let mut chars = text.chars();
+    chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
+}
+
+/// Escapes text as HTML, and marks up text in backticks as code.
+fn markup(text: &str) -> String {
+    let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let parts = escaped.split('`').enumerate();
+    parts
+        .map(|(at, part)| if at % 2 == 1 { format!("<code>{part}</code>") } else { part.to_owned() })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_work_below_any_path() {
+        for page in [index(), text(ProblemCode::NotFound)] {
+            assert!(page.contains("href=\"") && !page.contains("href=\"/"), "{page}");
+        }
+    }
+
+    #[test]
+    fn backticks_become_code_and_html_is_escaped() {
+        assert_eq!(markup("a <b> & `c` d"), "a &lt;b&gt; &amp; <code>c</code> d");
+        assert_eq!(markup("`a`"), "<code>a</code>");
+    }
+}

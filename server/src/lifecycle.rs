@@ -1,0 +1,6 @@
+//! Reloading, draining and stopping a running server.
+
+pub(crate) mod config_reload;
+pub(crate) mod controls;
+pub(crate) mod drain;
+pub(crate) mod reload_handle;

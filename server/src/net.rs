@@ -1,0 +1,10 @@
+//! Sockets, addresses, TLS identity and connection limits, which all listeners share.
+
+pub(crate) mod addresses;
+pub(crate) mod gate;
+pub(crate) mod hop;
+pub(crate) mod identity;
+pub(crate) mod listen;
+pub(crate) mod mux;
+pub(crate) mod trusted_proxies;
+pub(crate) mod unverified_tls;

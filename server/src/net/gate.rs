@@ -1,0 +1,73 @@
+//! Admits the TCP connections of a listener, within the limits for all clients and for each source.
+//!
+//! A connection counts from the moment it is accepted, so a client that sends nothing uses up only
+//! its own share. A trusted proxy carries many clients and has no limit of its own. If it reports
+//! the client using the PROXY protocol, the connection counts against that client.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use meetpoint_relay::{ConnectionLimiter, ConnectionPermit, next_connection};
+use meetpoint_turn::Cidr;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use tracing::debug;
+
+use crate::net::trusted_proxies::TrustedProxies;
+
+/// How long a client may take to send its first bytes.
+const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The connection limits and the trusted proxies of a listener. Clones share the limits.
+#[derive(Clone)]
+pub(crate) struct Gate {
+    pub(crate) connections: Arc<ConnectionLimiter>,
+    pub(crate) proxies: Arc<TrustedProxies>,
+}
+
+impl Gate {
+    pub(crate) fn new(max: usize, max_per_source: usize, proxies: &[Cidr]) -> Self {
+        Self {
+            connections: ConnectionLimiter::new(max, max_per_source),
+            proxies: Arc::new(TrustedProxies::new(proxies.to_vec())),
+        }
+    }
+
+    /// Returns the next connection that is within the limits, and closes all others. This method
+    /// is cancel safe.
+    pub(crate) async fn accept(&self, listener: &TcpListener) -> (TcpStream, SocketAddr, ConnectionPermit) {
+        loop {
+            let (stream, peer) = next_connection(listener).await;
+            if let Some(permit) = self.admit(peer) {
+                return (stream, peer, permit);
+            }
+        }
+    }
+
+    /// Counts a connection. Returns `None` if it exceeds a limit.
+    pub(crate) fn admit(&self, peer: SocketAddr) -> Option<ConnectionPermit> {
+        let permit = self.connections.acquire(self.source(peer));
+        permit.inspect_err(|reason| debug!(%peer, %reason, "a connection was rejected")).ok()
+    }
+
+    /// Waits for the first bytes, and returns the client's address: `peer`, or the address in the
+    /// PROXY header of a trusted proxy.
+    pub(crate) async fn identify(
+        &self,
+        stream: &mut TcpStream,
+        peer: SocketAddr,
+        permit: &mut ConnectionPermit,
+    ) -> io::Result<SocketAddr> {
+        let client = timeout(FIRST_BYTES_TIMEOUT, self.proxies.read_client_addr(stream, peer)).await??;
+        if client != peer {
+            permit.set_source(self.source(client)).map_err(io::Error::other)?;
+        }
+        Ok(client)
+    }
+
+    fn source(&self, addr: SocketAddr) -> Option<IpAddr> {
+        (!self.proxies.has(addr.ip())).then_some(addr.ip())
+    }
+}

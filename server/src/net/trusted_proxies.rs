@@ -1,0 +1,73 @@
+//! The reverse proxies that the operator trusts (`--trusted-proxy`) to name their clients.
+//!
+//! A proxy that is missing from the flag is a common mistake: all its clients then seem to have its address. So the first such proxy in a
+//! private network causes a warning. A public one does not, because anybody could pretend to be a proxy.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::OnceLock;
+
+use meetpoint_proto::{AddressClass, addr};
+use meetpoint_relay::proxy_protocol;
+use meetpoint_turn::Cidr;
+use tokio::net::TcpStream;
+use tracing::warn;
+
+use crate::net::hop::{Hop, Hops};
+use crate::types::warning::Warning;
+
+/// The networks of the trusted proxies.
+pub(crate) struct TrustedProxies {
+    blocks: Vec<Cidr>,
+    /// The first proxy that was seen and is not trusted.
+    unnamed: OnceLock<IpAddr>,
+    hops: Hops,
+}
+
+impl TrustedProxies {
+    pub(crate) fn new(blocks: Vec<Cidr>) -> Self {
+        Self { blocks, unnamed: OnceLock::new(), hops: Hops::default() }
+    }
+
+    /// Whether this address belongs to a trusted proxy.
+    pub(crate) fn has(&self, ip: IpAddr) -> bool {
+        let ip = ip.to_canonical();
+        self.blocks.iter().any(|block| block.contains(ip))
+    }
+
+    /// Returns the hop for a new connection from `ip`, if that is a trusted proxy.
+    pub(crate) fn hop(&self, ip: IpAddr) -> Option<Hop> {
+        self.has(ip).then(|| self.hops.get(ip.to_canonical()))
+    }
+
+    /// The client's address of a connection from `peer`, from its header of the PROXY protocol if it has one. Such a header from anybody
+    /// but a trusted proxy is an error.
+    pub(crate) async fn read_client_addr(
+        &self,
+        stream: &mut TcpStream,
+        peer: SocketAddr,
+    ) -> io::Result<SocketAddr> {
+        let is_trusted = self.has(peer.ip());
+        let client = proxy_protocol::read_client_addr(stream, peer, is_trusted).await;
+        if !is_trusted && client.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+        {
+            self.note_unnamed(peer.ip());
+        }
+        client
+    }
+
+    /// Records that a peer at this address acts as a proxy, but is not trusted.
+    pub(crate) fn note_unnamed(&self, ip: IpAddr) {
+        let ip = ip.to_canonical();
+        let is_near = matches!(addr::classify(ip), AddressClass::Loopback | AddressClass::Private);
+        if is_near && self.unnamed.set(ip).is_ok() {
+            let warning = Warning::UnnamedProxy(ip);
+            warn!(code = warning.code(), "{warning}");
+        }
+    }
+
+    /// The warning about an untrusted proxy, if one was seen.
+    pub(crate) fn warning(&self) -> Option<Warning> {
+        self.unnamed.get().copied().map(Warning::UnnamedProxy)
+    }
+}

@@ -1,0 +1,157 @@
+//! A relay's end: answers the requests of its own service's leader, or of a home server that is its guest.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meetpoint_broker::RelayAccess;
+use meetpoint_relay::RelayHandle;
+use meetpoint_turn::{Load, Restrictions, SecretId};
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::messages::{Location, PSEUDONYM_LEN, Part, Request, Session, Status};
+use crate::config::ServeConfig;
+use crate::net::addresses::AddressWatch;
+use crate::relay::ListenAddrs;
+use crate::telemetry::metrics::process::free_bytes;
+use crate::util::page::MAX_LIMIT;
+
+/// How long a report waits for the disk. A relay works without one.
+const DISK_TIMEOUT: Duration = Duration::from_millis(250);
+/// The revocations of one guest, and its exhausted quotas.
+const MAX_RESTRICTIONS: usize = 1 << 18;
+
+/// Answers for this machine's relay.
+#[derive(Clone)]
+pub(crate) struct Responder {
+    relay: RelayHandle,
+    /// Locked while the disk is asked, so that a hung one takes only one thread.
+    data: Arc<Mutex<PathBuf>>,
+    region: Option<String>,
+    /// The quota of allocations at the start. A status without one means that the relay drains.
+    initial_limit: u32,
+    listen_addrs: ListenAddrs,
+    addresses: AddressWatch,
+}
+
+/// Answers one link of a home server, about the allocations that were made with its credentials.
+pub(crate) struct GuestResponder {
+    responder: Responder,
+    unreported: Vec<(String, [u64; 2])>,
+    restrictions: Restrictions,
+}
+
+impl Responder {
+    pub(crate) fn new(
+        config: &ServeConfig,
+        relay: &RelayHandle,
+        listen_addrs: &ListenAddrs,
+        addresses: &AddressWatch,
+    ) -> Self {
+        Self {
+            relay: relay.clone(),
+            data: Arc::new(Mutex::new(config.data.clone())),
+            region: config.region.clone(),
+            initial_limit: config.relay.as_ref().map_or(0, |_| config.stun_limits.relay.allocations),
+            listen_addrs: listen_addrs.clone(),
+            addresses: addresses.clone(),
+        }
+    }
+
+    pub(crate) fn for_guest(&self, guest: SecretId) -> GuestResponder {
+        let responder = Self { relay: self.relay.for_guest(guest), ..self.clone() };
+        GuestResponder { responder, unreported: Vec::new(), restrictions: Restrictions::default() }
+    }
+
+    pub(crate) async fn answer(&self, request: Request) -> Value {
+        match request {
+            Request::Status => json!(self.status().await),
+            Request::Sessions { after, limit } => json!(self.sessions(after, limit).await),
+            Request::End { number } => json!(self.relay.end(number).await),
+            Request::Usage | Request::Restrict { .. } | Request::Unknown => Value::Null,
+        }
+    }
+
+    /// The part of the status that is known before the relay runs.
+    pub(super) fn description(&self) -> Status {
+        let now = self.addresses.now();
+        let stun = self.listen_addrs.stun_servers(now.external);
+        let RelayAccess { ips, tcp, tls } = self.listen_addrs.relay_access(&now);
+        let location = Some(Location { region: self.region.clone(), stun, ips, tcp, tls });
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        Status { version, location, max_allocations: self.initial_limit, ..Status::default() }
+    }
+
+    async fn status(&self) -> Option<Status> {
+        let Load { allocations, idle_allocations, other_allocations, limit, relayed_bytes } =
+            self.relay.load().await?;
+        let busy = allocations - idle_allocations + other_allocations;
+        // A relay that others have filled must not look like one without a limit.
+        let max_allocations = limit.saturating_sub(other_allocations).max(limit.min(1));
+        let disk = async {
+            let data = Arc::clone(&self.data).lock_owned().await;
+            spawn_blocking(move || free_bytes(&data)).await.ok().flatten()
+        };
+        let disk_free_bytes = timeout(DISK_TIMEOUT, disk).await.ok().flatten();
+        Some(Status {
+            allocations,
+            idle_allocations,
+            max_allocations,
+            quota_percent: busy.saturating_mul(100).checked_div(limit).unwrap_or(0),
+            relayed_bytes,
+            disk_free_bytes,
+            ..self.description()
+        })
+    }
+
+    async fn sessions(&self, after: Option<u64>, limit: u32) -> Option<Part<Session>> {
+        let limit = limit.min(MAX_LIMIT) as usize;
+        let allocations = self.relay.allocations(after, limit + 1).await?;
+        let mut items: Vec<Session> = allocations.into_iter().map(Session::from).collect();
+        let has_more = items.len() > limit;
+        items.truncate(limit);
+        Some(Part { items, has_more })
+    }
+}
+
+impl GuestResponder {
+    /// Each answer fits into a frame of the link.
+    pub(crate) async fn answer(&mut self, request: Request) -> Value {
+        match request {
+            Request::Sessions { after, limit } => {
+                let Some(mut page) = self.responder.sessions(after, limit).await else { return Value::Null };
+                let mut part = Part::take(&mut page.items);
+                part.has_more |= page.has_more;
+                json!(part)
+            }
+            Request::Usage => {
+                if self.unreported.is_empty() {
+                    self.unreported = self.responder.relay.take_usage().await.into_iter().collect();
+                }
+                json!(Part::take(&mut self.unreported))
+            }
+            Request::Restrict { changes } => {
+                for (pseudonym, revoked, exhausted) in changes.items {
+                    set(&mut self.restrictions.revoked_unix_ms, &pseudonym, revoked);
+                    set(&mut self.restrictions.exhausted_until_unix_s, &pseudonym, exhausted);
+                }
+                if !changes.has_more {
+                    self.responder.relay.restrict_guest(Arc::new(self.restrictions.clone())).await;
+                }
+                Value::Bool(true)
+            }
+            request => self.responder.answer(request).await,
+        }
+    }
+}
+
+fn set(times: &mut BTreeMap<String, u64>, pseudonym: &str, time: Option<u64>) {
+    times.remove(pseudonym);
+    if let Some(time) = time.filter(|_| pseudonym.len() == PSEUDONYM_LEN && times.len() < MAX_RESTRICTIONS) {
+        times.insert(pseudonym.to_owned(), time);
+    }
+}

@@ -1,0 +1,96 @@
+//! The server's background tasks, which serve no client: they watch addresses and seeds, and remove expired data.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use tokio_util::sync::CancellationToken;
+
+use super::address_notifier::AddressNotifier;
+use super::proxy_check;
+use super::relays::ServerRelays;
+use super::start::{own_seed, registrar};
+use super::tasks::Supervisor;
+use super::upkeep::Upkeep;
+use crate::config::{SeedTiming, ServeConfig};
+use crate::http::App;
+use crate::relay::ListenAddrs;
+use crate::seeds::Verdict;
+use crate::seeds::linker::Linker;
+use crate::seeds::registrar::Registrar;
+use crate::seeds::revocation_push::RevocationPusher;
+use crate::seeds::verifier::Verifier;
+use crate::util::clock::UnixMs;
+
+/// The background tasks, before they are started.
+pub(super) struct Background {
+    address_notifier: AddressNotifier,
+    upkeep: Upkeep,
+    relays: ServerRelays,
+    verifier: Verifier,
+    linker: Arc<Linker>,
+    seed_timing: SeedTiming,
+    revocation_pusher: RevocationPusher,
+    registrar: Option<Registrar>,
+    /// The address of a reverse proxy on this machine.
+    proxy: Option<SocketAddr>,
+}
+
+impl Background {
+    pub(super) fn new(
+        config: &ServeConfig,
+        app: &App,
+        verdict: &Verdict,
+        listen_addrs: ListenAddrs,
+        started: UnixMs,
+    ) -> Self {
+        let service = &app.service;
+        let seed_identity = &app.keys.seed_identity;
+        let has_proxy = !config.access_limits.trusted_proxies.is_empty();
+        Self {
+            address_notifier: AddressNotifier {
+                addresses: app.stun.addresses.clone(),
+                listen_addrs,
+                // A proxy's address says nothing about this server's.
+                own_seed: own_seed(config, verdict).filter(|_| !verdict.is_proxied).cloned(),
+                service: Arc::clone(service),
+                broker: app.broker.clone(),
+            },
+            upkeep: Upkeep { app: app.clone(), started, audit_retention: config.audit_retention },
+            relays: ServerRelays::new(app),
+            linker: Arc::clone(&app.links.linker),
+            seed_timing: config.seed_timing,
+            verifier: Verifier::new(
+                Arc::clone(&app.links.linker),
+                Arc::clone(seed_identity),
+                config.seed_timing,
+            ),
+            revocation_pusher: RevocationPusher::new(service, seed_identity),
+            registrar: registrar(config, verdict, seed_identity),
+            proxy: if has_proxy { proxy_check::address(seed_identity) } else { None },
+        }
+    }
+
+    /// Starts all tasks. They run until `stop`.
+    pub(super) fn spawn(self, supervisor: &mut Supervisor, stop: &CancellationToken) {
+        supervisor.spawn("watch over the addresses", self.address_notifier.run(stop.clone()));
+        let history = crate::http::api::status::history::sampler::run(self.upkeep.app.clone());
+        supervisor.spawn("history", stop.clone().run_until_cancelled_owned(history).map(drop));
+        if let Some(proxy) = self.proxy {
+            let check = proxy_check::run(proxy, self.upkeep.app.stun.addresses.clone());
+            supervisor.spawn("check of the proxy", stop.clone().run_until_cancelled_owned(check).map(drop));
+        }
+        supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
+        supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));
+        let relays = stop.clone().run_until_cancelled_owned(self.relays.run());
+        supervisor.spawn("watch over the relays", relays.map(drop));
+        let links = Arc::clone(&self.linker).run(self.seed_timing.settle);
+        supervisor.spawn("links to seeds", stop.clone().run_until_cancelled_owned(links).map(drop));
+        let lookups = async move { self.linker.sites.follow(&self.linker.service).await };
+        supervisor.spawn("look-up of seeds", stop.clone().run_until_cancelled_owned(lookups).map(drop));
+        supervisor.spawn("push of revocations", self.revocation_pusher.run(stop.clone()));
+        if let Some(registrar) = self.registrar {
+            supervisor.spawn("registration as a seed", registrar.run(stop.clone()));
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Makes the parts of a server that deal with links to seeds and to home servers.
+
+use std::sync::Arc;
+
+use meetpoint_relay::{RelayHandle, StunChannels};
+use parking_lot::Mutex;
+
+use crate::broker::StunEnds;
+use crate::config::ServeConfig;
+use crate::http::control::seed_links::{Links, accept_client};
+use crate::http::state::raft_group::RaftGroup;
+use crate::http::state::{Access, Keys};
+use crate::relay::ListenAddrs;
+use crate::relay::fleet::Responder;
+use crate::relay::seed_link::homes::Homes;
+use crate::seeds::linker::Linker;
+use crate::seeds::sites::Sites;
+use crate::service::Service;
+use crate::service::broker_channel::BrokerHandle;
+
+pub(super) fn linker(
+    service: &Arc<Service>,
+    broker: &BrokerHandle,
+    keys: &Keys,
+    listen_addrs: &ListenAddrs,
+    access: &Access,
+    raft_group: &RaftGroup,
+) -> Linker {
+    Linker {
+        service: Arc::clone(service),
+        broker: broker.clone(),
+        sites: Arc::new(Sites::new(Arc::clone(&keys.seed_identity), listen_addrs.clone())),
+        proxies: Arc::clone(&access.gate.proxies),
+        accept_client: accept_client(raft_group.handoff.clone()),
+        outages: Mutex::default(),
+    }
+}
+
+/// Connects the links with this server's STUN server. Returns the ends for HTTP and for the broker.
+pub(super) fn connect(
+    config: &ServeConfig,
+    linker: Linker,
+    keys: &Keys,
+    listen_addrs: &ListenAddrs,
+    relay: &RelayHandle,
+    channels: StunChannels,
+) -> (Links, StunEnds) {
+    let homes = Homes {
+        key: keys.seed_identity.key.clone(),
+        identity: Arc::clone(&keys.identity),
+        listen_addrs: listen_addrs.clone(),
+        addresses: keys.seed_identity.addresses.clone(),
+        requests: channels.requests.clone(),
+        responder: Responder::new(config, relay, listen_addrs, &keys.seed_identity.addresses),
+        table: Arc::default(),
+    };
+    let stun = StunEnds { channels, sites: Arc::clone(&linker.sites), homes: Arc::clone(&homes.table) };
+    (Links { linker: Arc::new(linker), homes }, stun)
+}

@@ -1,0 +1,223 @@
+//! The steps of a start: decides the cluster's type, registers the cluster and its seeds, and makes the settings of the
+//! parts.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr};
+use meetpoint_relay::machine_ips;
+use serde_json::json;
+use tokio_util::task::TaskTracker;
+use tracing::info;
+
+use super::StartError;
+use super::sockets::Sockets;
+use crate::config::data_dir::{DataDir, check_files, files};
+use crate::config::secrets;
+use crate::config::{ConfigError, RegisterWith, ServeConfig};
+use crate::http::state::raft_group::RaftGroup;
+use crate::net::addresses::check_public_host;
+use crate::net::identity::Identity;
+use crate::seeds::registrar::Registrar;
+use crate::seeds::seed_identity::SeedIdentity;
+use crate::seeds::{self, Here, Verdict};
+use crate::service::broker_channel::BrokerHandle;
+use crate::service::restore;
+use crate::service::{
+    self, Action, Actor, DEFAULT_CLUSTER, Established, NewToken, Service, ServiceContext, ServiceError,
+    TOKEN_OF_START,
+};
+use crate::store::{self, Store};
+use crate::util::clock::UnixMs;
+use crate::util::random;
+
+/// The advice for a damaged registry.
+const DAMAGE_ADVICE: &str = "restore a backup, which `meetpoint backup` makes from a running server: `meetpoint restore --force FILE`";
+
+/// The network type of the cluster `default`, and the rules' verdict on the seeds of the flags.
+pub(super) struct NetworkDecision {
+    pub(super) kind: ClusterNetwork,
+    pub(super) verdict: Verdict,
+}
+
+/// The given seed that is this server.
+pub(super) fn own_seed<'a>(config: &'a ServeConfig, verdict: &Verdict) -> Option<&'a SeedAddr> {
+    config.seeds.iter().find(|seed| Some(&seed.name) == verdict.own.as_ref())
+}
+
+/// Checks that the data directory is intact, and does not belong to one of several servers.
+pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
+    if data.join(files::RAFT_FOLDER).exists() {
+        return Err(ConfigError::OneOfSeveral(data.into()).into());
+    }
+    prepare_files(data)?;
+    Ok(store::check_at_start(&data.join(files::REGISTRY), DAMAGE_ADVICE).await?)
+}
+
+/// Checks that the files are accessible, and completes an interrupted restore. This must precede
+/// the check of the registry, because the restore may replace a damaged one.
+pub(crate) fn prepare_files(data: &Path) -> Result<(), StartError> {
+    check_files(data)?;
+    Ok(restore::finish_unfinished(data)?)
+}
+
+/// Decides the cluster's type, and derives its effective type from the seeds. The type in an existing
+/// registry takes precedence, and a conflicting flag is an error.
+pub(super) async fn decide(config: &ServeConfig, sockets: &Sockets) -> Result<NetworkDecision, StartError> {
+    let stored = stored_kind(config).await?;
+    let kind = match (config.cluster_network_type, stored) {
+        (Some(given), Some(stored)) if given != stored => {
+            let data = config.data.clone();
+            return Err(ConfigError::ClusterTypeFixed { given, stored, data }.into());
+        }
+        (given, stored) => stored.or(given).unwrap_or(ClusterNetwork::Dynamic),
+    };
+    check_public_host(config).await?;
+    let seeds = seeds::resolve(config, sockets.http_addr.port()).await;
+    let machine = machine_ips();
+    let here = Here { http: sockets.http_addr, external_ip: sockets.external(), machine: &machine };
+    let verdict = seeds::judge(kind, config, &seeds, &here)?;
+    if config.register_with.is_some() && (config.seeds.is_empty() || verdict.own.is_none()) {
+        return Err(ConfigError::RegisterWhom { is_final: config.seeds.is_empty() }.into());
+    }
+    Ok(NetworkDecision { kind, verdict })
+}
+
+/// The task that registers this server as a seed of another one, if the flags ask for it.
+pub(super) fn registrar(
+    config: &ServeConfig,
+    verdict: &Verdict,
+    seed_identity: &Arc<SeedIdentity>,
+) -> Option<Registrar> {
+    let RegisterWith { home, token } = config.register_with.clone()?;
+    let seed = own_seed(config, verdict)?.clone();
+    Some(Registrar {
+        home,
+        seed,
+        declared: config.node_network_type,
+        token,
+        seed_identity: Arc::clone(seed_identity),
+    })
+}
+
+/// This server as a seed.
+pub(super) fn seed_identity(
+    config: &ServeConfig,
+    sockets: &Sockets,
+    verdict: &Verdict,
+    data: &DataDir,
+) -> Result<SeedIdentity, StartError> {
+    Ok(SeedIdentity {
+        key: secrets::seed_key(data)?,
+        http: sockets.http_addr,
+        addresses: sockets.addresses.clone(),
+        own_addrs: verdict.own_addrs.clone(),
+        proxied: own_seed(config, verdict).filter(|_| verdict.is_proxied).cloned(),
+    })
+}
+
+async fn stored_kind(config: &ServeConfig) -> Result<Option<ClusterNetwork>, StartError> {
+    let path = config.data.join(files::REGISTRY);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let kind = store::peek_kind(&path, DEFAULT_CLUSTER).await?;
+    let parse = |text: String| {
+        text.parse().map_err(|_| StartError::Establish(format!("cluster type {text} in the registry")))
+    };
+    kind.map(parse).transpose()
+}
+
+/// Registers the cluster `default` and the seeds of the flags.
+pub(super) async fn establish(
+    store: &Store,
+    now: UnixMs,
+    decision: &NetworkDecision,
+) -> Result<Established, StartError> {
+    let (kind, verdict) = (decision.kind, &decision.verdict);
+    let name = DEFAULT_CLUSTER.parse().map_err(|_| ServiceError::UnknownCluster)?;
+    let seeds = verdict.seeds.clone();
+    let established = service::establish_cluster(store, now, name, kind, random::bytes()?, seeds).await;
+    service::establish_others(store, now, &verdict.seeds).await?;
+    established.map_err(|error| match error {
+        ServiceError::ClusterRule(code) => {
+            let reason = "by the seeds of the flags and those registered over REST together".to_owned();
+            ConfigError::Cluster { kind, code, reason }.into()
+        }
+        error => StartError::from(error),
+    })
+}
+
+/// The settings and the parts of the server that the service needs.
+pub(super) fn service_context(
+    config: &ServeConfig,
+    sockets: &Sockets,
+    data: &Arc<DataDir>,
+    broker: &BrokerHandle,
+    raft_group: &RaftGroup,
+) -> ServiceContext {
+    ServiceContext {
+        data: Arc::clone(data),
+        broker: broker.clone(),
+        stun: sockets.listen_addrs.stun_servers(sockets.external()),
+        open_join: config.open_join,
+        foreign_kind: config.foreign_network_type,
+        announces_hashes: config.relay.as_ref().is_some_and(|relay| relay.username_anonymity),
+        credential_grace: config.stun_limits.relay.credential_grace,
+        is_leaderless: raft_group.leaderless_since.is_some(),
+    }
+}
+
+/// Opens the service, and applies the flags for foreign clusters and `--admit-relayed`.
+pub(super) async fn open_service(
+    config: &ServeConfig,
+    store: &Store,
+    context: ServiceContext,
+    tasks: &TaskTracker,
+) -> Result<Arc<Service>, StartError> {
+    let now = UnixMs::now();
+    let given = config.foreign_clusters.iter().map(|given| (given.name.clone(), given.public_key));
+    service::establish_foreign(store, now, given.collect()).await?;
+    let service = Service::open(store.clone(), now, context, tasks).await?;
+    if let Some(admit_relayed) = config.admit_relayed {
+        service.limit_cluster(now, &Actor::SERVER, DEFAULT_CLUSTER, Some(admit_relayed), None).await?;
+    } else if service.cluster(DEFAULT_CLUSTER).is_ok_and(|cluster| cluster.limits.admit_relayed) {
+        info!(
+            "nodes without UDP are admitted, as an earlier start or an operator has set it: --admit-relayed=false ends that"
+        );
+    }
+    Ok(Arc::new(service))
+}
+
+/// Writes this run's first entry to the audit log, with the flags that decide which nodes are admitted.
+pub(super) async fn note_start(
+    store: &Store,
+    now: UnixMs,
+    config: &ServeConfig,
+    decision: &NetworkDecision,
+    effective: EffectiveNetwork,
+) -> Result<(), ServiceError> {
+    let seeds: Vec<String> = decision.verdict.seeds.iter().map(|judged| judged.seed.to_string()).collect();
+    let detail = json!({
+        "version": env!("CARGO_PKG_VERSION"),
+        "type": decision.kind.as_str(),
+        "effective": effective.as_str(),
+        "seeds": seeds,
+        "open_join": config.open_join,
+    });
+    service::note(store, now, Actor::SERVER, Action::ServerStart, DEFAULT_CLUSTER.to_owned(), detail).await
+}
+
+/// Reads or creates the server's own join token, and registers it. `None` if the operator has revoked it.
+pub(super) async fn usable_join_token(
+    config: &ServeConfig,
+    data: &DataDir,
+    identity: &Identity,
+    service: &Service,
+    now: UnixMs,
+) -> Result<Option<JoinToken>, StartError> {
+    let token = secrets::join_token(config, data, identity.fingerprint())?;
+    let new = NewToken::unlimited(TOKEN_OF_START);
+    let row = service.register_token(now, &Actor::SERVER, DEFAULT_CLUSTER, new, &token).await?;
+    Ok(row.revoked_ms.is_none().then_some(token))
+}

@@ -1,0 +1,10 @@
+//! Plain types that several layers of the server share. They perform no I/O, except for name lookups.
+
+pub(crate) mod api_scope;
+pub(crate) mod audit_chain;
+pub mod invitation;
+pub(crate) mod limits;
+pub(crate) mod problem_code;
+pub(crate) mod seed_host;
+pub(crate) mod token_fault;
+pub(crate) mod warning;
