@@ -173,8 +173,8 @@ const ADDONS: [(&str, &str); 4] = [
     ("publish", "meetpoint_ingress"),
 ];
 
-/// The files of the server's core that call the points in `addons/mod.rs` and `addons/absent.rs`.
-const ADDON_CALLERS: &str = "config/args.rs config/settings.rs lifecycle/config_reload.rs http/api/clusters.rs http/api/status/metrics.rs http/mod.rs \
+/// The files of the server's core that call the points in `addons.rs` and `addons/absent.rs`.
+const ADDON_CALLERS: &str = "config/args.rs config/settings.rs lifecycle/config_reload.rs http/api/clusters.rs http/api/status/metrics.rs http.rs \
      http/state/raft_group.rs http/state.rs service/restore.rs run/server.rs run/server/leader_context.rs run/server/sockets.rs run/server/upkeep.rs \
      service/backup.rs service/error.rs service/machines.rs";
 
@@ -213,7 +213,7 @@ fn faults(layers: &[&str], path: &Path, source: &str) -> Vec<String> {
         let advice = "add it to the list in this test, above all that it imports";
         return vec![format!("{place}: the module `{module}` is in no layer: {advice}")];
     };
-    let is_top = path == first || path == first.join("mod.rs");
+    let is_top = path == first;
     let calls_addons = ADDON_CALLERS.split(' ').any(|caller| path == Path::new(caller));
     let mut faults = Vec::new();
     for (line, number) in code_lines(source) {
@@ -239,7 +239,7 @@ fn names_after<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a s
 
 /// The add-ons that a source of the server must not name, and names by module, field or crate. `path` begins below `server/src`.
 fn forbidden_addons(path: &Path, source: &str) -> Vec<&'static str> {
-    if path == Path::new("addons/mod.rs") || path.starts_with("addons/replication") {
+    if path == Path::new("addons.rs") || path.starts_with("addons/replication") {
         return Vec::new();
     }
     let words = code_lines(source).flat_map(|(line, _)| line.split_whitespace());
@@ -277,12 +277,12 @@ fn an_upward_import_is_found_however_it_is_written() {
         ("store.rs", "use crate::http::App;", 1),
         ("store.rs", "use crate::events::Hub;", 1),
         ("store.rs", "use crate::{clock::UnixMs, http::App};", 1),
-        ("store/mod.rs", "use super::http::App;", 1),
+        ("store.rs", "use super::http::App;", 1),
         ("store/nodes.rs", "use super::http::App;", 0),
         ("store.rs", "#[cfg(test)]\nmod tests;\nfn app(_: crate::http::App) {}", 1),
         ("store.rs", "#[cfg(test)]\nmod tests {\n    use crate::http::App;\n}", 0),
         ("store.rs", "use crate::addons;", 1),
-        ("http/mod.rs", "use crate::addons;", 0),
+        ("http.rs", "use crate::addons;", 0),
         ("new.rs", "", 1),
     ] {
         let found = faults(&["clock", "events store", "http"], Path::new(path), source);
@@ -305,7 +305,7 @@ fn neither_the_core_nor_another_addon_names_an_addon() {
     for path in sources(&folder) {
         let named =
             forbidden_addons(path.strip_prefix(&folder).unwrap(), &fs::read_to_string(&path).unwrap());
-        assert!(named.is_empty(), "{} names {named:?}: use a point in addons/mod.rs", path.display());
+        assert!(named.is_empty(), "{} names {named:?}: use a point in addons.rs", path.display());
     }
 }
 
@@ -318,8 +318,8 @@ fn a_named_addon_is_found_however_it_is_written() {
         ("run/server.rs", "group\n    .addons\n    .logs", 1),
         ("run/server.rs", "use meetpoint_logs::Logs;", 1),
         ("addons/logs/http.rs", "use crate::addons::logs::store;", 0),
-        ("addons/notify/mod.rs", "use super::publish;", 1),
-        ("addons/mod.rs", "use meetpoint_logs::Logs;", 0),
+        ("addons/notify.rs", "use super::publish;", 1),
+        ("addons.rs", "use meetpoint_logs::Logs;", 0),
     ] {
         let found = forbidden_addons(Path::new(path), source);
         assert_eq!(found.len(), expected, "{path}: {source}: {found:?}");

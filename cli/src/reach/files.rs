@@ -11,8 +11,8 @@ mod prompt;
 mod receive;
 mod segments;
 mod send;
-#[cfg_attr(unix, path = "system/unix.rs")]
-#[cfg_attr(windows, path = "system/windows.rs")]
+#[cfg_attr(unix, path = "files/system/unix.rs")]
+#[cfg_attr(windows, path = "files/system/windows.rs")]
 mod system;
 
 use std::io::{self, Read, Write};

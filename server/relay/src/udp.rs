@@ -15,8 +15,8 @@ mod query;
 mod relay_sockets;
 mod shard;
 mod socket_types;
-#[cfg_attr(target_os = "linux", path = "linux/mod.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "portable.rs")]
+#[cfg_attr(target_os = "linux", path = "udp/linux/mod.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "udp/portable.rs")]
 mod system;
 
 use std::io;

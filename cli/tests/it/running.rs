@@ -16,10 +16,10 @@ mod node;
 mod operate;
 mod restore;
 pub(crate) mod server;
-#[path = "../../../../server/tests/it/small_disk.rs"]
+#[path = "../../../server/tests/it/small_disk.rs"]
 mod small_disk;
 mod turn;
 #[allow(dead_code, reason = "the server's own tests need more of it")]
-#[path = "../../../../server/tests/it/turn_client.rs"]
+#[path = "../../../server/tests/it/turn_client.rs"]
 mod turn_client;
 mod writers;

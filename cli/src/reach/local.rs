@@ -7,8 +7,8 @@
 
 mod client;
 mod control_socket;
-#[cfg_attr(unix, path = "handover/unix.rs")]
-#[cfg_attr(windows, path = "handover/windows.rs")]
+#[cfg_attr(unix, path = "local/handover/unix.rs")]
+#[cfg_attr(windows, path = "local/handover/windows.rs")]
 mod handover;
 
 use std::path::PathBuf;
