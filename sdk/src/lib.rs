@@ -36,8 +36,8 @@
 //!
 //! The modules [`directory`] and [`logs`] are add-ons. A program that does not use them does not link their clients.
 
-// The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`structure.rs` of the
-// package `meetpoint-tests`).
+// The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (in
+// `tests/workspace`).
 //
 // * `stream`: byte streams like those of TCP, and their adapters for tower and axum.
 // * `node`: the node, how it starts, and why a peer is reached as it is.

@@ -1,4 +1,4 @@
-//! Compares messages and log entries with the bytes of the first release: `tests/released/servers.txt`.
+//! Compares messages and log entries with the bytes of the first release: `tests/compat/servers.txt`.
 //!
 //! Most of the bytes come from openraft's types. If this test fails after an update of openraft, servers of the two releases can't talk,
 //! and the new one can't read the old log: then send and store types of our own, converted from openraft's.
@@ -18,7 +18,7 @@ use crate::rpc::{Appended, Request, Response};
 use crate::types::{Address, Change, Types};
 use crate::{Changeset, TableChanges, Value};
 
-const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/servers.txt");
+const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/compat/servers.txt");
 
 fn address(name: &str) -> Address {
     Address { name: name.to_owned(), raft: format!("{name}.example.org:8081"), is_edge: name == "c" }

@@ -1,4 +1,4 @@
-"""Mistakes that a type checker finds. mypy complains of each `ignore` below that nothing needs; tests/languages runs it."""
+"""Mistakes that a type checker finds. mypy complains of each `ignore` below that nothing needs; tests/scripts/languages runs it."""
 
 from meetpoint import Connection, Node
 

@@ -1,4 +1,4 @@
-"""The package as a program uses it, with the server at MEETPOINT_URL, whose token is MEETPOINT_TOKEN. tests/languages starts it."""
+"""The package as a program uses it, with the server at MEETPOINT_URL, whose token is MEETPOINT_TOKEN. tests/scripts/languages starts it."""
 
 from __future__ import annotations
 

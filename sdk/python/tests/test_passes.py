@@ -1,4 +1,4 @@
-"""Passes, keys and rooms, with the server of tests/languages."""
+"""Passes, keys and rooms, with the server of tests/scripts/languages."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 //! The failure of a task of a running node.
 
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
 use tokio::time::timeout;
 
 use crate::{ConnectError, Event, Events, Node};

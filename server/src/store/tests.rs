@@ -5,10 +5,7 @@ use tempfile::TempDir;
 
 use super::*;
 
-#[path = "../../tests/it/small_disk.rs"]
-mod small_disk;
-
-use small_disk::{fill, on_a_small_disk};
+use meetpoint_test_support::small_disk::{fill, on_a_small_disk};
 
 async fn store() -> (Store, Ended, TaskTracker, TempDir) {
     let dir = tempfile::tempdir().unwrap();

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::client::{Reply, call, get};
 use crate::running::{Running, config};
-use crate::small_disk::{fill, on_a_small_disk};
+use meetpoint_test_support::small_disk::{fill, on_a_small_disk};
 
 async fn write(server: &Running) -> Reply {
     call(Method::POST, "/v1/clusters/default/join-tokens").json(&json!({})).admin(server).await

@@ -14,7 +14,7 @@ use crate::client::{Reply, call, get};
 use crate::events::{STEP_TIMEOUT, messages, socket};
 use crate::running::{Running, config};
 use crate::schema::misfit;
-use crate::small_disk::on_a_small_disk;
+use meetpoint_test_support::small_disk::on_a_small_disk;
 
 const ORDERS: &str = "/v1/clusters/default/logs/orders";
 

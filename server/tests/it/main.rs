@@ -40,7 +40,5 @@ mod scoped_tokens;
 mod seed_relays;
 mod seeds;
 mod servers;
-mod small_disk;
 mod stun;
-mod turn_client;
 mod visitors;

@@ -20,7 +20,7 @@ use crate::events::{STEP_TIMEOUT, messages, socket};
 use crate::node::{Control, Node};
 use crate::running::{Running, config};
 use crate::schema::misfit;
-use crate::small_disk::on_a_small_disk;
+use meetpoint_test_support::small_disk::on_a_small_disk;
 
 const MESSAGES: &str = "/v1/clusters/default/messages";
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;

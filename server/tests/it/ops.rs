@@ -262,7 +262,7 @@ async fn reload_changes_the_external_address() {
                 next.release().await;
             }
         };
-        tokio::time::timeout(crate::turn_client::STEP_TIMEOUT, moved)
+        tokio::time::timeout(meetpoint_test_support::turn_client::STEP_TIMEOUT, moved)
             .await
             .expect("relayed addresses are there");
     }

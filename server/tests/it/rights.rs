@@ -19,7 +19,7 @@ use crate::messages::authorization;
 use crate::node::{Control, Node};
 use crate::relay::{Client, FLAGS, STEP_TIMEOUT, Wire};
 use crate::running::Running;
-use crate::turn_client::TRANSPORT;
+use meetpoint_test_support::turn_client::TRANSPORT;
 
 /// How a route is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +58,7 @@ const OTHERS: [&str; 13] = [
     "http/control.rs",
     "http/control/link/upgrade.rs",
     "http/control/polling.rs",
-    // `tests/tests/publishing/access.rs`
+    // `tests/e2e/publishing/access.rs`
     "addons/publish/http/tunnel.rs",
     // `a_stolen_seed_has_no_secret_of_the_service_and_ends_when_it_is_deleted`
     "http/control/seed_links.rs",

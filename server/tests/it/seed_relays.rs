@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::client::{Reply, call, get};
 use crate::node::{Control, Node};
 use crate::running::Running;
-use crate::turn_client::{Client, STEP_TIMEOUT};
+use meetpoint_test_support::turn_client::{Client, STEP_TIMEOUT};
 
 const SEED: &str = "/v1/clusters/default/seeds/far";
 

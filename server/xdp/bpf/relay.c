@@ -4,7 +4,7 @@
 // left. Every other packet goes on unchanged, and so reaches the server: fragments, IP options, extension headers, VLAN tags, packets
 // that are too long for their path, and all that is malformed.
 //
-// Without CAP_PERFMON, older verifiers restrict the program in three ways. tests/kernels tries them.
+// Without CAP_PERFMON, older verifiers restrict the program in three ways. tests/scripts/kernels tries them.
 // * Packets are read and written by helpers only.
 // * No loop may remain, because the verifier also follows mispredicted branches, on which a loop never ends.
 // * The stack is written in words of 64 bits only: Linux 6.1 takes a second, narrower store into a word for damage to a pointer.

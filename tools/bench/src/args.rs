@@ -7,13 +7,11 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use meetpoint_turn::Secret;
 
-use super::BenchError;
+use super::HarnessError;
 use super::blocks::BlocksArgs;
 use super::connections::ConnectionsArgs;
 use super::detours::DetoursArgs;
 use super::engine::Span;
-use super::faults::FaultsArgs;
-use super::faults::kept::{KeptArgs, SenderArgs};
 use super::forgetful::ForgetfulArgs;
 use super::ingress::IngressArgs;
 use super::joins::JoinsArgs;
@@ -24,7 +22,6 @@ use super::members::MembersArgs;
 use super::messages::MessagesArgs;
 use super::messages::kills::{KillsArgs, MemberArgs};
 use super::messages::spread::SpreadArgs;
-use super::meter::Meter;
 use super::program::program;
 use super::reach::ReachArgs;
 use super::sdk::SdkArgs;
@@ -33,6 +30,9 @@ use super::services::{ServicesArgs, WorkerArgs};
 use super::turn::Credentials;
 use super::upgrade::UpgradeArgs;
 use super::workload::{Settings, Sources, Target, Workload};
+use meetpoint_faults::FaultsArgs;
+use meetpoint_faults::kept::{KeptArgs, SenderArgs};
+use meetpoint_test_support::harness::meter::Meter;
 
 /// Measures STUN and TURN servers: cost, latency, memory.
 #[derive(Debug, Parser)]
@@ -147,14 +147,16 @@ impl MeasureArgs {
     }
 
     /// The settings for the workloads.
-    pub fn settings(&self) -> Result<Settings, BenchError> {
+    pub fn settings(&self) -> Result<Settings, HarnessError> {
         let seconds = |flag: &str, value: f64| {
             Duration::try_from_secs_f64(value)
-                .map_err(|error| BenchError::Unexpected(format!("--{flag} {value}: {error}")))
+                .map_err(|error| HarnessError::Unexpected(format!("--{flag} {value}: {error}")))
         };
         let is_rate = |rate: f64| rate.is_finite() && rate > 0.0;
         if self.rate.is_some_and(|rate| !is_rate(rate)) || self.flood_rate == 0 || self.idle == 0 {
-            return Err(BenchError::Unexpected("--rate, --flood-rate and --idle are more than 0".to_owned()));
+            return Err(HarnessError::Unexpected(
+                "--rate, --flood-rate and --idle are more than 0".to_owned(),
+            ));
         }
         Ok(Settings {
             span: Span {
@@ -205,9 +207,9 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
-    pub fn target(&self) -> Result<Target, BenchError> {
+    pub fn target(&self) -> Result<Target, HarnessError> {
         let secret = self.secret.as_ref().map(|secret| Secret::new(secret.trim().as_bytes())).transpose();
-        let secret = secret.map_err(|error| BenchError::Unexpected(format!("--secret: {error}")))?;
+        let secret = secret.map_err(|error| HarnessError::Unexpected(format!("--secret: {error}")))?;
         let user = self.user.clone().zip(self.password.clone());
         let credentials = secret
             .map(Credentials::Secret)
@@ -229,13 +231,13 @@ impl RunArgs {
 }
 
 /// This machine's source address towards the server.
-fn towards(server: SocketAddrV4) -> Result<Ipv4Addr, BenchError> {
+fn towards(server: SocketAddrV4) -> Result<Ipv4Addr, HarnessError> {
     let probe = || -> std::io::Result<UdpSocket> {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
         socket.connect(server)?;
         Ok(socket)
     };
-    let socket = probe().map_err(BenchError::io(format!("finding a way to {server}")))?;
+    let socket = probe().map_err(HarnessError::io(format!("finding a way to {server}")))?;
     super::socket::local_addr(&socket).map(|addr| *addr.ip())
 }
 
@@ -278,7 +280,7 @@ pub struct CompareArgs {
 
 impl CompareArgs {
     /// The servers to compare, coturn first.
-    pub fn contestants(&self) -> Result<Vec<Contestant>, BenchError> {
+    pub fn contestants(&self) -> Result<Vec<Contestant>, HarnessError> {
         let given: Vec<Option<&Path>> = if self.meetpoint.is_empty() {
             vec![None]
         } else {

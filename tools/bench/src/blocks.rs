@@ -13,11 +13,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::Args;
 
 use self::directory::Directory;
-use super::BenchError;
+use super::HarnessError;
 use super::histogram::Histogram;
-use super::meter::{Meter, machine};
 use super::table::list;
 use super::workload::{Figure, figure};
+use meetpoint_test_support::harness::meter::{Meter, machine};
 
 /// Nodes that have each block.
 const HOLDERS: usize = 3;
@@ -57,15 +57,15 @@ pub struct BlocksArgs {
 type Stream = BufReader<TcpStream>;
 
 /// Runs the benchmark and prints the results.
-pub fn run(args: &BlocksArgs) -> Result<(), BenchError> {
+pub fn run(args: &BlocksArgs) -> Result<(), HarnessError> {
     if !(args.rate.is_finite() && args.rate > 0.0 && args.blocks > 0) {
-        return Err(BenchError::Unexpected("--rate and --blocks are more than 0".to_owned()));
+        return Err(HarnessError::Unexpected("--rate and --blocks are more than 0".to_owned()));
     }
     super::run::prepare()?;
     println!("{}", machine());
     let parent = args.data.clone().unwrap_or_else(std::env::temp_dir);
-    let data = tempfile::tempdir_in(parent).map_err(BenchError::io("a directory for the data"))?;
-    let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+    let data = tempfile::tempdir_in(parent).map_err(HarnessError::io("a directory for the data"))?;
+    let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("the runtime"))?;
 
     let (servers, directory) = runtime.block_on(Directory::start(args, data.path()))?;
     println!("\n{}", measure(servers[0].process.id(), &directory, data.path(), args)?);
@@ -77,11 +77,11 @@ fn measure(
     directory: &Directory,
     data: &Path,
     args: &BlocksArgs,
-) -> Result<String, BenchError> {
+) -> Result<String, HarnessError> {
     let meter = Meter::new(process)?;
     let (cpu, begun) = (meter.cpu()?, Instant::now());
     for holder in 0..HOLDERS {
-        report(directory, holder, args.blocks).map_err(BenchError::io("a batch"))?;
+        report(directory, holder, args.blocks).map_err(HarnessError::io("a batch"))?;
     }
     let locations = (args.blocks * HOLDERS) as f64;
     let mut figures = vec![
@@ -91,7 +91,7 @@ fn measure(
     let settled = settle(&meter)?;
     let disk = disk_bytes(data)?;
     let cpu = meter.cpu()?;
-    let seen = look_up(directory, args).map_err(BenchError::io("a look-up"))?;
+    let seen = look_up(directory, args).map_err(HarnessError::io("a look-up"))?;
     let cost = meter.cpu()? - cpu;
     figures.push(figure("then busy for, s", settled.as_secs_f64(), 0));
     figures.extend(lookups(&seen, cost, args));
@@ -100,15 +100,15 @@ fn measure(
     Ok(list(&figures))
 }
 
-fn disk_bytes(folder: &Path) -> Result<f64, BenchError> {
+fn disk_bytes(folder: &Path) -> Result<f64, HarnessError> {
     let counted = Command::new("du").args(["--summarize", "--block-size=1"]).arg(folder).output();
-    let counted = String::from_utf8(counted.map_err(BenchError::io("du"))?.stdout).unwrap_or_default();
+    let counted = String::from_utf8(counted.map_err(HarnessError::io("du"))?.stdout).unwrap_or_default();
     let bytes = counted.split_whitespace().next().and_then(|bytes| bytes.parse().ok());
-    bytes.ok_or_else(|| BenchError::Unexpected(format!("du tells {counted:?}")))
+    bytes.ok_or_else(|| HarnessError::Unexpected(format!("du tells {counted:?}")))
 }
 
 /// Waits until the server has nothing to do: files are merged for a while after the last write.
-fn settle(meter: &Meter) -> Result<Duration, BenchError> {
+fn settle(meter: &Meter) -> Result<Duration, HarnessError> {
     let begun = Instant::now();
     let mut cpu = meter.cpu()?;
     loop {

@@ -2,7 +2,7 @@
 
 mod nodes;
 
-use super::BenchError;
+use super::HarnessError;
 use super::servers::{Contestant, Kind, MeasuredServer};
 use super::workload::{Figure, Settings, Workload, measure};
 
@@ -21,7 +21,7 @@ pub fn compare(
     rounds: usize,
     settings: &Settings,
     say: &mut dyn FnMut(usize, &str, &[Figure]),
-) -> Result<Vec<Series>, BenchError> {
+) -> Result<Vec<Series>, HarnessError> {
     let suited = contestants.iter().filter(|contestant| contestant.can_run(workload));
     let mut series: Vec<_> = suited
         .map(|contestant| (contestant, Series { name: contestant.name.clone(), rounds: vec![] }))
@@ -29,7 +29,7 @@ pub fn compare(
     for round in 0..rounds {
         let mut settings = *settings;
         for (contestant, series) in &mut series {
-            let data = tempfile::tempdir().map_err(BenchError::io("a directory for the server"))?;
+            let data = tempfile::tempdir().map_err(HarnessError::io("a directory for the server"))?;
             let figures = if let (Workload::Nodes, Kind::Meetpoint { program, args, .. }) =
                 (workload, &contestant.kind)
             {

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use meetpoint::{Builder, Connection, Node};
 use meetpoint_lab::{Lab, NatKind, SERVER_ADDRS};
-use meetpoint_tests::binary::Server;
-use meetpoint_tests::lab::runtime_on;
+use meetpoint_test_support::binary::Server;
+use meetpoint_test_support::lab::runtime_on;
 
-use super::BenchError;
-use super::delay::{SlowSwitch, round_trip};
-use super::meter::machine;
+use super::HarnessError;
 use super::program::program;
+use meetpoint_test_support::harness::delay::{SlowSwitch, round_trip};
+use meetpoint_test_support::harness::meter::machine;
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -41,13 +41,13 @@ pub struct ConnectionsArgs {
 }
 
 /// Measures, and prints a table.
-pub fn run(args: &ConnectionsArgs) -> Result<(), BenchError> {
+pub fn run(args: &ConnectionsArgs) -> Result<(), HarnessError> {
     let mut lab = Lab::new()?;
     let near = lab.node(NatKind::PortRestricted)?;
     let far = lab.node(NatKind::PortRestricted)?;
     let _switch = SlowSwitch::replace(&lab, Duration::from_millis(args.round_trip_ms) / 2, None)?;
     let trip = round_trip(&near, SERVER_ADDRS[0].into())?;
-    let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+    let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
     let program = program(args.meetpoint.as_deref())?;
     let server = Server::on_the_internet_by(&program, &lab, &folder.path().join("data"), &[]);
     let builder = Node::builder(server.url()).join_token(server.join_token()).port_mapping(false);
@@ -56,7 +56,7 @@ pub fn run(args: &ConnectionsArgs) -> Result<(), BenchError> {
     println!("A round trip takes {trip:.1?}. {}\n", machine());
     println!("| round trips | median | p99 |\n|---|---|---|");
     let measured = near.block_on(near.spawn(measure(builder.name("alice"), args.connections.get(), trip)));
-    measured.map_err(Into::into).flatten().map_err(|error| BenchError::Unexpected(error.to_string()))
+    measured.map_err(Into::into).flatten().map_err(|error| HarnessError::Unexpected(error.to_string()))
 }
 
 async fn serve(builder: Builder) -> Outcome<()> {

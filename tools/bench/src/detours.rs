@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use meetpoint_lab::{Host, Lab, NatKind, Process};
 
-use super::BenchError;
-use super::delay::{SlowRoute, SlowSwitch};
-use super::meter::machine;
+use super::HarnessError;
 use super::program::program;
-use meetpoint_tests::binary::STEP_TIMEOUT;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
+use meetpoint_test_support::harness::delay::{SlowRoute, SlowSwitch};
+use meetpoint_test_support::harness::meter::machine;
 
 const PORT: &str = "4369";
 /// The number of requests whose median is taken.
@@ -54,7 +54,7 @@ impl Member<'_> {
         command
     }
 
-    fn start(&self, more: &[&str]) -> Result<Process, BenchError> {
+    fn start(&self, more: &[&str]) -> Result<Process, HarnessError> {
         let mut command =
             self.command(&["start", "--name", self.name, "--cluster-secret-file", "secret", "--json"]);
         let mut process = Process::spawn(self.name, command.args(more)).map_err(broken)?;
@@ -64,16 +64,16 @@ impl Member<'_> {
         Ok(process)
     }
 
-    fn says(&self, args: &[&str]) -> Result<String, BenchError> {
-        let output = self.command(args).output().map_err(BenchError::io("meetpoint cluster"))?;
+    fn says(&self, args: &[&str]) -> Result<String, HarnessError> {
+        let output = self.command(args).output().map_err(HarnessError::io("meetpoint cluster"))?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
         }
-        Err(BenchError::Unexpected(String::from_utf8_lossy(&output.stderr).into_owned()))
+        Err(HarnessError::Unexpected(String::from_utf8_lossy(&output.stderr).into_owned()))
     }
 
     /// The median of some requests, with the start of the program that asks.
-    fn request(&self, peer: &str) -> Result<Duration, BenchError> {
+    fn request(&self, peer: &str) -> Result<Duration, HarnessError> {
         let mut times = Vec::new();
         for _ in 0..REQUESTS {
             let begun = Instant::now();
@@ -85,12 +85,12 @@ impl Member<'_> {
     }
 }
 
-fn broken(error: impl std::fmt::Display) -> BenchError {
-    BenchError::Unexpected(error.to_string())
+fn broken(error: impl std::fmt::Display) -> HarnessError {
+    HarnessError::Unexpected(error.to_string())
 }
 
 /// Prints how long requests take before and after, as Markdown.
-pub fn run(args: &DetoursArgs) -> Result<(), BenchError> {
+pub fn run(args: &DetoursArgs) -> Result<(), HarnessError> {
     super::run::prepare()?;
     let program = program(args.meetpoint.as_deref())?;
     let mut lab = Lab::new()?;
@@ -100,9 +100,9 @@ pub fn run(args: &DetoursArgs) -> Result<(), BenchError> {
         by: Duration::from_millis(args.slower_by) / 2,
     };
     let _slow = SlowSwitch::replace(&lab, Duration::from_millis(args.round_trip) / 2, Some(slower))?;
-    let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+    let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
     let secret = "0123456789abcdef0123456789abcdef";
-    std::fs::write(folder.path().join("secret"), secret).map_err(BenchError::io("the secret"))?;
+    std::fs::write(folder.path().join("secret"), secret).map_err(HarnessError::io("the secret"))?;
     let member = |host, name| Member { host, program: &program, folder: folder.path(), name };
     let (ada, bea, carol) = (member(&one, "ada"), member(&other, "bea"), member(lab.server(), "carol"));
     let seed = format!("carol@{}:{PORT}", lab.server().addr());
@@ -122,7 +122,7 @@ pub fn run(args: &DetoursArgs) -> Result<(), BenchError> {
             break explained;
         }
         if begun.elapsed() > DETOUR_TIMEOUT {
-            return Err(BenchError::Unexpected(format!("no detour after {DETOUR_TIMEOUT:?}: {explained}")));
+            return Err(HarnessError::Unexpected(format!("no detour after {DETOUR_TIMEOUT:?}: {explained}")));
         }
         ada.request("bea")?;
     };
@@ -131,7 +131,7 @@ pub fn run(args: &DetoursArgs) -> Result<(), BenchError> {
     let begun = Instant::now();
     while ada.says(&["request", "bea", "echo", "x"]).is_err() {
         if begun.elapsed() > LOST_AFTER {
-            return Err(BenchError::Unexpected("the two have not found back to each other".to_owned()));
+            return Err(HarnessError::Unexpected("the two have not found back to each other".to_owned()));
         }
     }
     let resumed = begun.elapsed();

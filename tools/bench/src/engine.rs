@@ -12,11 +12,11 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
 
-use super::BenchError;
+use super::HarnessError;
 use super::exchange::{Answer, Exchange};
 use super::histogram::Histogram;
-use super::meter::{Lap, Meter, Stopwatch};
 use super::socket::BatchSocket;
+use meetpoint_test_support::harness::meter::{Lap, Meter, Stopwatch};
 
 /// A request without an answer after this time is lost, and is sent again under another number.
 pub const LOST_AFTER: Duration = Duration::from_millis(250);
@@ -107,7 +107,7 @@ impl Lane {
         index: usize,
         exchange: &E,
         tally: &mut Tally,
-    ) -> Result<(), BenchError> {
+    ) -> Result<(), HarnessError> {
         let Self { wire, slots, free } = self;
         let mut now = None;
         wire.receive(|datagram| {
@@ -176,7 +176,7 @@ impl<E: Exchange> Engine<E> {
         load_model: LoadModel,
         span: Span,
         server: Option<&Meter>,
-    ) -> Result<Tally, BenchError> {
+    ) -> Result<Tally, HarnessError> {
         let window = match load_model {
             LoadModel::Closed { window } => window,
             // The requests of one second. Sweeping more slots of many clients would add to the latency.
@@ -200,7 +200,7 @@ impl<E: Exchange> Engine<E> {
         schedule: &mut Schedule,
         duration: Duration,
         tally: &mut Tally,
-    ) -> Result<(), BenchError> {
+    ) -> Result<(), HarnessError> {
         let mut now = Instant::now();
         let end = now + duration;
         let mut next_sweep = now;
@@ -234,14 +234,14 @@ fn wait(
     peers: &[BatchSocket],
     until: Instant,
     ready: &mut Vec<bool>,
-) -> Result<(), BenchError> {
+) -> Result<(), HarnessError> {
     let wires = lanes.iter().map(|lane| &lane.wire).chain(peers);
     let mut fds: Vec<_> = wires.map(|wire| PollFd::new(wire.as_fd(), PollFlags::POLLIN)).collect();
     let timeout = TimeSpec::from_duration(until.saturating_duration_since(Instant::now()));
     match ppoll(&mut fds, Some(timeout), None) {
         Ok(_) => {}
         Err(Errno::EINTR) => {}
-        Err(errno) => return Err(BenchError::os("waiting")(errno)),
+        Err(errno) => return Err(HarnessError::os("waiting")(errno)),
     }
     ready.clear();
     ready.extend(fds.iter().map(|fd| fd.any().unwrap_or(true)));

@@ -3,18 +3,18 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 
-use crate::BenchError;
+use crate::HarnessError;
 
 /// Timeout for all servers to find together.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Writes the file with the secret of all servers into a folder, and returns its path.
-pub(crate) fn secret(folder: &Path) -> Result<String, BenchError> {
+pub(crate) fn secret(folder: &Path) -> Result<String, HarnessError> {
     let file = folder.join("servers-secret");
-    std::fs::write(&file, "a phrase that all servers share").map_err(BenchError::io("the secret"))?;
+    std::fs::write(&file, "a phrase that all servers share").map_err(HarnessError::io("the secret"))?;
     Ok(file.display().to_string())
 }
 
@@ -27,8 +27,8 @@ pub(crate) const fn flags(secret: &str) -> [&str; 4] {
 pub(crate) fn start(
     first: &mut Server,
     count: usize,
-    serve: impl Fn(&Path, &[&str]) -> Result<Server, BenchError>,
-) -> Result<Vec<Server>, BenchError> {
+    serve: impl Fn(&Path, &[&str]) -> Result<Server, HarnessError>,
+) -> Result<Vec<Server>, HarnessError> {
     if count == 0 {
         return Ok(Vec::new());
     }
@@ -49,7 +49,7 @@ pub(crate) fn start(
             return Ok(followers);
         }
         if Instant::now() > until {
-            return Err(BenchError::Unexpected(format!("the servers are {list}")));
+            return Err(HarnessError::Unexpected(format!("the servers are {list}")));
         }
         std::thread::sleep(POLL_INTERVAL);
     }

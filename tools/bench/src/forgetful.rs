@@ -19,10 +19,10 @@ use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 
 pub use self::router::Forgotten;
 use self::router::{Count, Router};
-use super::BenchError;
-use super::meter::machine;
+use super::HarnessError;
 use super::program::program;
-use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server};
+use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server};
+use meetpoint_test_support::harness::meter::machine;
 
 /// How long nodes have to find out about their NATs, meet, and fall silent, before anything is counted.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
@@ -59,7 +59,7 @@ pub struct Outcome {
 }
 
 /// Measures a pair that speaks directly and one that is relayed, and prints the table.
-pub fn run(args: &ForgetfulArgs) -> Result<(), BenchError> {
+pub fn run(args: &ForgetfulArgs) -> Result<(), HarnessError> {
     super::run::prepare()?;
     let program = program(args.meetpoint.as_deref())?;
     println!("{}\n", machine());
@@ -79,20 +79,20 @@ pub fn run(args: &ForgetfulArgs) -> Result<(), BenchError> {
         );
         lost += gone;
     }
-    if lost == 0 { Ok(()) } else { Err(BenchError::Unexpected(format!("{lost} connections were lost"))) }
+    if lost == 0 { Ok(()) } else { Err(HarnessError::Unexpected(format!("{lost} connections were lost"))) }
 }
 
 /// All rows at once, each in a lab of its own: those that say nothing do not disturb each other.
 fn measure_all(
     program: &Path,
     args: &ForgetfulArgs,
-) -> Vec<(NatKind, Forgotten, Result<Outcome, BenchError>)> {
+) -> Vec<(NatKind, Forgotten, Result<Outcome, HarnessError>)> {
     let natures = [NatKind::Remap, NatKind::SymmetricRandom];
     let rows = [Forgotten::Udp, Forgotten::All].into_iter().flat_map(|what| natures.map(|nat| (nat, what)));
     std::thread::scope(|scope| {
         let start = |(nat, what)| (nat, what, scope.spawn(move || measure(program, args, nat, what)));
         let running: Vec<_> = rows.map(start).collect();
-        let died = || Err(BenchError::Unexpected("a row did not come to its end".to_owned()));
+        let died = || Err(HarnessError::Unexpected("a row did not come to its end".to_owned()));
         running
             .into_iter()
             .map(|(nat, what, row)| (nat, what, row.join().unwrap_or_else(|_| died())))
@@ -106,9 +106,9 @@ pub fn measure(
     args: &ForgetfulArgs,
     nat: NatKind,
     forgotten: Forgotten,
-) -> Result<Outcome, BenchError> {
+) -> Result<Outcome, HarnessError> {
     let mut lab = Lab::new()?;
-    let data = tempfile::tempdir().map_err(BenchError::io("a directory for the server"))?;
+    let data = tempfile::tempdir().map_err(HarnessError::io("a directory for the server"))?;
     let relay = ["--relay-ip", &SERVER_ADDRS[0].to_string(), "--admit-relayed"];
     let server = Server::on_the_internet_by(program, &lab, &data.path().join("data"), &relay);
     let mut sites = Vec::new();
@@ -159,7 +159,7 @@ fn newest_path(node: &mut Node) -> Option<String> {
     newest
 }
 
-fn counts(sites: &[(Host, Router)]) -> Result<Vec<Count>, BenchError> {
+fn counts(sites: &[(Host, Router)]) -> Result<Vec<Count>, HarnessError> {
     sites.iter().map(|(host, _)| Count::of(host)).collect()
 }
 
@@ -168,7 +168,7 @@ fn rebind_in_turns(
     sites: &mut [(Host, Router)],
     args: &ForgetfulArgs,
     began: Instant,
-) -> Result<u32, BenchError> {
+) -> Result<u32, HarnessError> {
     let step = Duration::from_secs(args.rebind.into()) / 2;
     let whole = Duration::from_secs(args.seconds.into());
     let mut rebinds = 0;

@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use meetpoint_lab::{Lab, NatKind, Process, SERVER_ADDRS};
 
-use super::delay::SlowSwitch;
-use super::meter::{Meter, machine};
 use super::program::program;
-use super::{BenchError, run_command};
+use super::{HarnessError, run_command};
 use contestants::{Contestant, HOST, Machines};
+use meetpoint_test_support::harness::delay::SlowSwitch;
+use meetpoint_test_support::harness::meter::{Meter, machine};
 
 /// The visitors that ask for small answers as fast as they can.
 const BUSY_VISITORS: usize = 200;
@@ -56,7 +56,7 @@ struct Running<'a> {
 }
 
 impl Running<'_> {
-    fn cpu(&self) -> Result<Duration, BenchError> {
+    fn cpu(&self) -> Result<Duration, HarnessError> {
         self.processes.iter().map(|process| Meter::new(process.id())?.cpu()).sum()
     }
 
@@ -71,10 +71,10 @@ impl Running<'_> {
     }
 
     /// The median time to the first byte on a new connection, its TLS handshake included.
-    fn first_byte(&self) -> Result<String, BenchError> {
+    fn first_byte(&self) -> Result<String, HarnessError> {
         let sample = |_| {
             let text = run_command(&mut self.curl(&["--write-out", "%{time_starttransfer}"], "small"))?;
-            text.parse::<f64>().map_err(|_| BenchError::Unexpected(text))
+            text.parse::<f64>().map_err(|_| HarnessError::Unexpected(text))
         };
         let mut times = (0..FIRST_BYTE_SAMPLES).map(sample).collect::<Result<Vec<_>, _>>()?;
         times.sort_by(f64::total_cmp);
@@ -82,9 +82,9 @@ impl Running<'_> {
     }
 
     /// Lets visitors ask for the small file. Returns the sorted times of their answers in microseconds, and the CPU time meanwhile.
-    fn visit(&self, visitors: usize, more: &[&str]) -> Result<(Vec<u64>, Duration), BenchError> {
+    fn visit(&self, visitors: usize, more: &[&str]) -> Result<(Vec<u64>, Duration), HarnessError> {
         let log = self.machines.folder.path().join("answers");
-        std::fs::write(&log, "").map_err(BenchError::io("h2load's log"))?;
+        std::fs::write(&log, "").map_err(HarnessError::io("h2load's log"))?;
         let mut h2load = self.machines.server.command("h2load");
         h2load.args(["--h1", &format!("--clients={visitors}"), &format!("--duration={}", self.seconds)]);
         h2load
@@ -102,21 +102,21 @@ impl Running<'_> {
         let cpu = self.cpu()? - before;
         // With clients that are still connecting, h2load never ends by itself. It has written each answer already.
         h2load.kill()?;
-        let log = std::fs::read_to_string(log).map_err(BenchError::io("h2load's log"))?;
+        let log = std::fs::read_to_string(log).map_err(HarnessError::io("h2load's log"))?;
         let time = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
-            [_, "200", micros, ..] => micros.parse().map_err(|_| BenchError::Unexpected(line.to_owned())),
-            _ => Err(BenchError::Unexpected(format!("an answer is not 200: {line}"))),
+            [_, "200", micros, ..] => micros.parse().map_err(|_| HarnessError::Unexpected(line.to_owned())),
+            _ => Err(HarnessError::Unexpected(format!("an answer is not 200: {line}"))),
         };
         let mut times = log.lines().map(time).collect::<Result<Vec<u64>, _>>()?;
         times.sort_unstable();
         if times.is_empty() {
-            Err(BenchError::Unexpected(h2load.output().to_string()))
+            Err(HarnessError::Unexpected(h2load.output().to_string()))
         } else {
             Ok((times, cpu))
         }
     }
 
-    fn small_answers(&self) -> Result<String, BenchError> {
+    fn small_answers(&self) -> Result<String, HarnessError> {
         let (times, cpu) = self.visit(BUSY_VISITORS, &[])?;
         Ok(format!(
             "{} | {:.0}",
@@ -125,13 +125,13 @@ impl Running<'_> {
         ))
     }
 
-    fn download(&self) -> Result<String, BenchError> {
+    fn download(&self) -> Result<String, HarnessError> {
         let (before, begun) = (self.cpu()?, Instant::now());
         run_command(&mut self.curl(&[], "large"))?;
         Ok(format!("{:.1} | {:.2}", begun.elapsed().as_secs_f64(), (self.cpu()? - before).as_secs_f64()))
     }
 
-    fn crowd(&self) -> Result<String, BenchError> {
+    fn crowd(&self) -> Result<String, HarnessError> {
         let slow = |_| Process::spawn("a slow visitor", &mut self.curl(&["--limit-rate", "20k"], "large"));
         let _slow = (0..SLOW_VISITORS).map(slow).collect::<Result<Vec<_>, _>>()?;
         let (times, _) = self.visit(CROWD_VISITORS, &["--rps=2"])?;
@@ -144,7 +144,7 @@ impl Running<'_> {
 }
 
 /// Prints a row for each contestant, as Markdown.
-pub fn run(args: &IngressArgs) -> Result<(), BenchError> {
+pub fn run(args: &IngressArgs) -> Result<(), HarnessError> {
     let program = program(args.meetpoint.as_deref())?;
     crate::run::prepare()?;
     let mut lab = Lab::new()?;

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use meetpoint_proto::Code;
-use meetpoint_tests::binary;
+use meetpoint_test_support::binary;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
@@ -28,11 +28,11 @@ use self::import::Import;
 use self::node::{CALLER, PROBE_INTERVAL, PROBER, count_at};
 use self::stats::JoinStats;
 use super::histogram::Histogram;
-use super::meter::{Meter, machine};
 use super::program::program;
 use super::table::list;
 use super::workload::{Figure, figure};
-use super::{BenchError, followers};
+use super::{HarnessError, followers};
+use meetpoint_test_support::harness::meter::{Meter, machine};
 
 /// Timeout for each phase, beyond the time of its schedule. A quantile that was not reached is shown as this time.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -92,12 +92,12 @@ pub struct JoinsArgs {
 }
 
 /// Measures joins and prints what was found.
-pub fn run(args: &JoinsArgs) -> Result<(), BenchError> {
+pub fn run(args: &JoinsArgs) -> Result<(), HarnessError> {
     if !(args.rate.is_finite() && args.rate > 0.0 && args.nodes > 0) {
-        return Err(BenchError::Unexpected("--rate and --nodes are more than 0".to_owned()));
+        return Err(HarnessError::Unexpected("--rate and --nodes are more than 0".to_owned()));
     }
     super::run::prepare()?;
-    let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+    let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("the runtime"))?;
     if args.load_process {
         let _context = runtime.enter();
         return crowd::run_share();
@@ -106,9 +106,9 @@ pub fn run(args: &JoinsArgs) -> Result<(), BenchError> {
     runtime.block_on(measure(args))
 }
 
-async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
+async fn measure(args: &JoinsArgs) -> Result<(), HarnessError> {
     let hold = Duration::try_from_secs_f64(args.hold)
-        .map_err(|error| BenchError::Unexpected(format!("--hold {}: {error}", args.hold)))?;
+        .map_err(|error| HarnessError::Unexpected(format!("--hold {}: {error}", args.hold)))?;
     let mut host = Host::start(args)?;
     let stats = Arc::new(JoinStats::default());
     let mut crowd = gather(&host, args, &stats).await?;
@@ -172,7 +172,7 @@ async fn print_progress(stats: Arc<JoinStats>) {
 }
 
 /// Starts the load processes, and waits until all have made their nodes.
-async fn gather(host: &Host, args: &JoinsArgs, stats: &Arc<JoinStats>) -> Result<Crowd, BenchError> {
+async fn gather(host: &Host, args: &JoinsArgs, stats: &Arc<JoinStats>) -> Result<Crowd, HarnessError> {
     let all = std::iter::once(&host.server).chain(&host.followers);
     let servers: Vec<_> = all.skip(usize::from(args.spare_leader)).map(|server| server.http).collect();
     let needed = crowd::processes_for(args.nodes)?;
@@ -180,7 +180,7 @@ async fn gather(host: &Host, args: &JoinsArgs, stats: &Arc<JoinStats>) -> Result
         let detail = format!(
             "the limit of open files requires {needed} servers that hold nodes; raise it, or --followers"
         );
-        return Err(BenchError::Unexpected(detail));
+        return Err(HarnessError::Unexpected(detail));
     }
     if args.passes {
         host.server.add_issuer();
@@ -191,13 +191,17 @@ async fn gather(host: &Host, args: &JoinsArgs, stats: &Arc<JoinStats>) -> Result
     let crowd = Crowd::start(&plan, processes, stats)?;
     let is_ready = || stats.with(|seen| seen.ready_processes == processes);
     if !wait_for(is_ready, Instant::now() + START_TIMEOUT).await {
-        return Err(BenchError::Unexpected("a load process did not start".to_owned()));
+        return Err(HarnessError::Unexpected("a load process did not start".to_owned()));
     }
     Ok(crowd)
 }
 
 /// Some nodes ask for an introduction, one after the other, while all are connected.
-async fn introductions(crowd: &mut Crowd, stats: &JoinStats, nodes: u32) -> Result<Vec<Figure>, BenchError> {
+async fn introductions(
+    crowd: &mut Crowd,
+    stats: &JoinStats,
+    nodes: u32,
+) -> Result<Vec<Figure>, HarnessError> {
     let requests = count_at(PROBER, nodes);
     crowd.begin(Phase::Introductions)?;
     let is_done = || stats.with(|seen| seen.probes.total() >= u64::from(requests));
@@ -216,7 +220,12 @@ async fn introductions(crowd: &mut Crowd, stats: &JoinStats, nodes: u32) -> Resu
 
 /// The leading server is killed, and the nodes come back to the others. Each is away until the next leader has taken it, also if its
 /// connection stays open. Some of the nodes connect to a peer at that moment.
-async fn killed(mut host: Host, crowd: &mut Crowd, stats: &JoinStats, nodes: u32) -> Result<(), BenchError> {
+async fn killed(
+    mut host: Host,
+    crowd: &mut Crowd,
+    stats: &JoinStats,
+    nodes: u32,
+) -> Result<(), HarnessError> {
     let calls = count_at(CALLER, nodes) as usize;
     stats.take();
     let begun = Instant::now();
@@ -307,12 +316,12 @@ fn restarted(told: Instant, up: Instant, back: Instant, cost: Duration, args: &J
 }
 
 /// Waits until `nodes` nodes are members.
-async fn all_present(stats: &JoinStats, nodes: u32, until: Instant) -> Result<(), BenchError> {
+async fn all_present(stats: &JoinStats, nodes: u32, until: Instant) -> Result<(), HarnessError> {
     if wait_for(|| stats.present() >= nodes as usize, until).await {
         return Ok(());
     }
     let refused = stats.take().refused;
-    Err(BenchError::Unexpected(format!(
+    Err(HarnessError::Unexpected(format!(
         "{} of {nodes} nodes are there; refused: {refused:?}",
         stats.present()
     )))
@@ -347,9 +356,9 @@ struct Host {
 }
 
 impl Host {
-    fn start(args: &JoinsArgs) -> Result<Self, BenchError> {
+    fn start(args: &JoinsArgs) -> Result<Self, HarnessError> {
         let parent = args.data.clone().unwrap_or_else(std::env::temp_dir);
-        let data = tempfile::tempdir_in(parent).map_err(BenchError::io("a directory for the server"))?;
+        let data = tempfile::tempdir_in(parent).map_err(HarnessError::io("a directory for the server"))?;
         let mut server = serve(args, &data, "127.0.0.1:0")?;
         let followers = followers::start(&mut server, args.followers, |data, more| {
             start(args, data, "127.0.0.1:0", more)
@@ -357,7 +366,7 @@ impl Host {
         Ok(Self { meter: Meter::new(server.process.id())?, server, followers, data })
     }
 
-    fn usage(&self) -> Result<Usage, BenchError> {
+    fn usage(&self) -> Result<Usage, HarnessError> {
         let cpu = self.meter.cpu()?;
         let resident = self.meter.resident_bytes()?;
         let mut usage = Usage { cpu, resident, cpu_of_all: cpu, resident_of_all: resident };
@@ -370,7 +379,7 @@ impl Host {
     }
 
     /// Restarts the server at the same address, with the same data.
-    fn restart(&mut self, args: &JoinsArgs) -> Result<(), BenchError> {
+    fn restart(&mut self, args: &JoinsArgs) -> Result<(), HarnessError> {
         self.server.process.terminate()?;
         self.server = serve(args, &self.data, &self.server.http.to_string())?;
         self.meter = Meter::new(self.server.process.id())?;
@@ -378,13 +387,13 @@ impl Host {
     }
 }
 
-fn serve(args: &JoinsArgs, data: &TempDir, http: &str) -> Result<binary::Server, BenchError> {
+fn serve(args: &JoinsArgs, data: &TempDir, http: &str) -> Result<binary::Server, HarnessError> {
     let secret = followers::secret(data.path())?;
     let more: &[&str] = if args.followers > 0 { &followers::flags(&secret) } else { &[] };
     start(args, data.path(), http, more)
 }
 
-fn start(args: &JoinsArgs, data: &Path, http: &str, more: &[&str]) -> Result<binary::Server, BenchError> {
+fn start(args: &JoinsArgs, data: &Path, http: &str, more: &[&str]) -> Result<binary::Server, HarnessError> {
     let mut flags = vec!["--http", http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
     flags.extend(args.meetpoint_arg.iter().map(String::as_str).chain(more.iter().copied()));
     Ok(binary::Server::start(Command::new(program(args.meetpoint.as_deref())?), data, &flags))

@@ -11,14 +11,14 @@ use std::{io, thread};
 
 use clap::{Args, ValueEnum};
 
-use super::BenchError;
+use super::HarnessError;
 use super::compare::Series;
-use super::delay::Line;
-use super::meter::machine;
 use super::program::program;
 use super::table::medians;
 use super::workload::{Figure, figure};
 use contestant::{Contestant, DOWNLOAD, ECHO, Pipe, Rig};
+use meetpoint_test_support::harness::delay::Line;
+use meetpoint_test_support::harness::meter::machine;
 
 /// The pause between two echoes.
 const ECHO_INTERVAL: Duration = Duration::from_millis(100);
@@ -79,7 +79,7 @@ impl Case {
 }
 
 /// Measures, and prints a table for each case.
-pub fn run(args: &LinesArgs) -> Result<(), BenchError> {
+pub fn run(args: &LinesArgs) -> Result<(), HarnessError> {
     let mut contestants = vec![Contestant::Tcp, Contestant::Meetpoint(program(args.meetpoint.as_deref())?)];
     contestants.extend(args.iroh.clone().map(Contestant::Iroh));
     println!("{}\n", machine());
@@ -88,11 +88,11 @@ pub fn run(args: &LinesArgs) -> Result<(), BenchError> {
             let rounds = (0..args.rounds).map(|round| measure(contestant, case, round, args.seconds));
             Ok(Series {
                 name: contestant.name().to_owned(),
-                rounds: rounds.collect::<Result<_, BenchError>>()?,
+                rounds: rounds.collect::<Result<_, HarnessError>>()?,
             })
         };
         // Only the fastest case would make the contestants compete for the processors.
-        let all: Result<Vec<Series>, BenchError> = match case {
+        let all: Result<Vec<Series>, HarnessError> = match case {
             Case::Proxy => contestants.iter().map(series).collect(),
             _ => thread::scope(|scope| {
                 let running: Vec<_> = contestants.iter().map(|one| scope.spawn(|| series(one))).collect();
@@ -109,7 +109,7 @@ fn measure(
     case: Case,
     round: usize,
     seconds: u64,
-) -> Result<Vec<Figure>, BenchError> {
+) -> Result<Vec<Figure>, HarnessError> {
     let rig = Rig::new(contestant, case, round)?;
     let started = Instant::now();
     let figures = rig.open(ECHO).and_then(|echo| match case {
@@ -118,7 +118,7 @@ fn measure(
         }
         _ => download(rig.open(DOWNLOAD)?, echo, Duration::from_secs(seconds)),
     });
-    figures.map_err(BenchError::io(contestant.name()))
+    figures.map_err(HarnessError::io(contestant.name()))
 }
 
 fn download(mut data: Pipe, mut echo: Pipe, duration: Duration) -> io::Result<Vec<Figure>> {

@@ -12,11 +12,11 @@ use std::time::Duration;
 use clap::Args;
 
 use self::servers::Servers;
-use super::BenchError;
+use super::HarnessError;
 use super::compare::Series;
-use super::meter::machine;
 use super::table::{line, list, medians};
 use super::workload::Figure;
+use meetpoint_test_support::harness::meter::machine;
 
 const SERVERS: usize = 3;
 /// Appends before the first round, so that connections are open and files exist.
@@ -57,11 +57,11 @@ fn seconds(text: &str) -> Result<Duration, String> {
 ///
 /// # Errors
 /// If a server does not start, if an append fails, or if a log has another length than was acknowledged.
-pub fn run(args: &LogsArgs) -> Result<(), BenchError> {
+pub fn run(args: &LogsArgs) -> Result<(), HarnessError> {
     super::run::prepare()?;
     let parent = args.data.clone().unwrap_or_else(std::env::temp_dir);
-    let data = tempfile::tempdir_in(parent).map_err(BenchError::io("a directory for the servers"))?;
-    let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+    let data = tempfile::tempdir_in(parent).map_err(HarnessError::io("a directory for the servers"))?;
+    let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("the runtime"))?;
 
     let servers = Servers::start(args, &data.path().join("data"))?;
     println!(
@@ -80,7 +80,7 @@ pub fn run(args: &LogsArgs) -> Result<(), BenchError> {
     Ok(())
 }
 
-async fn measure_appends(args: &LogsArgs, servers: &Servers) -> Result<(), BenchError> {
+async fn measure_appends(args: &LogsArgs, servers: &Servers) -> Result<(), HarnessError> {
     let mut writers = load::Writers::connect(servers, args.writers).await?;
     writers.at_full_speed(WARM_UP).await?;
 

@@ -6,10 +6,12 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     use clap::Parser as _;
     use meetpoint_bench::args::{Cli, Command};
+    use meetpoint_bench::program::program;
     use meetpoint_bench::{
-        blocks, connections, detours, faults, forgetful, ingress, joins, lines, logs, matrix, members,
-        messages, reach, run, sdk, services, socket, upgrade,
+        blocks, connections, detours, forgetful, ingress, joins, lines, logs, matrix, members, messages,
+        reach, run, sdk, services, socket, upgrade,
     };
+    use meetpoint_faults::{self as faults, kept};
 
     let outcome = match Cli::parse().command {
         Command::Run(args) => run::run(&args),
@@ -17,9 +19,11 @@ fn main() -> ExitCode {
         Command::Blocks(args) => blocks::run(&args),
         Command::Joins(args) => joins::run(&args),
         Command::Detours(args) => detours::run(&args),
-        Command::Faults(args) => faults::run(&args),
-        Command::Kept(args) => faults::kept::run(&args),
-        Command::Sender(args) => faults::kept::send(&args),
+        Command::Faults(args) => {
+            program(args.meetpoint.as_deref()).and_then(|path| faults::run(&args, &path))
+        }
+        Command::Kept(args) => program(args.meetpoint.as_deref()).and_then(|path| kept::run(&args, &path)),
+        Command::Sender(args) => kept::send(&args),
         Command::Logs(args) => logs::run(&args),
         Command::Matrix(args) => matrix::run(&args),
         Command::Upgrade(args) => upgrade::run(&args),

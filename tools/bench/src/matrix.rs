@@ -18,11 +18,11 @@ use meetpoint_lab::{Lab, SERVER_ADDRS, SERVER_ADDRS_V6};
 
 use self::machines::Machine;
 use self::meeting::{Pair, Setup, meet};
-use super::BenchError;
-use super::meter::machine;
+use super::HarnessError;
 use super::program::program;
-use crate::delay::{SlowSwitch, round_trip};
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
+use meetpoint_test_support::harness::delay::{SlowSwitch, round_trip};
+use meetpoint_test_support::harness::meter::machine;
 
 pub use self::kind::{Kind, Prospect, prospect};
 pub use self::meeting::Meeting;
@@ -52,7 +52,7 @@ pub struct MatrixArgs {
 }
 
 /// Connects every pair, and prints the results as Markdown.
-pub fn run(args: &MatrixArgs) -> Result<(), BenchError> {
+pub fn run(args: &MatrixArgs) -> Result<(), HarnessError> {
     super::run::prepare()?;
     let program = program(args.meetpoint.as_deref())?;
     let meetings = measure(&program, args)?;
@@ -63,7 +63,7 @@ pub fn run(args: &MatrixArgs) -> Result<(), BenchError> {
     if broken.is_empty() {
         return Ok(());
     }
-    Err(BenchError::Unexpected(format!(
+    Err(HarnessError::Unexpected(format!(
         "{} meetings went otherwise than their NATs allow:\n{}",
         broken.len(),
         broken.join("\n")
@@ -71,14 +71,14 @@ pub fn run(args: &MatrixArgs) -> Result<(), BenchError> {
 }
 
 /// All meetings of all rounds.
-pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeting>, BenchError> {
+pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeting>, HarnessError> {
     let kinds = if args.only.is_empty() { Kind::all() } else { args.only.clone() };
     let mut lab = Lab::new()?;
     lab.enable_ipv6()?;
     let machines: Vec<[Machine; 2]> =
         kinds.iter().map(|kind| Machine::two(&mut lab, *kind)).collect::<Result<_, _>>()?;
     let _slow = slow_down(&lab, &machines, Duration::from_millis(args.round_trip))?;
-    let data = tempfile::tempdir().map_err(BenchError::io("a directory for the server"))?;
+    let data = tempfile::tempdir().map_err(HarnessError::io("a directory for the server"))?;
     let server = serve(&lab, program, &data.path().join("data"));
     let setup = Setup { program, token: server.join_token() };
     let mut meetings = Vec::new();
@@ -98,7 +98,7 @@ pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeti
                 let running: Vec<_> = pairs.iter().map(|pair| scope.spawn(|| meet(&setup, pair))).collect();
                 running.into_iter().map(std::thread::ScopedJoinHandle::join).collect::<Result<Vec<_>, _>>()
             });
-            let together = together.map_err(|_| BenchError::Unexpected("a meeting broke".to_owned()))?;
+            let together = together.map_err(|_| HarnessError::Unexpected("a meeting broke".to_owned()))?;
             for meeting in &together {
                 eprintln!("round {round}: {meeting}");
             }
@@ -113,7 +113,7 @@ fn slow_down(
     lab: &Lab,
     machines: &[[Machine; 2]],
     asked: Duration,
-) -> Result<Option<SlowSwitch>, BenchError> {
+) -> Result<Option<SlowSwitch>, HarnessError> {
     if asked.is_zero() {
         return Ok(None);
     }
@@ -122,7 +122,7 @@ fn slow_down(
         let measured = round_trip(host, kind.server())?;
         if measured < asked || measured > asked + TOLERANCE {
             let detail = format!("{kind}: a round trip of {measured:?} instead of {asked:?}");
-            return Err(BenchError::Unexpected(detail));
+            return Err(HarnessError::Unexpected(detail));
         }
     }
     Ok(Some(slow))

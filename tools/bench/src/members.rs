@@ -12,9 +12,9 @@ use clap::Args;
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_proto::ClusterSecret;
 
-use super::BenchError;
-use super::meter::machine;
+use super::HarnessError;
 use super::program::program;
+use meetpoint_test_support::harness::meter::machine;
 
 /// Timeout for the members to see each other, or to notice a change.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(180);
@@ -45,7 +45,7 @@ pub struct MembersArgs {
 ///
 /// # Errors
 /// If the members do not agree within three minutes.
-pub fn run(args: &MembersArgs) -> Result<(), BenchError> {
+pub fn run(args: &MembersArgs) -> Result<(), HarnessError> {
     let program = program(args.meetpoint.as_deref())?;
     println!("{}\n", machine());
     let mut lab = Lab::new()?;
@@ -57,10 +57,10 @@ pub fn run(args: &MembersArgs) -> Result<(), BenchError> {
     for number in 1..args.members {
         hosts.push(lab.host_behind(&mut nats[number % args.nats])?);
     }
-    let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+    let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
     let secret = folder.path().join("secret");
     let made = ClusterSecret::from_bytes([7; ClusterSecret::LEN]).reveal();
-    std::fs::write(&secret, made).map_err(BenchError::io("the secret"))?;
+    std::fs::write(&secret, made).map_err(HarnessError::io("the secret"))?;
     let began = Instant::now();
     let start = |(number, host): (usize, &Host)| start(&program, folder.path(), number, host);
     let mut running = hosts.iter().enumerate().map(start).collect::<Result<Vec<_>, _>>()?;
@@ -97,7 +97,7 @@ fn socket(folder: &Path, number: usize) -> PathBuf {
     folder.join(format!("{number}.sock"))
 }
 
-fn start(program: &Path, folder: &Path, number: usize, host: &Host) -> Result<Process, BenchError> {
+fn start(program: &Path, folder: &Path, number: usize, host: &Host) -> Result<Process, HarnessError> {
     let name = format!("member{number}");
     let seed = format!("member0@{}:4369", SERVER_ADDRS[0]);
     let mut command = host.command(program);
@@ -114,12 +114,12 @@ fn start(program: &Path, folder: &Path, number: usize, host: &Host) -> Result<Pr
 }
 
 /// Waits until each member sees exactly `members` living members.
-fn agree(sockets: &[PathBuf], members: usize, since: Instant) -> Result<Duration, BenchError> {
+fn agree(sockets: &[PathBuf], members: usize, since: Instant) -> Result<Duration, HarnessError> {
     let mut left: Vec<&PathBuf> = sockets.iter().collect();
     while !left.is_empty() {
         if since.elapsed() > FORMATION_TIMEOUT {
             let seen: Vec<_> = left.iter().map(|socket| alive(socket)).collect();
-            return Err(BenchError::Unexpected(format!(
+            return Err(HarnessError::Unexpected(format!(
                 "after {FORMATION_TIMEOUT:?} {} members do not see {members}: {seen:?}",
                 left.len()
             )));

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::BenchError;
+use super::HarnessError;
 use super::histogram::Histogram;
-use super::meter::{Meter, machine};
 use contestant::Contestant;
+use meetpoint_test_support::harness::meter::{Meter, machine};
 
 /// `meetpoint-bench messages`.
 #[derive(Debug, Args)]
@@ -45,8 +45,8 @@ struct Figures {
 ///
 /// # Errors
 /// If a server does not start, or a message is not acknowledged.
-pub fn run(args: &MessagesArgs) -> Result<(), BenchError> {
-    let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+pub fn run(args: &MessagesArgs) -> Result<(), HarnessError> {
+    let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("the runtime"))?;
     let mut figures: [Vec<Figures>; 2] = Default::default();
     for _ in 0..args.rounds {
         for (name, figures) in contestant::NAMES.iter().zip(&mut figures) {
@@ -68,12 +68,12 @@ pub fn run(args: &MessagesArgs) -> Result<(), BenchError> {
     Ok(())
 }
 
-async fn measure(contestant: Contestant, args: &MessagesArgs) -> Result<Figures, BenchError> {
+async fn measure(contestant: Contestant, args: &MessagesArgs) -> Result<Figures, HarnessError> {
     let span = Duration::from_secs_f64(args.seconds);
     let contestant = Arc::new(contestant);
     let own = Meter::new(std::process::id())?;
     let server = Meter::new(contestant.server())?;
-    let cpu = || Ok::<_, BenchError>(own.cpu()? + server.cpu()?);
+    let cpu = || Ok::<_, HarnessError>(own.cpu()? + server.cpu()?);
 
     let (start, before) = (Instant::now(), cpu()?);
     let mut senders = tokio::task::JoinSet::new();
@@ -85,12 +85,12 @@ async fn measure(contestant: Contestant, args: &MessagesArgs) -> Result<Figures,
                 contestant.send().await?;
                 count += 1;
             }
-            Ok::<_, BenchError>(count)
+            Ok::<_, HarnessError>(count)
         });
     }
     let mut count = 0;
     while let Some(sent) = senders.join_next().await {
-        count += sent.map_err(|error| BenchError::Unexpected(error.to_string()))??;
+        count += sent.map_err(|error| HarnessError::Unexpected(error.to_string()))??;
     }
     let (elapsed, spent) = (start.elapsed(), cpu()? - before);
 

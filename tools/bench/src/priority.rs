@@ -8,7 +8,7 @@ use std::process::Command;
 
 use nix::unistd::gettid;
 
-use super::{BenchError, run_command};
+use super::{HarnessError, run_command};
 
 /// The scheduling priority of a thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum Priority {
 }
 
 /// Sets the priority of the calling thread. [`Priority`] above the usual one needs root.
-pub fn set_priority(priority: Priority) -> Result<(), BenchError> {
+pub fn set_priority(priority: Priority) -> Result<(), HarnessError> {
     let flags: &[&str] = match priority {
         Priority::First => &["--fifo", "--pid", "1"],
         Priority::Usual => &["--other", "--pid", "0"],

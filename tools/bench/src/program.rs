@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
-use super::BenchError;
+use super::HarnessError;
 
 /// The Cargo profile of released programs: see `Cargo.toml`.
 const PROFILE: &str = "release";
 
 /// The given program, or the `meetpoint` beside this one. Warns on standard error if it is not a release build.
-pub fn program(given: Option<&Path>) -> Result<PathBuf, BenchError> {
+pub fn program(given: Option<&Path>) -> Result<PathBuf, HarnessError> {
     let program = match given {
         Some(program) => program.to_owned(),
         None => std::env::current_exe()
-            .map_err(BenchError::io("this program's path"))?
+            .map_err(HarnessError::io("this program's path"))?
             .with_file_name("meetpoint"),
     };
     static NOTED: Once = Once::new();

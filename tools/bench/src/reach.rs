@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use meetpoint_lab::{Host, Lab, NatKind, Process};
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
-use meetpoint_tests::ssh;
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::ssh;
 use nix::sys::resource::{UsageWho, getrusage};
 
-use super::BenchError;
-use super::meter::machine;
+use super::HarnessError;
 use super::program::program;
+use meetpoint_test_support::harness::meter::machine;
 
 const SMALL_FILES: usize = 10_000;
 const SMALL_LEN: usize = 10_000;
@@ -48,13 +48,13 @@ struct Cost {
     cpu: Duration,
 }
 
-fn broken(error: impl std::fmt::Display) -> BenchError {
-    BenchError::Unexpected(error.to_string())
+fn broken(error: impl std::fmt::Display) -> HarnessError {
+    HarnessError::Unexpected(error.to_string())
 }
 
 /// The CPU time of all children that have ended, and of their children.
-fn cpu_of_children() -> Result<Duration, BenchError> {
-    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(BenchError::os("getrusage"))?;
+fn cpu_of_children() -> Result<Duration, HarnessError> {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(HarnessError::os("getrusage"))?;
     let time =
         |time: nix::sys::time::TimeVal| Duration::new(time.tv_sec() as u64, time.tv_usec() as u32 * 1_000);
     Ok(time(usage.user_time()) + time(usage.system_time()))
@@ -62,9 +62,9 @@ fn cpu_of_children() -> Result<Duration, BenchError> {
 
 /// Runs something with the processes that it needs, and ends them.
 fn cost(
-    start: impl FnOnce() -> Result<Vec<Process>, BenchError>,
-    run: impl FnOnce() -> Result<Duration, BenchError>,
-) -> Result<Cost, BenchError> {
+    start: impl FnOnce() -> Result<Vec<Process>, HarnessError>,
+    run: impl FnOnce() -> Result<Duration, HarnessError>,
+) -> Result<Cost, HarnessError> {
     let before = cpu_of_children()?;
     let processes = start()?;
     let took = run()?;
@@ -94,7 +94,7 @@ impl Setup<'_> {
         command
     }
 
-    fn start(&self, host: &Host, args: &[&str], says: &'static str) -> Result<Process, BenchError> {
+    fn start(&self, host: &Host, args: &[&str], says: &'static str) -> Result<Process, HarnessError> {
         let mut process = Process::spawn(args[0], &mut self.meetpoint(host, args)).map_err(broken)?;
         process.expect_line(says, STEP_TIMEOUT, |line| line.contains(says).then_some(())).map_err(broken)?;
         Ok(process)
@@ -117,15 +117,15 @@ impl Setup<'_> {
     }
 
     /// Sends a file or folder by both programs.
-    fn files(&self, what: &str) -> Result<[Cost; 2], BenchError> {
+    fn files(&self, what: &str) -> Result<[Cost; 2], HarnessError> {
         let source = self.folder.join(what).display().to_string();
         let (inbox, copies) = (self.folder.join("inbox"), self.folder.join("copies"));
-        std::fs::create_dir_all(&copies).map_err(BenchError::io("a folder"))?;
+        std::fs::create_dir_all(&copies).map_err(HarnessError::io("a folder"))?;
         let timed = |command: &mut Command| {
             let begun = Instant::now();
-            let output = command.stdin(Stdio::null()).output().map_err(BenchError::io("a program"))?;
+            let output = command.stdin(Stdio::null()).output().map_err(HarnessError::io("a program"))?;
             let said = String::from_utf8_lossy(&output.stderr).into_owned();
-            if output.status.success() { Ok(begun.elapsed()) } else { Err(BenchError::Unexpected(said)) }
+            if output.status.success() { Ok(begun.elapsed()) } else { Err(HarnessError::Unexpected(said)) }
         };
         let into = inbox.display().to_string();
         let up = ["up", "--name", "home", "--inbox", &into, "--accept-from", "laptop"];
@@ -144,7 +144,7 @@ impl Setup<'_> {
 }
 
 /// Prints the cost of both programs, as Markdown.
-pub fn run(args: &ReachArgs) -> Result<(), BenchError> {
+pub fn run(args: &ReachArgs) -> Result<(), HarnessError> {
     crate::run::prepare()?;
     let program = program(args.meetpoint.as_deref())?;
     println!("{}\n\n| | Meetpoint | ssh, rsync |\n|---|---|---|", machine());
@@ -169,10 +169,10 @@ fn serve(program: &Path, home: &Host, ip: &str, folder: &Path) -> Server {
     )
 }
 
-fn send_files(program: &Path, args: &ReachArgs) -> Result<(), BenchError> {
+fn send_files(program: &Path, args: &ReachArgs) -> Result<(), HarnessError> {
     let mut lab = Lab::new()?;
     let (home, folder) =
-        (&lab.node(NatKind::PortRestricted)?, tempfile::tempdir().map_err(BenchError::io("a directory"))?);
+        (&lab.node(NatKind::PortRestricted)?, tempfile::tempdir().map_err(HarnessError::io("a directory"))?);
     let server = serve(program, home, LOOPBACK, folder.path());
     let setup =
         Setup { program, server: &server, folder: folder.path(), home, laptop: home, home_ip: LOOPBACK };
@@ -187,7 +187,7 @@ fn send_files(program: &Path, args: &ReachArgs) -> Result<(), BenchError> {
         }
         Ok(())
     };
-    made().map_err(BenchError::io("the files"))?;
+    made().map_err(HarnessError::io("the files"))?;
     print_row(&format!("a file of {} MB: `send`, `rsync`", args.megabytes), setup.files("large")?);
     print_row(&format!("{SMALL_FILES} files of {} KB", SMALL_LEN / 1_000), setup.files("small")?);
     Ok(())

@@ -4,16 +4,16 @@ use clap::ValueEnum as _;
 use nix::sys::prctl::set_timerslack;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-use super::BenchError;
+use super::HarnessError;
 use super::args::{CompareArgs, RunArgs};
 use super::compare;
-use super::meter::machine;
 use super::servers::{COTURN_FLAGS, UNBOUNDED_FLAGS};
 use super::table::{line, list, table};
 use super::workload::{Workload, measure};
+use meetpoint_test_support::harness::meter::machine;
 
 /// Measures one server and prints what was found.
-pub fn run(args: &RunArgs) -> Result<(), BenchError> {
+pub fn run(args: &RunArgs) -> Result<(), HarnessError> {
     prepare()?;
     let target = args.target()?;
     let settings = args.measure.settings()?;
@@ -26,7 +26,7 @@ pub fn run(args: &RunArgs) -> Result<(), BenchError> {
 }
 
 /// Compares servers and prints tables; tells on standard error how it goes.
-pub fn compare(args: &CompareArgs) -> Result<(), BenchError> {
+pub fn compare(args: &CompareArgs) -> Result<(), HarnessError> {
     prepare()?;
     let contestants = args.contestants()?;
     let settings = args.measure.settings()?;
@@ -45,8 +45,9 @@ pub fn compare(args: &CompareArgs) -> Result<(), BenchError> {
 
 /// Each idle client holds a descriptor, and a schedule must not be rounded to 50 microseconds; both are inherited by
 /// the threads and servers that are started from here.
-pub(super) fn prepare() -> Result<(), BenchError> {
-    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).map_err(BenchError::os("the limit of open files"))?;
-    setrlimit(Resource::RLIMIT_NOFILE, hard, hard).map_err(BenchError::os("the limit of open files"))?;
-    set_timerslack(1).map_err(BenchError::os("the timer slack"))
+pub(super) fn prepare() -> Result<(), HarnessError> {
+    let (_, hard) =
+        getrlimit(Resource::RLIMIT_NOFILE).map_err(HarnessError::os("the limit of open files"))?;
+    setrlimit(Resource::RLIMIT_NOFILE, hard, hard).map_err(HarnessError::os("the limit of open files"))?;
+    set_timerslack(1).map_err(HarnessError::os("the timer slack"))
 }

@@ -5,7 +5,6 @@
 //! compiler. The time of a build is that of the machine at that moment; the processors' time is told beside it, which
 //! others disturb less.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,20 +14,15 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use meetpoint::Node;
 use meetpoint_lab::Process;
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::dependencies::{MAX_SDK_CRATES, SDK_FEATURES, sdk_crates};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
-use super::meter::Meter;
-use super::{BenchError, run_command};
-
-/// The features that a program may want.
-pub const FEATURES: [&str; 5] = ["dns", "mdns", "portmap", "rendezvous", "webrtc"];
-
-/// The most crates that the SDK may depend on: by default, which only connects peers, and with every feature.
-pub const MAX_CRATES: [usize; 2] = [105, 190];
+use super::{HarnessError, run_command};
+use meetpoint_test_support::harness::meter::Meter;
 
 /// What `--small` adds to Cargo's release profile.
 const SMALL_PROFILE: &str = "lto = true\nopt-level = \"s\"\ncodegen-units = 1\n";
@@ -104,14 +98,14 @@ pub struct AtRest {
 }
 
 /// Measures, and prints a table.
-pub fn run(args: &SdkArgs) -> Result<(), BenchError> {
-    let all: Vec<&str> = FEATURES.to_vec();
-    let counts = [crates(&args.sdk, &[])?.len(), crates(&args.sdk, &["--features", &all.join(",")])?.len()];
+pub fn run(args: &SdkArgs) -> Result<(), HarnessError> {
+    let all: Vec<&str> = SDK_FEATURES.to_vec();
+    let counts = [&[][..], &["--features", &all.join(",")]].map(|flags| sdk_crates(&args.sdk, flags).len());
     println!("{}", run_command(Command::new("rustc").arg("--version"))?);
     println!();
     println!("| | default | with {} |\n|---|---|---|", all.join(", "));
     println!("| crates | {} | {} |", counts[0], counts[1]);
-    println!("| at most | {} | {} |", MAX_CRATES[0], MAX_CRATES[1]);
+    println!("| at most | {} | {} |", MAX_SDK_CRATES[0], MAX_SDK_CRATES[1]);
     if args.no_build {
         return Ok(());
     }
@@ -136,7 +130,7 @@ pub fn run(args: &SdkArgs) -> Result<(), BenchError> {
     let kib = default.size / 1024;
     match args.max_kib {
         Some(max) if kib > max => {
-            Err(BenchError::Unexpected(format!("the program has {kib} KiB; the limit is {max} KiB")))
+            Err(HarnessError::Unexpected(format!("the program has {kib} KiB; the limit is {max} KiB")))
         }
         _ => Ok(()),
     }
@@ -146,22 +140,12 @@ fn cargo() -> OsString {
     std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into())
 }
 
-/// The SDK in a folder and all that it is built of on this system with these arguments of cargo's, each version
-/// counting once.
-pub fn crates(sdk: &Path, args: &[&str]) -> Result<BTreeSet<String>, BenchError> {
-    let mut command = Command::new(cargo());
-    command.args(["tree", "--locked", "--offline", "--package", "meetpoint", "--edges", "normal"]);
-    let text = run_command(command.args(["--prefix", "none"]).args(args).current_dir(sdk))?;
-    // A crate that was shown before is marked.
-    Ok(text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
-}
-
 /// Builds the program with these features.
-pub fn build(args: &SdkArgs, features: &[&str]) -> Result<Built, BenchError> {
-    let sdk = args.sdk.canonicalize().map_err(BenchError::io(args.sdk.display().to_string()))?;
-    let folder = tempfile::tempdir().map_err(BenchError::io("a folder"))?;
+pub fn build(args: &SdkArgs, features: &[&str]) -> Result<Built, HarnessError> {
+    let sdk = args.sdk.canonicalize().map_err(HarnessError::io(args.sdk.display().to_string()))?;
+    let folder = tempfile::tempdir().map_err(HarnessError::io("a folder"))?;
     let put = |name: &str, text: &str| {
-        fs::write(folder.path().join(name), text).map_err(BenchError::io(name.to_owned()))
+        fs::write(folder.path().join(name), text).map_err(HarnessError::io(name.to_owned()))
     };
     let profile = if args.small { SMALL_PROFILE } else { "" };
     let manifest = format!(
@@ -171,8 +155,8 @@ pub fn build(args: &SdkArgs, features: &[&str]) -> Result<Built, BenchError> {
     );
     put("Cargo.toml", &manifest)?;
     let lock = sdk.join("../Cargo.lock");
-    put("Cargo.lock", &fs::read_to_string(&lock).map_err(BenchError::io(lock.display().to_string()))?)?;
-    fs::create_dir(folder.path().join("src")).map_err(BenchError::io("src"))?;
+    put("Cargo.lock", &fs::read_to_string(&lock).map_err(HarnessError::io(lock.display().to_string()))?)?;
+    fs::create_dir(folder.path().join("src")).map_err(HarnessError::io("src"))?;
     put("src/main.rs", PROGRAM)?;
     let mut command = Command::new(cargo());
     command.args(["build", "--release", "--offline", "--quiet"]).current_dir(folder.path());
@@ -183,23 +167,26 @@ pub fn build(args: &SdkArgs, features: &[&str]) -> Result<Built, BenchError> {
     let elapsed = started.elapsed();
     let processors = children()?.saturating_sub(before);
     let program = folder.path().join("target/release/hello");
-    let size = fs::metadata(&program).map_err(BenchError::io("the program"))?.len();
+    let size = fs::metadata(&program).map_err(HarnessError::io("the program"))?.len();
     let at_rest =
         args.meetpoint.as_deref().map(|meetpoint| measure_at_rest(&program, meetpoint)).transpose()?;
     Ok(Built { elapsed, processors, size, at_rest })
 }
 
 /// Runs the program with a peer that accepts its connection and never answers.
-fn measure_at_rest(program: &Path, meetpoint: &Path) -> Result<AtRest, BenchError> {
-    let folder = tempfile::tempdir().map_err(BenchError::io("a folder"))?;
+fn measure_at_rest(program: &Path, meetpoint: &Path) -> Result<AtRest, HarnessError> {
+    let folder = tempfile::tempdir().map_err(HarnessError::io("a folder"))?;
     let server = Server::on_loopback_by(meetpoint, &folder.path().join("data"), &[]);
     let url = server.url();
     let token = server.join_token();
-    Runtime::new().map_err(BenchError::io("a runtime"))?.block_on(async {
+    Runtime::new().map_err(HarnessError::io("a runtime"))?.block_on(async {
         let peer = Node::builder(&url).name("bob").join_token(&token).port_mapping(false).start().await?;
         let process = Process::spawn("hello", Command::new(program).args([&url, &token, peer.name()]))?;
         let Ok(Some(_connection)) = timeout(STEP_TIMEOUT, peer.accept()).await else {
-            return Err(BenchError::Unexpected(format!("the program did not connect: {}", process.output())));
+            return Err(HarnessError::Unexpected(format!(
+                "the program did not connect: {}",
+                process.output()
+            )));
         };
         sleep(SETTLING_TIME).await;
         let meter = Meter::new(process.id())?;
@@ -212,8 +199,8 @@ fn measure_at_rest(program: &Path, meetpoint: &Path) -> Result<AtRest, BenchErro
 }
 
 /// The CPU time of the children that have ended.
-fn children() -> Result<Duration, BenchError> {
-    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(BenchError::os("the processors' clock"))?;
+fn children() -> Result<Duration, HarnessError> {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(HarnessError::os("the processors' clock"))?;
     let micros = usage.user_time().num_microseconds() + usage.system_time().num_microseconds();
     Ok(Duration::from_micros(micros.unsigned_abs()))
 }

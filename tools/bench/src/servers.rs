@@ -12,10 +12,10 @@ use std::time::Duration;
 use meetpoint_lab::{Host, Lab, NatKind, Process};
 use meetpoint_turn::Secret;
 
-use super::meter::Meter;
 use super::turn::{Credentials, await_relay, await_server};
 use super::workload::{Sources, Target, Workload};
-use super::{BenchError, run_command};
+use super::{HarnessError, run_command};
+use meetpoint_test_support::harness::meter::Meter;
 
 // These look public on purpose: relays refuse peers that are not. Nothing leaves the machine.
 const SERVER_IP: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 1);
@@ -92,7 +92,7 @@ impl Contestant {
         }
     }
 
-    fn command(&self, workload: Workload, host: &Host, data: &Path) -> Result<Command, BenchError> {
+    fn command(&self, workload: Workload, host: &Host, data: &Path) -> Result<Command, HarnessError> {
         let server = SERVER_IP.to_string();
         Ok(match &self.kind {
             Kind::Coturn { program, args } => {
@@ -117,7 +117,7 @@ impl Contestant {
                 command
             }
             Kind::Echo => {
-                let own = std::env::current_exe().map_err(BenchError::io("this program's path"))?;
+                let own = std::env::current_exe().map_err(HarnessError::io("this program's path"))?;
                 let mut command = host.command(own);
                 command.args(["echo", &SocketAddrV4::new(SERVER_IP, PORT).to_string()]);
                 command
@@ -125,15 +125,15 @@ impl Contestant {
         })
     }
 
-    fn credentials(&self, data: &Path) -> Result<Option<Credentials>, BenchError> {
+    fn credentials(&self, data: &Path) -> Result<Option<Credentials>, HarnessError> {
         let secret = match &self.kind {
             Kind::Coturn { .. } => SECRET.to_owned(),
             Kind::Meetpoint { .. } => fs::read_to_string(data.join("data/credential-secret"))
-                .map_err(BenchError::io("the server's credential secret"))?,
+                .map_err(HarnessError::io("the server's credential secret"))?,
             Kind::Echo => return Ok(None),
         };
         let secret = Secret::new(secret.trim().as_bytes());
-        let secret = secret.map_err(|error| BenchError::Unexpected(error.to_string()))?;
+        let secret = secret.map_err(|error| HarnessError::Unexpected(error.to_string()))?;
         Ok(Some(Credentials::Secret(secret)))
     }
 }
@@ -150,7 +150,7 @@ pub struct MeasuredServer {
 
 impl MeasuredServer {
     /// Lays the cable, starts the server for that work, and waits until it answers. `data` is an empty directory.
-    pub fn new(contestant: &Contestant, workload: Workload, data: &Path) -> Result<Self, BenchError> {
+    pub fn new(contestant: &Contestant, workload: Workload, data: &Path) -> Result<Self, HarnessError> {
         let mut lab = Lab::new()?;
         let client = lab.node(NatKind::Open)?;
         connect(lab.server().namespace(), client.namespace())?;
@@ -183,7 +183,7 @@ impl MeasuredServer {
         }
         if let Err(error) = awaited {
             let _ = process.terminate();
-            return Err(BenchError::Unexpected(format!(
+            return Err(HarnessError::Unexpected(format!(
                 "{}: {error}\n{}",
                 contestant.name,
                 process.output()
@@ -195,15 +195,15 @@ impl MeasuredServer {
     /// Runs a closure where the clients are.
     pub fn run<T: Send>(
         &self,
-        inside: impl FnOnce(&Target) -> Result<T, BenchError> + Send,
-    ) -> Result<T, BenchError> {
+        inside: impl FnOnce(&Target) -> Result<T, HarnessError> + Send,
+    ) -> Result<T, HarnessError> {
         let target = &self.target;
         self.client.run_in(|| inside(target))?
     }
 }
 
 /// Lays the cable between the two namespaces, and gives its ends their addresses.
-fn connect(server: &str, client: &str) -> Result<(), BenchError> {
+fn connect(server: &str, client: &str) -> Result<(), HarnessError> {
     ip(&[
         "link", "add", VETH_NAME, "netns", server, "type", "veth", "peer", "name", VETH_NAME, "netns", client,
     ])?;
@@ -221,14 +221,14 @@ fn connect(server: &str, client: &str) -> Result<(), BenchError> {
 
 /// Gives the server's end of the cable a kernel thread for receiving, and returns its id. Otherwise the driver and the XDP program would
 /// run in the senders' time.
-fn receive_in_thread(server: &Host) -> Result<u32, BenchError> {
+fn receive_in_thread(server: &Host) -> Result<u32, HarnessError> {
     let script = format!("echo 1 >/sys/class/net/{VETH_NAME}/threaded && pgrep --newest '^napi/{VETH_NAME}'");
     let id = run_command(server.command("sh").args(["-c", &script]))?;
     id.trim()
         .parse()
-        .map_err(|_| BenchError::Unexpected(format!("no kernel thread receives for {VETH_NAME}: {id}")))
+        .map_err(|_| HarnessError::Unexpected(format!("no kernel thread receives for {VETH_NAME}: {id}")))
 }
 
-fn ip(args: &[&str]) -> Result<(), BenchError> {
+fn ip(args: &[&str]) -> Result<(), HarnessError> {
     run_command(Command::new("ip").args(args)).map(drop)
 }

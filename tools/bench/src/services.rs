@@ -14,8 +14,8 @@ mod worker;
 
 use clap::{Args, ValueEnum};
 
-use crate::BenchError;
-use crate::meter::machine;
+use crate::HarnessError;
+use meetpoint_test_support::harness::meter::machine;
 pub use worker::{WorkerArgs, run as work};
 
 /// `meetpoint-bench services`.
@@ -49,8 +49,8 @@ enum Scenario {
 ///
 /// # Errors
 /// If a program does not start, or something is lost that must not be.
-pub fn run(args: &ServicesArgs) -> Result<(), BenchError> {
-    let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+pub fn run(args: &ServicesArgs) -> Result<(), HarnessError> {
+    let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("the runtime"))?;
     println!("{}", machine());
     runtime.block_on(async {
         for what in Scenario::value_variants() {
@@ -68,6 +68,6 @@ pub fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     })
 }
 
-fn failed(error: impl std::fmt::Display) -> BenchError {
-    BenchError::Unexpected(error.to_string())
+fn failed(error: impl std::fmt::Display) -> HarnessError {
+    HarnessError::Unexpected(error.to_string())
 }

@@ -7,7 +7,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrIn, recvmmsg, sendmmsg, setsockopt, sockopt};
 
-use super::BenchError;
+use super::HarnessError;
 
 /// Datagrams a system call takes at most. More would not make a packet cheaper.
 pub const BATCH: usize = 64;
@@ -17,19 +17,19 @@ pub const MAX_DATAGRAM_LEN: usize = 1500;
 const BUFFER_BYTES: usize = 4 << 20;
 
 /// Opens a socket on `local`, non-blocking and with large buffers, as far as the kernel grants them.
-pub fn open(local: SocketAddrV4) -> Result<UdpSocket, BenchError> {
-    let socket = UdpSocket::bind(local).map_err(BenchError::io(format!("binding {local}")))?;
-    socket.set_nonblocking(true).map_err(BenchError::io("a socket"))?;
+pub fn open(local: SocketAddrV4) -> Result<UdpSocket, HarnessError> {
+    let socket = UdpSocket::bind(local).map_err(HarnessError::io(format!("binding {local}")))?;
+    socket.set_nonblocking(true).map_err(HarnessError::io("a socket"))?;
     let _ = setsockopt(&socket, sockopt::RcvBuf, &BUFFER_BYTES);
     let _ = setsockopt(&socket, sockopt::SndBuf, &BUFFER_BYTES);
     Ok(socket)
 }
 
-pub fn local_addr(socket: &UdpSocket) -> Result<SocketAddrV4, BenchError> {
+pub fn local_addr(socket: &UdpSocket) -> Result<SocketAddrV4, HarnessError> {
     match socket.local_addr() {
         Ok(std::net::SocketAddr::V4(addr)) => Ok(addr),
-        Ok(other) => Err(BenchError::Unexpected(format!("{other} is not IPv4"))),
-        Err(error) => Err(BenchError::io("a socket's address")(error)),
+        Ok(other) => Err(HarnessError::Unexpected(format!("{other} is not IPv4"))),
+        Err(error) => Err(HarnessError::io("a socket's address")(error)),
     }
 }
 
@@ -108,7 +108,7 @@ impl BatchSocket {
     }
 
     /// Sends the queued datagrams. Those that the kernel has no room for stay queued.
-    pub fn flush(&mut self) -> Result<(), BenchError> {
+    pub fn flush(&mut self) -> Result<(), HarnessError> {
         while self.sent < self.outbox.ends.len() {
             let slices = self.outbox.slices(self.sent);
             let addrs = [None; BATCH];
@@ -118,7 +118,7 @@ impl BatchSocket {
                 Err(Errno::EAGAIN | Errno::ENOBUFS) => return Ok(()),
                 // The kernel reports what an earlier datagram met; this one was not sent, the next will be.
                 Err(Errno::ECONNREFUSED) => {}
-                Err(errno) => return Err(BenchError::os("sending")(errno)),
+                Err(errno) => return Err(HarnessError::os("sending")(errno)),
             }
         }
         self.outbox.clear();
@@ -127,7 +127,7 @@ impl BatchSocket {
     }
 
     /// Gives each datagram of one batch that has arrived to `each`; returns how many there were.
-    pub fn receive(&mut self, mut each: impl FnMut(&mut [u8])) -> Result<usize, BenchError> {
+    pub fn receive(&mut self, mut each: impl FnMut(&mut [u8])) -> Result<usize, HarnessError> {
         let fd = self.socket.as_raw_fd();
         let mut lens = [0; BATCH];
         let mut count = 0;
@@ -141,7 +141,7 @@ impl BatchSocket {
                     }
                 }
                 Err(Errno::EAGAIN | Errno::ECONNREFUSED) => {}
-                Err(errno) => return Err(BenchError::os("receiving")(errno)),
+                Err(errno) => return Err(HarnessError::os("receiving")(errno)),
             }
         }
         for (chunk, len) in self.inbox.bytes.chunks_mut(MAX_DATAGRAM_LEN).zip(&lens[..count]) {
@@ -151,7 +151,7 @@ impl BatchSocket {
     }
 
     /// Sends one batch of what has arrived back to where it came from, after `change` has seen each.
-    pub fn echo(&mut self, change: fn(&mut [u8])) -> Result<(), BenchError> {
+    pub fn echo(&mut self, change: fn(&mut [u8])) -> Result<(), HarnessError> {
         let mut outbox = std::mem::take(&mut self.outbox);
         let outcome = self.receive(|datagram| {
             change(datagram);
@@ -165,8 +165,8 @@ impl BatchSocket {
 
 /// The least that any relay must do to a packet: sends back what arrives on `local`, one batch a system call, until the process
 /// is ended. Datagrams that the kernel has no room for are lost.
-pub fn serve_echo(local: SocketAddrV4) -> Result<(), BenchError> {
-    let socket = UdpSocket::bind(local).map_err(BenchError::io(format!("binding {local}")))?;
+pub fn serve_echo(local: SocketAddrV4) -> Result<(), HarnessError> {
+    let socket = UdpSocket::bind(local).map_err(HarnessError::io(format!("binding {local}")))?;
     let fd = socket.as_raw_fd();
     let mut inbox = Inbox::new();
     let mut incoming = MultiHeaders::<SockaddrIn>::preallocate(BATCH, None);
@@ -178,7 +178,7 @@ pub fn serve_echo(local: SocketAddrV4) -> Result<(), BenchError> {
             match recvmmsg(fd, &mut incoming, slices.iter_mut(), MsgFlags::MSG_WAITFORONE, None) {
                 Ok(results) => arrived.extend(results.map(|message| (message.bytes, message.address))),
                 Err(Errno::EINTR | Errno::ECONNREFUSED) => continue,
-                Err(errno) => return Err(BenchError::os("receiving")(errno)),
+                Err(errno) => return Err(HarnessError::os("receiving")(errno)),
             }
         }
         let chunks = inbox.bytes.chunks(MAX_DATAGRAM_LEN);
@@ -188,7 +188,7 @@ pub fn serve_echo(local: SocketAddrV4) -> Result<(), BenchError> {
         match sendmmsg(fd, &mut outgoing, slices.iter(), &addrs, [], MsgFlags::empty()) {
             Ok(_) | Err(Errno::EINTR | Errno::ECONNREFUSED | Errno::EPERM | Errno::ENOBUFS) => {}
             Err(errno) => {
-                return Err(BenchError::Io { what: "sending".to_owned(), source: io::Error::from(errno) });
+                return Err(HarnessError::Io { what: "sending".to_owned(), source: io::Error::from(errno) });
             }
         }
     }

@@ -13,7 +13,7 @@ use meetpoint_turn::message::{
 use meetpoint_turn::{IntegrityKey, IntegrityKind, Secret, Writer, attr};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::BenchError;
+use super::HarnessError;
 use super::exchange::{CHANNEL, transaction, xor_address};
 use super::socket::MAX_DATAGRAM_LEN;
 
@@ -145,7 +145,7 @@ pub struct Client {
 
 impl Client {
     /// Allocates on a connected, non-blocking socket.
-    pub fn allocate(socket: UdpSocket, credentials: (String, String)) -> Result<Self, BenchError> {
+    pub fn allocate(socket: UdpSocket, credentials: (String, String)) -> Result<Self, HarnessError> {
         let challenge = challenge(&socket)?;
         let identity = Identity::new(credentials, challenge);
         let unspecified = SocketAddrV4::new([0; 4].into(), 0);
@@ -159,7 +159,7 @@ impl Client {
     }
 
     /// Lets a peer in.
-    pub fn permit(&mut self, peer: SocketAddrV4) -> Result<(), BenchError> {
+    pub fn permit(&mut self, peer: SocketAddrV4) -> Result<(), HarnessError> {
         self.request("CreatePermission", &|id| {
             let mut writer = Writer::new(Class::Request, CREATE_PERMISSION, id);
             writer.xor_address(attr::XOR_PEER_ADDRESS, peer.into());
@@ -169,7 +169,7 @@ impl Client {
     }
 
     /// Gives a peer the channel [`CHANNEL`].
-    pub fn bind_channel(&mut self, peer: SocketAddrV4) -> Result<(), BenchError> {
+    pub fn bind_channel(&mut self, peer: SocketAddrV4) -> Result<(), HarnessError> {
         self.request("ChannelBind", &|id| {
             let mut writer = Writer::new(Class::Request, CHANNEL_BIND, id);
             let [high, low] = CHANNEL.to_be_bytes();
@@ -180,14 +180,14 @@ impl Client {
         Ok(())
     }
 
-    pub fn release(mut self) -> Result<(), BenchError> {
+    pub fn release(mut self) -> Result<(), HarnessError> {
         self.request("Refresh", &|id| release(id))?;
         Ok(())
     }
 
     /// A clone of the socket, for the data.
-    pub fn socket(&self) -> Result<UdpSocket, BenchError> {
-        self.socket.try_clone().map_err(BenchError::io("a socket"))
+    pub fn socket(&self) -> Result<UdpSocket, HarnessError> {
+        self.socket.try_clone().map_err(HarnessError::io("a socket"))
     }
 
     /// Signs, asks, and checks that the answer is good.
@@ -195,7 +195,7 @@ impl Client {
         &mut self,
         what: &str,
         write: &dyn Fn(TransactionId) -> Writer,
-    ) -> Result<Vec<u8>, BenchError> {
+    ) -> Result<Vec<u8>, HarnessError> {
         for _ in 0..ATTEMPTS {
             let mut writer = write(transaction(self.next_number));
             self.next_number += 1;
@@ -211,27 +211,27 @@ impl Client {
                 None => return Err(refused(what, &answer)),
             }
         }
-        Err(BenchError::Unexpected(format!("{what}: the server demands credentials again and again")))
+        Err(HarnessError::Unexpected(format!("{what}: the server demands credentials again and again")))
     }
 }
 
-fn refused(what: &str, answer: &[u8]) -> BenchError {
+fn refused(what: &str, answer: &[u8]) -> HarnessError {
     let code = Message::parse(answer).ok().and_then(|message| error_code(&message));
-    BenchError::Unexpected(match code {
+    HarnessError::Unexpected(match code {
         Some(code) => format!("{what}: the server answered with error {code}"),
         None => format!("{what}: an answer that makes no sense"),
     })
 }
 
 /// Asks without credentials, to learn what the server demands.
-pub fn challenge(socket: &UdpSocket) -> Result<Challenge, BenchError> {
+pub fn challenge(socket: &UdpSocket) -> Result<Challenge, HarnessError> {
     let answer = ask(socket, &allocate(transaction(0)).finish())?;
     let challenge = Message::parse(&answer).ok().and_then(|message| Challenge::read(&message));
     challenge.ok_or_else(|| refused("Allocate without credentials", &answer))
 }
 
 /// Waits until something at the other end of the socket answers a Binding request in any way.
-pub fn await_server(socket: &UdpSocket, timeout: Duration) -> Result<(), BenchError> {
+pub fn await_server(socket: &UdpSocket, timeout: Duration) -> Result<(), HarnessError> {
     let request = Writer::new(Class::Request, BINDING, transaction(0)).finish();
     let deadline = Instant::now() + timeout;
     let mut buffer = [0; MAX_DATAGRAM_LEN];
@@ -242,15 +242,15 @@ pub fn await_server(socket: &UdpSocket, timeout: Duration) -> Result<(), BenchEr
             return Ok(());
         }
     }
-    Err(BenchError::Unexpected(format!("the server does not answer within {timeout:?}")))
+    Err(HarnessError::Unexpected(format!("the server does not answer within {timeout:?}")))
 }
 
 /// Waits until a server grants an allocation: it may answer before it has read its users. The allocation is released.
 pub fn await_relay(
-    open: impl Fn() -> Result<UdpSocket, BenchError>,
+    open: impl Fn() -> Result<UdpSocket, HarnessError>,
     credentials: &Credentials,
     timeout: Duration,
-) -> Result<(), BenchError> {
+) -> Result<(), HarnessError> {
     let deadline = Instant::now() + timeout;
     loop {
         // A new client each time: what a server thinks of the last one must not matter.
@@ -262,7 +262,7 @@ pub fn await_relay(
 }
 
 /// Sends a request until the answer to it comes.
-fn ask(socket: &UdpSocket, request: &[u8]) -> Result<Vec<u8>, BenchError> {
+fn ask(socket: &UdpSocket, request: &[u8]) -> Result<Vec<u8>, HarnessError> {
     let id = &request[8..20];
     for _ in 0..ATTEMPTS {
         let _ = socket.send(request);
@@ -276,12 +276,12 @@ fn ask(socket: &UdpSocket, request: &[u8]) -> Result<Vec<u8>, BenchError> {
             }
         }
     }
-    Err(BenchError::Unexpected("the server does not answer".to_owned()))
+    Err(HarnessError::Unexpected("the server does not answer".to_owned()))
 }
 
-fn readable(socket: &UdpSocket, timeout: Duration) -> Result<bool, BenchError> {
+fn readable(socket: &UdpSocket, timeout: Duration) -> Result<bool, HarnessError> {
     let mut fds = [PollFd::new(socket.as_fd(), PollFlags::POLLIN)];
     let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX);
-    let count = poll(&mut fds, timeout).map_err(BenchError::os("waiting"))?;
+    let count = poll(&mut fds, timeout).map_err(HarnessError::os("waiting"))?;
     Ok(count > 0)
 }

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS, SERVER_PRIVATE_ADDR};
-use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server};
+use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server};
 use serde_json::{Value, json};
 
-use super::BenchError;
-use super::meter::machine;
+use super::HarnessError;
 use super::program::program;
+use meetpoint_test_support::harness::meter::machine;
 
 /// The size of the cluster.
 #[derive(Debug, Args)]
@@ -40,7 +40,7 @@ struct Round {
 }
 
 /// Measures, and prints a row for each round.
-pub fn run(args: &UpgradeArgs) -> Result<(), BenchError> {
+pub fn run(args: &UpgradeArgs) -> Result<(), HarnessError> {
     let program = program(args.meetpoint.as_deref())?;
     let mut lab = Lab::new()?;
     let mut hosts = Vec::new();
@@ -61,8 +61,8 @@ pub fn run(args: &UpgradeArgs) -> Result<(), BenchError> {
     Ok(())
 }
 
-fn round(lab: &Lab, hosts: &[Host], program: &Path) -> Result<Round, BenchError> {
-    let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+fn round(lab: &Lab, hosts: &[Host], program: &Path) -> Result<Round, HarnessError> {
+    let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
     let server = Server::start(lab.server().command(program), &folder.path().join("data"), &[]);
     let url = format!("https://{SERVER_PRIVATE_ADDR}:{}", server.http.port());
     let token = server.join_token();
@@ -78,19 +78,19 @@ fn round(lab: &Lab, hosts: &[Host], program: &Path) -> Result<Round, BenchError>
     let (_, answer) = server.operate(lab.server(), "PUT", "/v1/clusters/default/seeds/main", &seed);
     let answered = started.elapsed();
     if answer["effect"]["upgraded"] != hosts.len() {
-        return Err(BenchError::Unexpected(format!("the seed does not upgrade all nodes: {answer}")));
+        return Err(HarnessError::Unexpected(format!("the seed does not upgrade all nodes: {answer}")));
     }
     for (node, host) in nodes.iter_mut().zip(hosts) {
         let event = await_reachability(node, "hole_punching")?;
         let nat = host.public_addr();
         if !event["public_address"].as_str().is_some_and(|addr| addr.starts_with(&format!("{nat}:"))) {
-            return Err(BenchError::Unexpected(format!("a node behind {nat} reports {event}")));
+            return Err(HarnessError::Unexpected(format!("a node behind {nat} reports {event}")));
         }
     }
     Ok(Round { answered, all_upgraded: started.elapsed() })
 }
 
-fn await_reachability(node: &mut Node, reachability: &str) -> Result<Value, BenchError> {
+fn await_reachability(node: &mut Node, reachability: &str) -> Result<Value, HarnessError> {
     let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let event = node.next_event("classified", deadline.saturating_duration_since(Instant::now()))?;

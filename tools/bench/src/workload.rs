@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
-use super::BenchError;
+use super::HarnessError;
 use super::engine::Span;
-use super::meter::Meter;
 use super::socket::{BatchSocket, open};
 use super::turn::Credentials;
+use meetpoint_test_support::harness::meter::Meter;
 
 pub(crate) use trips::{AUDIO_LEN, figures_of};
 
@@ -119,23 +119,23 @@ pub struct Target {
 
 impl Target {
     /// A connected socket of a new client.
-    pub(super) fn socket(&self, local: Ipv4Addr) -> Result<UdpSocket, BenchError> {
+    pub(super) fn socket(&self, local: Ipv4Addr) -> Result<UdpSocket, HarnessError> {
         let socket = open(SocketAddrV4::new(local, 0))?;
-        socket.connect(self.server).map_err(BenchError::io(format!("connecting to {}", self.server)))?;
+        socket.connect(self.server).map_err(HarnessError::io(format!("connecting to {}", self.server)))?;
         Ok(socket)
     }
 
-    fn wires(&self, count: usize) -> Result<Vec<BatchSocket>, BenchError> {
+    fn wires(&self, count: usize) -> Result<Vec<BatchSocket>, HarnessError> {
         (0..count).map(|_| self.socket(self.local).map(BatchSocket::new)).collect()
     }
 
-    fn credentials(&self) -> Result<&Credentials, BenchError> {
-        let missing = || BenchError::Unexpected("give --secret, or --user and --password".to_owned());
+    fn credentials(&self) -> Result<&Credentials, HarnessError> {
+        let missing = || HarnessError::Unexpected("give --secret, or --user and --password".to_owned());
         self.credentials.as_ref().ok_or_else(missing)
     }
 
-    fn meter(&self) -> Result<&Meter, BenchError> {
-        let missing = || BenchError::Unexpected("give --pid: memory is read from the process".to_owned());
+    fn meter(&self) -> Result<&Meter, HarnessError> {
+        let missing = || HarnessError::Unexpected("give --pid: memory is read from the process".to_owned());
         self.meter.as_ref().ok_or_else(missing)
     }
 }
@@ -189,7 +189,11 @@ pub const fn key_figure(workload: Workload) -> &'static str {
 }
 
 /// Measures once. The first figure of a workload of round trips is how many there were in a second.
-pub fn measure(workload: Workload, target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub fn measure(
+    workload: Workload,
+    target: &Target,
+    settings: &Settings,
+) -> Result<Vec<Figure>, HarnessError> {
     match workload {
         Workload::Binding => trips::binding(target, settings),
         Workload::Channel => trips::channel(target, settings),
@@ -197,7 +201,7 @@ pub fn measure(workload: Workload, target: &Target, settings: &Settings) -> Resu
         Workload::Crowd => trips::CROWD.measure(target, settings),
         Workload::Paced => trips::PACED.measure(target, settings),
         Workload::Nodes => {
-            Err(BenchError::Unexpected("`nodes` starts its own server: use `compare`".to_owned()))
+            Err(HarnessError::Unexpected("`nodes` starts its own server: use `compare`".to_owned()))
         }
         Workload::Send => trips::indication(target, settings),
         Workload::Latency => trips::latency(target, settings),

@@ -1,4 +1,4 @@
-"""The published crates, by `cargo package`. `tests/install` compiles them."""
+"""The published crates, by `cargo package`. `tests/scripts/install` compiles them."""
 
 import shutil
 import tempfile

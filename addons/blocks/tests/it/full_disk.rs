@@ -6,8 +6,8 @@ use meetpoint_directory::{DirectoryError, RawBatch};
 use meetpoint_proto::directory::Batch;
 use nix::mount::{MsFlags, mount};
 
-use crate::small_disk::{fill, on_a_small_disk};
 use crate::{NOW_MS, block, location, node, open, plant, send};
+use meetpoint_test_support::small_disk::{fill, on_a_small_disk};
 
 fn resize(disk: &Path, size: &str) {
     mount(None::<&str>, disk, None::<&str>, MsFlags::MS_REMOUNT, Some(size)).expect("another size");

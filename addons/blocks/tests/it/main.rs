@@ -6,8 +6,6 @@ mod full_disk;
 mod model;
 mod replicas;
 mod rules;
-#[path = "../../../../server/tests/it/small_disk.rs"]
-mod small_disk;
 
 use std::path::Path;
 

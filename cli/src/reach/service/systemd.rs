@@ -152,7 +152,7 @@ fn quoted(word: &str) -> String {
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {
-    use meetpoint_tests::lab::{is_installed, skip};
+    use meetpoint_test_support::lab::{is_installed, skip};
 
     use super::*;
 

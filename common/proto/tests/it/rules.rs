@@ -18,7 +18,7 @@ const INTRODUCTION: &str = "# The rules
 Which nodes may join a cluster, and which class they get. Server, node and simulator decide by the tables in
 `common/proto/src/rules`. This page is printed from them by `MEETPOINT_UPDATE=1 cargo test -p meetpoint-proto --test it rules`.
 Read each table from the top: the first row that matches decides. The names of the rows are stable. Events contain them, and
-`tests/tests/lab/admission.rs` tests each row with the real binary. [troubleshooting.md](troubleshooting.md) explains the codes.
+`tests/e2e/lab/admission.rs` tests each row with the real binary. [troubleshooting.md](troubleshooting.md) explains the codes.
 ";
 
 fn list<T>(values: &[T], text: impl Fn(&T) -> String) -> String {

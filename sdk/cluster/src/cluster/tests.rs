@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use meetpoint::Node;
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
 use tokio::time::{sleep, timeout};
 
 use crate::{Cluster, Event, Message, NotSent, RequestError, SendError, State, Watch};

@@ -195,7 +195,7 @@ async fn a_log_that_loses_its_oldest_entries_can_be_verified() {
     let file = dir.path().join(files::REGISTRY);
     let options = SqliteConnectOptions::new().filename(&file).create_if_missing(true);
     let mut conn = options.connect().await.unwrap();
-    let released = include_str!("../../../../tests/released/backup.sql");
+    let released = include_str!("../../../../tests/compat/backup.sql");
     sqlx::raw_sql(AssertSqlSafe(released.to_owned())).execute(&mut conn).await.unwrap();
     conn.close().await.unwrap();
     let before = verify_audit(dir.path(), None).await.unwrap();

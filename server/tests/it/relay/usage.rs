@@ -7,7 +7,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use meetpoint_turn::message::ALLOCATE;
 
 use super::*;
-use crate::turn_client::TRANSPORT;
+use meetpoint_test_support::turn_client::TRANSPORT;
 
 /// A client that uses `iceServers` as they come.
 async fn minted(server: &Running, user: &str) -> Client {

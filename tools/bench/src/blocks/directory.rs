@@ -13,11 +13,11 @@ use data_encoding::{BASE64, BASE64URL_NOPAD};
 use ed25519_dalek::SigningKey;
 use meetpoint::Node;
 use meetpoint_proto::directory::Signed;
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 
 use super::{BlocksArgs, HOLDERS, Stream, unix_ms};
 use crate::program::program;
-use crate::{BenchError, followers};
+use crate::{HarnessError, followers};
 
 /// The prefix of a private key in PKCS#8 (RFC 8410, section 7).
 const PKCS8: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
@@ -34,11 +34,11 @@ pub(super) struct Directory {
 
 impl Directory {
     /// The first of the servers leads.
-    pub(super) async fn start(args: &BlocksArgs, data: &Path) -> Result<(Vec<Server>, Self), BenchError> {
+    pub(super) async fn start(args: &BlocksArgs, data: &Path) -> Result<(Vec<Server>, Self), HarnessError> {
         let program = program(args.meetpoint.as_deref())?;
         // All nodes have one address here.
         let limit = ["--limit-rest", "4294967295/24h"];
-        let serve = |data: &Path, more: &[&str]| -> Result<Server, BenchError> {
+        let serve = |data: &Path, more: &[&str]| -> Result<Server, HarnessError> {
             Ok(Server::on_loopback_by(&program, data, &[&limit[..], more].concat()))
         };
         let secret = followers::secret(data)?;
@@ -50,10 +50,10 @@ impl Directory {
         let mut nodes = Vec::new();
         for (number, key) in keys.iter().enumerate() {
             let file = data.join(format!("key-{number}"));
-            write_key(&file, key).map_err(BenchError::io("a key file"))?;
+            write_key(&file, key).map_err(HarnessError::io("a key file"))?;
             let builder = Node::builder(server.url()).name(format!("holder-{number}"));
             let node = builder.join_token(server.join_token()).key_file(&file).start().await;
-            nodes.push(node.map_err(|error| BenchError::Unexpected(error.to_string()))?);
+            nodes.push(node.map_err(|error| HarnessError::Unexpected(error.to_string()))?);
         }
         // The SDK repeats its report until the directory takes writes.
         nodes[0].directory().announce("first", None).await?;

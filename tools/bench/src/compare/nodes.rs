@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use meetpoint::{Builder, Connection, Node, PathKind};
 use meetpoint_lab::{Lab, NatKind};
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
-use meetpoint_tests::lab::runtime_on;
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::lab::runtime_on;
 use tokio::time::timeout;
 
-use crate::BenchError;
+use crate::HarnessError;
 use crate::engine::{LOST_AFTER, Span, Tally};
-use crate::meter::{Meter, Stopwatch};
 use crate::servers::UNBOUNDED_FLAGS;
 use crate::workload::{AUDIO_LEN, Figure, figures_of};
+use meetpoint_test_support::harness::meter::{Meter, Stopwatch};
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -25,7 +25,7 @@ pub(super) fn measure(
     args: &[String],
     data: &Path,
     span: Span,
-) -> Result<Vec<Figure>, BenchError> {
+) -> Result<Vec<Figure>, HarnessError> {
     let mut lab = Lab::new()?;
     let near = lab.node(NatKind::SymmetricRandom)?;
     let far = lab.node(NatKind::SymmetricRandom)?;
@@ -38,7 +38,7 @@ pub(super) fn measure(
     far.spawn(echo(builder.clone().name("bob")));
     let tally = near.block_on(near.spawn(call(builder.name("alice"), span, meter)))?;
     figures_of(
-        &tally.map_err(|error| BenchError::Unexpected(format!("two relayed nodes: {error}")))?,
+        &tally.map_err(|error| HarnessError::Unexpected(format!("two relayed nodes: {error}")))?,
         Some(&meter),
     )
 }

@@ -11,7 +11,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, recv, sendto, socket,
 };
 
-use crate::{BenchError, run_command};
+use crate::{HarnessError, run_command};
 
 /// Ethernet's header, which is not counted.
 const ETHERNET_LEN: u64 = 14;
@@ -62,15 +62,15 @@ pub(super) struct Count {
 
 impl Count {
     /// Reads the counters of the device called `wan`.
-    pub(super) fn of(host: &Host) -> Result<Self, BenchError> {
+    pub(super) fn of(host: &Host) -> Result<Self, HarnessError> {
         let text = host.run_in(|| fs::read_to_string("/proc/thread-self/net/dev"))?;
-        let text = text.map_err(BenchError::io("a host's devices"))?;
+        let text = text.map_err(HarnessError::io("a host's devices"))?;
         let line = text.lines().find_map(|line| line.trim().strip_prefix("wan:"));
         let numbers: Vec<u64> =
             line.unwrap_or_default().split_whitespace().filter_map(|number| number.parse().ok()).collect();
         // Received: bytes, packets, and six more; then the same for what was sent.
         let [received, received_packets, _, _, _, _, _, _, sent, sent_packets, ..] = numbers[..] else {
-            return Err(BenchError::Unexpected(format!("no device called wan in:\n{text}")));
+            return Err(HarnessError::Unexpected(format!("no device called wan in:\n{text}")));
         };
         Ok(Self {
             sent: sent - sent_packets * ETHERNET_LEN,
@@ -94,18 +94,18 @@ impl Router {
     }
 
     /// Sets the lifetime of UDP mappings after their last packet.
-    pub(super) fn remember_for(&self, seconds: u32) -> Result<(), BenchError> {
+    pub(super) fn remember_for(&self, seconds: u32) -> Result<(), HarnessError> {
         let write = || -> io::Result<()> {
             for name in ["nf_conntrack_udp_timeout", "nf_conntrack_udp_timeout_stream"] {
                 fs::write(format!("/proc/sys/net/netfilter/{name}"), seconds.to_string())?;
             }
             Ok(())
         };
-        self.host.run_in(write)?.map_err(BenchError::io("a router's memory"))
+        self.host.run_in(write)?.map_err(HarnessError::io("a router's memory"))
     }
 
     /// Forgets the mappings, and uses other ports from now on. A router with random ports does so by itself.
-    pub(super) fn rebind(&mut self) -> Result<(), BenchError> {
+    pub(super) fn rebind(&mut self) -> Result<(), HarnessError> {
         if self.nat == NatKind::Remap {
             let (wan, mask) = (self.wan, self.mask);
             self.mask = self.mask.wrapping_add(MASK_STEP);
@@ -120,13 +120,13 @@ impl Router {
             Forgotten::All => self
                 .host
                 .run_in(|| delete(&[], 0))?
-                .map_err(|errno| BenchError::os("a router's connections")(errno)),
+                .map_err(|errno| HarnessError::os("a router's connections")(errno)),
             Forgotten::Udp => {
                 let table = self.host.run_in(|| fs::read_to_string("/proc/thread-self/net/nf_conntrack"))?;
-                let table = table.map_err(BenchError::io("a router's connections"))?;
+                let table = table.map_err(HarnessError::io("a router's connections"))?;
                 let flows: Vec<_> = table.lines().filter_map(udp_flow).collect();
                 let forget = || flows.iter().try_for_each(|flow| delete(flow, IPV4));
-                self.host.run_in(forget)?.map_err(|errno| BenchError::os("a router's connections")(errno))
+                self.host.run_in(forget)?.map_err(|errno| HarnessError::os("a router's connections")(errno))
             }
         }
     }

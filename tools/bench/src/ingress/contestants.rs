@@ -6,10 +6,10 @@ use std::process::Command;
 
 use clap::ValueEnum;
 use meetpoint_lab::{Host, Process, SERVER_ADDRS};
-use meetpoint_tests::binary::Server;
-use meetpoint_tests::command::started;
+use meetpoint_test_support::binary::Server;
+use meetpoint_test_support::command::started;
 
-use crate::{BenchError, run_command};
+use crate::{HarnessError, run_command};
 
 /// The name that visitors ask for.
 pub(super) const HOST: &str = "web-home.example.test";
@@ -46,8 +46,8 @@ pub(super) struct Machines {
 }
 
 impl Machines {
-    pub(super) fn new(server: Host, home: Host, program: PathBuf) -> Result<Self, BenchError> {
-        let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+    pub(super) fn new(server: Host, home: Host, program: PathBuf) -> Result<Self, HarnessError> {
+        let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
         let mut openssl = Command::new("openssl");
         openssl.current_dir(folder.path()).args([
             "req",
@@ -66,20 +66,22 @@ impl Machines {
         self.folder.path().join(name).display().to_string()
     }
 
-    fn write(&self, name: &str, text: &str) -> Result<String, BenchError> {
-        std::fs::write(self.file(name), text).map_err(BenchError::io(name))?;
+    fn write(&self, name: &str, text: &str) -> Result<String, HarnessError> {
+        std::fs::write(self.file(name), text).map_err(HarnessError::io(name))?;
         Ok(self.file(name))
     }
 
-    fn nginx(&self, host: &Host, name: &str, sections: &str) -> Result<Process, BenchError> {
+    fn nginx(&self, host: &Host, name: &str, sections: &str) -> Result<Process, HarnessError> {
         let config = self.write(name, &format!("pid {}.pid; {NGINX} {sections} }}", self.file(name)))?;
         Ok(Process::spawn(name, host.command("nginx").args(["-c", &config]))?)
     }
 
     /// Starts the web server at home, with the files `small` and `large`.
-    pub(super) fn start_site(&self, megabytes: u64) -> Result<Process, BenchError> {
+    pub(super) fn start_site(&self, megabytes: u64) -> Result<Process, HarnessError> {
         for (name, len) in [("small", SMALL_BYTES), ("large", megabytes * 1_000_000)] {
-            File::create(self.file(name)).and_then(|file| file.set_len(len)).map_err(BenchError::io(name))?;
+            File::create(self.file(name))
+                .and_then(|file| file.set_len(len))
+                .map_err(HarnessError::io(name))?;
         }
         self.nginx(
             &self.home,
@@ -89,7 +91,7 @@ impl Machines {
     }
 
     /// nginx with HTTPS on the public server. It keeps its connections to `upstream`, and streams as Meetpoint does.
-    fn front(&self, upstream: &str) -> Result<Process, BenchError> {
+    fn front(&self, upstream: &str) -> Result<Process, HarnessError> {
         let (cert, key) = (self.file("cert.pem"), self.file("key.pem"));
         let sections = format!(
             "upstream site {{ server {upstream}; keepalive 2048; keepalive_requests 1000000; }} \
@@ -101,7 +103,7 @@ impl Machines {
     }
 
     /// Starts a contestant, and returns all its processes.
-    pub(super) fn start(&self, contestant: Contestant) -> Result<Vec<Process>, BenchError> {
+    pub(super) fn start(&self, contestant: Contestant) -> Result<Vec<Process>, HarnessError> {
         match contestant {
             Contestant::Meetpoint => Ok(self.meetpoint()),
             Contestant::Nginx => Ok(vec![self.front(&format!("{}:{SITE_PORT}", self.home.addr()))?]),

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use super::node::{Node, Server};
 use super::stats::{JoinStats, Report, Reporter};
-use crate::BenchError;
+use crate::HarnessError;
 
 /// The address of the first node; the others follow. With an address each, they meet no limit per source, and share no ephemeral ports.
 const FIRST_SOURCE: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
@@ -62,7 +62,7 @@ struct Local {
 
 impl Local {
     /// Ten thousand keys take a good part of a second: they are made before the first node is due.
-    fn new(share: &Share, reporter: Reporter) -> Result<Self, BenchError> {
+    fn new(share: &Share, reporter: Reporter) -> Result<Self, HarnessError> {
         let plan = &share.plan;
         let server = Arc::new(Server::new(plan.servers.clone(), plan.token.as_deref(), plan.tls)?);
         let node = |number: u32| {
@@ -93,19 +93,19 @@ impl Local {
 struct Remote(Child);
 
 impl Remote {
-    fn start(share: &Share, stats: Arc<JoinStats>) -> Result<Self, BenchError> {
-        let mut command = Command::new(std::env::current_exe().map_err(BenchError::io("this program"))?);
+    fn start(share: &Share, stats: Arc<JoinStats>) -> Result<Self, HarnessError> {
+        let mut command = Command::new(std::env::current_exe().map_err(HarnessError::io("this program"))?);
         command.args(["joins", "--load-process"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut remote = Self(command.spawn().map_err(BenchError::io("a load process"))?);
+        let mut remote = Self(command.spawn().map_err(HarnessError::io("a load process"))?);
         let lines = BufReader::new(remote.0.stdout.take().expect("a pipe")).lines();
         std::thread::spawn(move || lines.map_while(parse).for_each(|report| stats.record(report)));
         remote.send(share)?;
         Ok(remote)
     }
 
-    fn send(&mut self, value: &impl Serialize) -> Result<(), BenchError> {
+    fn send(&mut self, value: &impl Serialize) -> Result<(), HarnessError> {
         let input = self.0.stdin.as_mut().expect("a pipe");
-        writeln!(input, "{}", serde_json::json!(value)).map_err(BenchError::io("a load process"))
+        writeln!(input, "{}", serde_json::json!(value)).map_err(HarnessError::io("a load process"))
     }
 }
 
@@ -125,14 +125,14 @@ pub(super) struct Crowd {
 
 impl Crowd {
     /// Starts the processes. Each reports when it is ready.
-    pub(super) fn start(plan: &Plan, processes: u32, stats: &Arc<JoinStats>) -> Result<Self, BenchError> {
+    pub(super) fn start(plan: &Plan, processes: u32, stats: &Arc<JoinStats>) -> Result<Self, HarnessError> {
         let share = |first| Share { plan: plan.clone(), first, step: processes as usize };
         let remotes = (1..processes).map(|first| Remote::start(&share(first), Arc::clone(stats)));
         let remotes = remotes.collect::<Result<_, _>>()?;
         Ok(Self { local: Local::new(&share(0), Reporter::Here(Arc::clone(stats)))?, remotes })
     }
 
-    pub(super) fn begin(&mut self, phase: Phase) -> Result<(), BenchError> {
+    pub(super) fn begin(&mut self, phase: Phase) -> Result<(), HarnessError> {
         self.remotes.iter_mut().try_for_each(|remote| remote.send(&phase))?;
         self.local.begin(phase);
         Ok(())
@@ -140,17 +140,18 @@ impl Crowd {
 }
 
 /// The fewest processes whose open files suffice for so many connections.
-pub(super) fn processes_for(nodes: u32) -> Result<u32, BenchError> {
-    let (limit, _) = getrlimit(Resource::RLIMIT_NOFILE).map_err(BenchError::os("the limit of open files"))?;
+pub(super) fn processes_for(nodes: u32) -> Result<u32, HarnessError> {
+    let (limit, _) =
+        getrlimit(Resource::RLIMIT_NOFILE).map_err(HarnessError::os("the limit of open files"))?;
     let each = u32::try_from(limit.saturating_sub(SPARE_FILES)).unwrap_or(u32::MAX);
     Ok(nodes.div_ceil(each.max(1)))
 }
 
 /// Runs this process as a further load process. Blocks, and needs the context of a runtime.
-pub(super) fn run_share() -> Result<(), BenchError> {
+pub(super) fn run_share() -> Result<(), HarnessError> {
     let mut lines = std::io::stdin().lines();
     let share: Option<Share> = lines.next().and_then(parse);
-    let share = share.ok_or_else(|| BenchError::Unexpected("a load process got no share".to_owned()))?;
+    let share = share.ok_or_else(|| HarnessError::Unexpected("a load process got no share".to_owned()))?;
     let mut local = Local::new(&share, Reporter::Parent)?;
     lines.map_while(parse).for_each(|phase| local.begin(phase));
     Ok(())

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::BenchError;
+use crate::HarnessError;
 use crate::histogram::Histogram;
 
 /// A hundred times a second: a stall that matters is seen, and the disk has little more to do.
@@ -46,12 +46,12 @@ impl Disk {
         Self { ended, thread }
     }
 
-    pub(super) fn seen(self) -> Result<Histogram, BenchError> {
+    pub(super) fn seen(self) -> Result<Histogram, HarnessError> {
         self.ended.store(true, Ordering::Relaxed);
         let seen = self
             .thread
             .join()
-            .map_err(|_| BenchError::Unexpected("the look at the disk ended".to_owned()))?;
-        seen.map_err(BenchError::io("the look at the disk"))
+            .map_err(|_| HarnessError::Unexpected("the look at the disk ended".to_owned()))?;
+        seen.map_err(HarnessError::io("the look at the disk"))
     }
 }

@@ -7,12 +7,12 @@ use futures_util::{StreamExt as _, stream};
 use meetpoint::Node;
 use meetpoint::logs::Settings;
 use meetpoint_proto::logs::MAX_OPEN_CHANGES;
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::BenchError;
+use crate::HarnessError;
 
 const ENTRY_BYTES: usize = 8_000;
 /// Older entries are removed, so that a long run does not fill the disk.
@@ -20,7 +20,7 @@ const LOG_BYTES: u64 = 256 << 20;
 
 pub(super) struct Import {
     running: DropGuard,
-    task: JoinHandle<Result<f64, BenchError>>,
+    task: JoinHandle<Result<f64, HarnessError>>,
 }
 
 impl Import {
@@ -33,7 +33,7 @@ impl Import {
         let (started, has_started) = oneshot::channel();
         let task = spawn_blocking(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            runtime.map_err(BenchError::io("the runtime"))?.block_on(import(&url, &token, started, &stop))
+            runtime.map_err(HarnessError::io("the runtime"))?.block_on(import(&url, &token, started, &stop))
         });
         // `finish` reports a failure.
         let _ = has_started.await;
@@ -41,7 +41,7 @@ impl Import {
     }
 
     /// Ends the import, and returns its bytes a second.
-    pub(super) async fn finish(self) -> Result<f64, BenchError> {
+    pub(super) async fn finish(self) -> Result<f64, HarnessError> {
         drop(self.running);
         self.task.await?
     }
@@ -52,7 +52,7 @@ async fn import(
     token: &str,
     started: oneshot::Sender<()>,
     stop: &CancellationToken,
-) -> Result<f64, BenchError> {
+) -> Result<f64, HarnessError> {
     let node = Node::builder(url).name("importer").join_token(token).port_mapping(false).start().await?;
     let log = node.logs().open_with("import", Settings::default().max_bytes(LOG_BYTES)).await?;
     let payload = Bytes::from(vec![b'x'; ENTRY_BYTES]);

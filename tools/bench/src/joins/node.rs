@@ -10,7 +10,7 @@ use meetpoint_agent::{Agent, BackoffConfig, Config, Event, Input, Interface, Out
 use meetpoint_proto::wire::{CONTROL_PATH, ClientMessage, Pass, ServerMessage, decode_server, encode};
 use meetpoint_proto::{JoinToken, NodeId};
 use meetpoint_server::unverified_connector;
-use meetpoint_tests::passes;
+use meetpoint_test_support::passes;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
@@ -21,7 +21,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tokio_util::sync::CancellationToken;
 
 use super::stats::{Report, Reporter};
-use crate::BenchError;
+use crate::HarnessError;
 
 /// Ten thousand nodes must not take the memory that the server's are measured in.
 const BUFFER_BYTES: usize = 4 * 1024;
@@ -57,10 +57,10 @@ pub(super) struct Server {
 
 impl Server {
     /// Nodes would check the certificate's fingerprint: that is their work, not the server's.
-    pub(super) fn new(http: Vec<SocketAddr>, token: Option<&str>, tls: bool) -> Result<Self, BenchError> {
+    pub(super) fn new(http: Vec<SocketAddr>, token: Option<&str>, tls: bool) -> Result<Self, HarnessError> {
         let token = token.map(str::parse::<JoinToken>).transpose();
-        let token = token.map_err(|error| BenchError::Unexpected(format!("the join token: {error}")))?;
-        let tls = tls.then(unverified_connector).transpose().map_err(BenchError::io("TLS"))?;
+        let token = token.map_err(|error| HarnessError::Unexpected(format!("the join token: {error}")))?;
+        let tls = tls.then(unverified_connector).transpose().map_err(HarnessError::io("TLS"))?;
         Ok(Self { http, token, tls, probing: CancellationToken::new(), killed: CancellationToken::new() })
     }
 

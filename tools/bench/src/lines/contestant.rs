@@ -6,17 +6,17 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
-use meetpoint_tests::binary::Server;
-use meetpoint_tests::command::{shell, started};
-use meetpoint_tests::lab::runtime_on;
-use meetpoint_tests::networks::{PROXY_PORT, Site, without_proxy};
+use meetpoint_test_support::binary::Server;
+use meetpoint_test_support::command::{shell, started};
+use meetpoint_test_support::lab::runtime_on;
+use meetpoint_test_support::networks::{PROXY_PORT, Site, without_proxy};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
 use super::Case;
-use crate::BenchError;
-use crate::delay::{Bottleneck, SlowSwitch};
+use crate::HarnessError;
+use meetpoint_test_support::harness::delay::{Bottleneck, SlowSwitch};
 
 /// The first byte of a stream, which chooses the service's work.
 pub(super) const ECHO: u8 = b'e';
@@ -54,7 +54,7 @@ pub(super) struct Rig<'a> {
 }
 
 impl<'a> Rig<'a> {
-    pub(super) fn new(contestant: &'a Contestant, case: Case, seed: usize) -> Result<Self, BenchError> {
+    pub(super) fn new(contestant: &'a Contestant, case: Case, seed: usize) -> Result<Self, HarnessError> {
         let mut lab = Lab::new()?;
         let site = Site::new(&mut lab);
         let far = lab.node(NatKind::Open)?;
@@ -65,7 +65,7 @@ impl<'a> Rig<'a> {
             SlowSwitch::with_bottleneck(&lab, Bottleneck::new(case.line(), site.gateway.addr(), seed))?;
         let service = runtime_on(&far);
         let listener = service.block_on(service.spawn(TcpListener::bind(("0.0.0.0", SERVICE_PORT))))?;
-        service.spawn(accept(listener.map_err(BenchError::io("the service's port"))?));
+        service.spawn(accept(listener.map_err(HarnessError::io("the service's port"))?));
         let mut processes = Vec::new();
         match case {
             Case::Proxy => {

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::SERVERS;
 use super::servers::{Connection, Cpu, Servers};
-use crate::BenchError;
+use crate::HarnessError;
 use crate::histogram::Histogram;
 use crate::workload::{Figure, figure};
 
@@ -46,7 +46,7 @@ impl Appends {
 }
 
 impl<'a> Writers<'a> {
-    pub(super) async fn connect(servers: &'a Servers, count: u32) -> Result<Self, BenchError> {
+    pub(super) async fn connect(servers: &'a Servers, count: u32) -> Result<Self, HarnessError> {
         let mut connections = Vec::new();
         for writer in 0..count as usize {
             connections.push(Arc::new(servers.connect(writer % SERVERS, LOG).await?));
@@ -55,17 +55,17 @@ impl<'a> Writers<'a> {
     }
 
     /// A closed loop: each writer appends as soon as its last append is acknowledged.
-    pub(super) async fn at_full_speed(&mut self, span: Duration) -> Result<Appends, BenchError> {
+    pub(super) async fn at_full_speed(&mut self, span: Duration) -> Result<Appends, HarnessError> {
         self.measure(span, None).await
     }
 
     /// An open loop: appends are due at even intervals, and the writers take turns. A latency counts from the time at which the append was
     /// due, so it includes the wait for the writer's last one, and up to a millisecond of the timer.
-    pub(super) async fn at_rate(&mut self, per_s: f64, span: Duration) -> Result<Appends, BenchError> {
+    pub(super) async fn at_rate(&mut self, per_s: f64, span: Duration) -> Result<Appends, HarnessError> {
         self.measure(span, Some(Duration::from_secs_f64(1.0 / per_s))).await
     }
 
-    async fn measure(&mut self, span: Duration, interval: Option<Duration>) -> Result<Appends, BenchError> {
+    async fn measure(&mut self, span: Duration, interval: Option<Duration>) -> Result<Appends, HarnessError> {
         let (began, count) = (Instant::now(), self.connections.len() as u32);
         let all = async {
             let mut writers = JoinSet::new();
@@ -84,7 +84,7 @@ impl<'a> Writers<'a> {
                         connection.log.enqueue(payload.clone()).await?.await?;
                         latencies.push(due.elapsed());
                     }
-                    Ok::<_, BenchError>(latencies)
+                    Ok::<_, HarnessError>(latencies)
                 });
             }
             let mut latencies = Histogram::default();
@@ -99,12 +99,12 @@ impl<'a> Writers<'a> {
     }
 
     /// Fails unless the log has as many entries as were acknowledged.
-    pub(super) async fn check_length(&self) -> Result<(), BenchError> {
+    pub(super) async fn check_length(&self) -> Result<(), HarnessError> {
         let length = self.connections[0].log.info().await?.entries;
         if length == self.acknowledged {
             return Ok(());
         }
-        Err(BenchError::Unexpected(format!(
+        Err(HarnessError::Unexpected(format!(
             "the servers acknowledged {} entries, but the log contains {length}",
             self.acknowledged
         )))

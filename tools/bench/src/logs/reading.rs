@@ -6,13 +6,13 @@ use std::time::Instant;
 use meetpoint_proto::logs::MAX_OPEN_CHANGES;
 
 use super::servers::{Connection, Servers};
-use crate::BenchError;
+use crate::HarnessError;
 use crate::workload::{Figure, figure};
 
 const LOG: &str = "long";
 
 /// Fills a new log, and reads it.
-pub(super) async fn measure(servers: &Servers, entries: u64) -> Result<Vec<Figure>, BenchError> {
+pub(super) async fn measure(servers: &Servers, entries: u64) -> Result<Vec<Figure>, HarnessError> {
     let connection = servers.connect(0, LOG).await?;
     let began = Instant::now();
     fill(servers, &connection, entries).await?;
@@ -30,7 +30,7 @@ pub(super) async fn measure(servers: &Servers, entries: u64) -> Result<Vec<Figur
 }
 
 /// Appends with as many open entries as a node may have.
-async fn fill(servers: &Servers, connection: &Connection, entries: u64) -> Result<(), BenchError> {
+async fn fill(servers: &Servers, connection: &Connection, entries: u64) -> Result<(), HarnessError> {
     let mut open = VecDeque::new();
     for _ in 0..entries {
         open.push_back(connection.log.enqueue(servers.payload.clone()).await?);

@@ -8,13 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use meetpoint::Node;
 use meetpoint::logs::Log;
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 
 use super::{LogsArgs, SERVERS};
-use crate::BenchError;
+use crate::HarnessError;
 use crate::followers;
-use crate::meter::Meter;
 use crate::program::program;
+use meetpoint_test_support::harness::meter::Meter;
 
 /// All nodes come from one address.
 const FLAGS: [&str; 10] = [
@@ -48,8 +48,8 @@ pub(super) struct Cpu {
 }
 
 impl Servers {
-    pub(super) fn start(args: &LogsArgs, folder: &Path) -> Result<Self, BenchError> {
-        std::fs::create_dir(folder).map_err(BenchError::io("a directory for the servers"))?;
+    pub(super) fn start(args: &LogsArgs, folder: &Path) -> Result<Self, HarnessError> {
+        std::fs::create_dir(folder).map_err(HarnessError::io("a directory for the servers"))?;
         let program = program(args.meetpoint.as_deref())?;
         let start = |data: &Path, more: &[&str]| {
             Ok(Server::start(Command::new(&program), data, &[&FLAGS, more].concat()))
@@ -63,8 +63,8 @@ impl Servers {
     /// Awaits `work`, and measures its CPU time.
     pub(super) async fn metered<T>(
         &self,
-        work: impl Future<Output = Result<T, BenchError>>,
-    ) -> Result<(T, Cpu), BenchError> {
+        work: impl Future<Output = Result<T, HarnessError>>,
+    ) -> Result<(T, Cpu), HarnessError> {
         let before = self.cpu()?;
         let result = work.await?;
         let after = self.cpu()?;
@@ -72,7 +72,7 @@ impl Servers {
         Ok((result, Cpu { servers: after.servers - before.servers, clients: after.clients - before.clients }))
     }
 
-    fn cpu(&self) -> Result<Cpu, BenchError> {
+    fn cpu(&self) -> Result<Cpu, HarnessError> {
         let cpu = |pid| Meter::new(pid)?.cpu();
         let servers = self.servers.iter().map(|server| cpu(server.process.id())).sum::<Result<_, _>>()?;
 
@@ -80,7 +80,7 @@ impl Servers {
     }
 
     /// Opens a log using a new connection to the server with this index.
-    pub(super) async fn connect(&self, server: usize, log: &str) -> Result<Connection, BenchError> {
+    pub(super) async fn connect(&self, server: usize, log: &str) -> Result<Connection, HarnessError> {
         let name = format!("node{}", self.last_node.fetch_add(1, Ordering::Relaxed));
         let node = Node::builder(self.servers[server].url()).name(name).port_mapping(false);
         let node = node.join_token(self.servers[0].join_token()).start().await?;
@@ -94,12 +94,14 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn read(&self, entries: u64) -> Result<(), BenchError> {
+    pub(super) async fn read(&self, entries: u64) -> Result<(), HarnessError> {
         let mut reader = self.log.read_from(1).await?;
         for expected in 1..=entries {
             let number = reader.next().await?.number;
             if number != expected {
-                return Err(BenchError::Unexpected(format!("entry {number} came where {expected} was due")));
+                return Err(HarnessError::Unexpected(format!(
+                    "entry {number} came where {expected} was due"
+                )));
             }
         }
         Ok(())

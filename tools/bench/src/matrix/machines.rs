@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use meetpoint_lab::{Host, Lab, LabError, NatKind, Process};
-use meetpoint_tests::networks::{Site, WEBSOCKETS, link_privately, without_proxy};
+use meetpoint_test_support::networks::{Site, WEBSOCKETS, link_privately, without_proxy};
 use parking_lot::Mutex;
 
 use super::HTTP_PORT;

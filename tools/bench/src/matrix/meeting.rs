@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::kind::{Kind, Prospect, prospect};
 use super::machines::Machine;
-use meetpoint_tests::binary::Node;
+use meetpoint_test_support::binary::Node;
 
 /// Timeout for a node to join and to discover its NAT.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);

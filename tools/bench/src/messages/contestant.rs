@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use meetpoint::{Connection, Node, RecvStream, SendStream};
 use meetpoint_cluster::{Cluster, Message};
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 
 use super::MessagesArgs;
-use crate::BenchError;
+use crate::HarnessError;
 use crate::program::program;
 
 /// In the order in which they are measured.
@@ -47,14 +47,14 @@ type Stream = (SendStream, RecvStream);
 /// Streams that a connection may have open at the same time.
 const STREAMS: usize = 64;
 
-pub(super) fn failed(error: impl std::fmt::Display) -> BenchError {
-    BenchError::Unexpected(error.to_string())
+pub(super) fn failed(error: impl std::fmt::Display) -> HarnessError {
+    HarnessError::Unexpected(error.to_string())
 }
 
 impl Contestant {
-    pub(super) async fn start(name: &str, args: &MessagesArgs) -> Result<Self, BenchError> {
+    pub(super) async fn start(name: &str, args: &MessagesArgs) -> Result<Self, HarnessError> {
         let payload = Bytes::from(vec![7; args.size]);
-        let data = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+        let data = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
         let server = Server::on_loopback_by(&program(None)?, &data.path().join("data"), &[]);
         let join = |name| Node::builder(server.url()).name(name).join_token(server.join_token()).start();
         let nodes = [join("ada").await.map_err(failed)?, join("bea").await.map_err(failed)?];
@@ -101,7 +101,7 @@ impl Contestant {
     }
 
     /// Sends a message, and waits until the other program has it.
-    pub(super) async fn send(&self) -> Result<(), BenchError> {
+    pub(super) async fn send(&self) -> Result<(), HarnessError> {
         match self {
             Self::Members { from, payload, .. } => {
                 from.send("bea", Message::new("job", payload.clone())).await.map_err(failed)
@@ -111,7 +111,7 @@ impl Contestant {
     }
 
     /// Asks, and waits for the answer.
-    pub(super) async fn ask(&self) -> Result<(), BenchError> {
+    pub(super) async fn ask(&self) -> Result<(), HarnessError> {
         match self {
             Self::Members { from, payload, .. } => {
                 from.request("bea", "echo", payload.clone()).await.map(drop).map_err(failed)

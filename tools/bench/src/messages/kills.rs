@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use meetpoint::Node;
 use meetpoint_cluster::{Cluster, Config, Message, State};
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 use parking_lot::Mutex;
 
-use crate::BenchError;
-use crate::meter::Meter;
+use crate::HarnessError;
 use crate::program::program;
+use meetpoint_test_support::harness::meter::Meter;
 
 /// Messages of one member that wait for their acknowledgement at the same time.
 const IN_FLIGHT: usize = 200;
@@ -67,17 +67,20 @@ impl Drop for Running {
 ///
 /// # Errors
 /// If a message was lost or delivered twice.
-pub fn run(args: &KillsArgs) -> Result<(), BenchError> {
-    let data = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+pub fn run(args: &KillsArgs) -> Result<(), HarnessError> {
+    let data = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
     let server = Server::on_loopback_by(&program(None)?, &data.path().join("data"), &[]);
     let mut started = 0;
     let mut start = |name: String| {
         started += 1;
         let notes = data.path().join(format!("{started}-{name}"));
-        let own = std::env::current_exe().map_err(BenchError::io("this program"))?;
+        let own = std::env::current_exe().map_err(HarnessError::io("this program"))?;
         let mut command = Command::new(own);
         command.args(["member", &name, &server.url(), &server.join_token()]).arg(notes).stdin(Stdio::null());
-        Ok::<_, BenchError>(Running { process: command.spawn().map_err(BenchError::io("a member"))?, name })
+        Ok::<_, HarnessError>(Running {
+            process: command.spawn().map_err(HarnessError::io("a member"))?,
+            name,
+        })
     };
     let mut members = Vec::new();
     for number in 1..=args.members {
@@ -115,27 +118,27 @@ pub fn run(args: &KillsArgs) -> Result<(), BenchError> {
         most_memory / 1_000_000
     );
     if lost + twice > 0 {
-        Err(BenchError::Unexpected("messages are not delivered once".into()))
+        Err(HarnessError::Unexpected("messages are not delivered once".into()))
     } else {
         Ok(())
     }
 }
 
-fn files(folder: &Path, kind: &str) -> Result<Vec<PathBuf>, BenchError> {
-    let entries = std::fs::read_dir(folder).map_err(BenchError::io("the notes"))?;
+fn files(folder: &Path, kind: &str) -> Result<Vec<PathBuf>, HarnessError> {
+    let entries = std::fs::read_dir(folder).map_err(HarnessError::io("the notes"))?;
     let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
     Ok(paths.filter(|path| path.extension().is_some_and(|found| found == kind)).collect())
 }
 
-fn count(folder: &Path, kind: &str) -> Result<u64, BenchError> {
+fn count(folder: &Path, kind: &str) -> Result<u64, HarnessError> {
     let len = |path: &PathBuf| path.metadata().map_or(0, |metadata| metadata.len());
     Ok(files(folder, kind)?.iter().map(len).sum::<u64>() / size_of::<Name>() as u64)
 }
 
-fn notes(folder: &Path, kind: &str) -> Result<Vec<Name>, BenchError> {
+fn notes(folder: &Path, kind: &str) -> Result<Vec<Name>, HarnessError> {
     let mut names = Vec::new();
     for path in files(folder, kind)? {
-        names.extend(read(path).map_err(BenchError::io("the notes"))?.as_chunks().0);
+        names.extend(read(path).map_err(HarnessError::io("the notes"))?.as_chunks().0);
     }
     Ok(names)
 }
@@ -144,12 +147,14 @@ fn notes(folder: &Path, kind: &str) -> Result<Vec<Name>, BenchError> {
 ///
 /// # Errors
 /// If it can't join.
-pub fn member(args: &MemberArgs) -> Result<(), BenchError> {
-    let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+pub fn member(args: &MemberArgs) -> Result<(), HarnessError> {
+    let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("the runtime"))?;
     runtime.block_on(async {
-        let failed = |error: &dyn std::fmt::Display| BenchError::Unexpected(error.to_string());
+        let failed = |error: &dyn std::fmt::Display| HarnessError::Unexpected(error.to_string());
         let note = |kind: &str| {
-            File::create(args.notes.with_extension(kind)).map(Mutex::new).map_err(BenchError::io("the notes"))
+            File::create(args.notes.with_extension(kind))
+                .map(Mutex::new)
+                .map_err(HarnessError::io("the notes"))
         };
         let (received, acknowledged) = (note("received")?, note("acknowledged")?);
         let cluster = loop {

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use clap::Args;
 use meetpoint::Node;
 use meetpoint_cluster::{Cluster, Subscription};
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::contestant::failed;
-use crate::BenchError;
-use crate::meter::{Meter, machine};
+use crate::HarnessError;
 use crate::program::program;
+use meetpoint_test_support::harness::meter::{Meter, machine};
 
 /// Time between two messages of the topic.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(50);
@@ -42,11 +42,11 @@ pub struct SpreadArgs {
 ///
 /// # Errors
 /// If the members do not find each other, or something does not arrive.
-pub fn run(args: &SpreadArgs) -> Result<(), BenchError> {
+pub fn run(args: &SpreadArgs) -> Result<(), HarnessError> {
     println!("{}\n", machine());
-    let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
+    let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("the runtime"))?;
     runtime.block_on(async {
-        let data = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+        let data = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
         let server = Server::on_loopback_by(&program(None)?, &data.path().join("data"), &[]);
         let mut members = Vec::new();
         for number in 0..=args.subscribers {
@@ -65,7 +65,7 @@ pub fn run(args: &SpreadArgs) -> Result<(), BenchError> {
     })
 }
 
-async fn topic(args: &SpreadArgs, members: &[Cluster]) -> Result<(), BenchError> {
+async fn topic(args: &SpreadArgs, members: &[Cluster]) -> Result<(), HarnessError> {
     let [publisher, others @ ..] = members else { return Ok(()) };
     let mut subscriptions: Vec<Subscription> = Vec::new();
     for member in others {
@@ -96,7 +96,7 @@ async fn topic(args: &SpreadArgs, members: &[Cluster]) -> Result<(), BenchError>
 }
 
 /// Sends the same bytes by [`Cluster::send_stream`] and on a plain QUIC stream, in turn.
-async fn streams(args: &SpreadArgs, members: &[Cluster]) -> Result<(), BenchError> {
+async fn streams(args: &SpreadArgs, members: &[Cluster]) -> Result<(), HarnessError> {
     let [from, to, ..] = members else { return Ok(()) };
     let mut incoming = to.receive_streams("file").map_err(failed)?;
     tokio::spawn(async move {
@@ -131,7 +131,7 @@ async fn streams(args: &SpreadArgs, members: &[Cluster]) -> Result<(), BenchErro
         for _ in 0..args.stream / CHUNK_LEN as u64 {
             send.write_chunk(chunk.clone()).await.map_err(failed)?;
         }
-        send.shutdown().await.map_err(BenchError::io("the stream"))?;
+        send.shutdown().await.map_err(HarnessError::io("the stream"))?;
         recv.read_to_end(1).await.map_err(failed)?;
         tell("plain QUIC stream", args.stream, began.elapsed(), meter.cpu()? - cpu);
     }

@@ -7,19 +7,20 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use meetpoint_lab::{Host, Lab, NatKind, Process};
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
 
 use super::broken;
-use crate::BenchError;
-use crate::delay::SlowSwitch;
+use crate::HarnessError;
+use meetpoint_test_support::harness::delay::SlowSwitch;
 
 /// The number of requests whose median is taken.
 const REQUESTS: usize = 51;
 const PORT: u16 = 9_000;
 
 /// Answers each byte with the same one.
-fn echo(home: &Host) -> Result<(), BenchError> {
-    let listener = home.run_in(|| TcpListener::bind(("0.0.0.0", PORT)))?.map_err(BenchError::io("a port"))?;
+fn echo(home: &Host) -> Result<(), HarnessError> {
+    let listener =
+        home.run_in(|| TcpListener::bind(("0.0.0.0", PORT)))?.map_err(HarnessError::io("a port"))?;
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             // The client may have gone.
@@ -34,7 +35,7 @@ fn echo(home: &Host) -> Result<(), BenchError> {
 }
 
 /// From the connection to the first answer, and the median of the later ones.
-fn ask(from: &Host, addr: SocketAddr) -> Result<[Duration; 2], BenchError> {
+fn ask(from: &Host, addr: SocketAddr) -> Result<[Duration; 2], HarnessError> {
     let asked = from.run_in(|| {
         let begun = Instant::now();
         let mut stream = TcpStream::connect(addr)?;
@@ -50,16 +51,16 @@ fn ask(from: &Host, addr: SocketAddr) -> Result<[Duration; 2], BenchError> {
         times.sort();
         Ok([first, times[REQUESTS / 2].0])
     })?;
-    asked.map_err(BenchError::io("an answer"))
+    asked.map_err(HarnessError::io("an answer"))
 }
 
 /// Prints rows of Markdown.
-pub(super) fn run(program: &Path, round_trip: Duration) -> Result<(), BenchError> {
+pub(super) fn run(program: &Path, round_trip: Duration) -> Result<(), HarnessError> {
     let mut lab = Lab::new()?;
     // Without NATs, so that both can be compared with a plain connection.
     let [home, laptop] = [lab.node(NatKind::Open)?, lab.node(NatKind::Open)?];
     let _slow = SlowSwitch::replace(&lab, round_trip / 2, None)?;
-    let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+    let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
     let server = Server::on_the_internet_by(program, &lab, &folder.path().join("data"), &[]);
     echo(&home)?;
     let start = |host: &Host, args: &[&str], says: &'static str| {
@@ -69,7 +70,7 @@ pub(super) fn run(program: &Path, round_trip: Duration) -> Result<(), BenchError
         let mut process = Process::spawn(args[0], &mut command).map_err(broken)?;
         let line =
             process.expect_line(says, STEP_TIMEOUT, |line| line.contains(says).then(|| line.to_owned()));
-        Ok::<_, BenchError>((process, line.map_err(broken)?))
+        Ok::<_, HarnessError>((process, line.map_err(broken)?))
     };
     let offer = format!("echo={PORT}");
     let _up = [
@@ -79,7 +80,7 @@ pub(super) fn run(program: &Path, round_trip: Duration) -> Result<(), BenchError
     let forward = || {
         let (process, line) = start(&laptop, &["forward", "home:echo", "0"], "leads to")?;
         let addr = line.split(' ').next().and_then(|addr| addr.parse().ok());
-        Ok::<_, BenchError>((process, addr.ok_or(BenchError::Unexpected(line))?))
+        Ok::<_, HarnessError>((process, addr.ok_or(HarnessError::Unexpected(line))?))
     };
     let (_first, addr) = forward()?;
     ask(&laptop, addr)?;

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use meetpoint_lab::{Host, Lab, NatKind, Process};
-use meetpoint_tests::binary::STEP_TIMEOUT;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 
 use super::{Cost, LOOPBACK, ReachArgs, Setup, broken, cost, print_row, serve};
-use crate::{BenchError, run_command};
+use crate::{HarnessError, run_command};
 
 /// The ports at which the tunnels listen.
 const OUR_TUNNEL: &str = "9021";
@@ -19,7 +19,7 @@ const HOME_IP: &str = "10.77.0.1";
 const LAPTOP_IP: &str = "10.77.0.2";
 
 /// Prints rows of Markdown: the round with the median time of each tunnel.
-pub(super) fn run(program: &Path, args: &ReachArgs) -> Result<(), BenchError> {
+pub(super) fn run(program: &Path, args: &ReachArgs) -> Result<(), HarnessError> {
     for mtu in [None, Some(9_000), Some(1_500)] {
         let mut lab = Lab::new()?;
         let [home, other] = [lab.node(NatKind::PortRestricted)?, lab.node(NatKind::PortRestricted)?];
@@ -27,7 +27,7 @@ pub(super) fn run(program: &Path, args: &ReachArgs) -> Result<(), BenchError> {
             Some(mtu) => connect(&home, &other, mtu).map(|()| (&other, HOME_IP))?,
             None => (&home, LOOPBACK),
         };
-        let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+        let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
         let server = serve(program, &home, home_ip, folder.path());
         let setup = Setup { program, server: &server, folder: folder.path(), home: &home, laptop, home_ip };
         let port = sink(&home)?;
@@ -51,7 +51,7 @@ fn median(mut rounds: Vec<Cost>) -> Cost {
 }
 
 /// Joins two machines by a veth.
-fn connect(home: &Host, laptop: &Host, mtu: u16) -> Result<(), BenchError> {
+fn connect(home: &Host, laptop: &Host, mtu: u16) -> Result<(), HarnessError> {
     let add =
         format!("link add fast mtu {mtu} type veth peer name fast mtu {mtu} netns {}", laptop.namespace());
     run_command(home.command("ip").args(add.split(' ')))?;
@@ -65,20 +65,20 @@ fn connect(home: &Host, laptop: &Host, mtu: u16) -> Result<(), BenchError> {
 }
 
 impl Setup<'_> {
-    fn forward(&self, port: u16) -> Result<Vec<Process>, BenchError> {
+    fn forward(&self, port: u16) -> Result<Vec<Process>, HarnessError> {
         let up =
             self.start(self.home, &["up", "--name", "home", "--offer", &format!("sink={port}")], "offers")?;
         Ok(vec![up, self.start(self.laptop, &["forward", "home:sink", OUR_TUNNEL], "leads to")?])
     }
 
-    fn ssh_tunnel(&self, port: u16) -> Result<Vec<Process>, BenchError> {
+    fn ssh_tunnel(&self, port: u16) -> Result<Vec<Process>, HarnessError> {
         let (sshd, mut tunnel) = (self.sshd(), self.laptop.command("ssh"));
         let route = format!("{SSH_TUNNEL}:127.0.0.1:{port}");
         tunnel.args(self.ssh()).args(["-N", "-L", &route, &format!("root@{}", self.home_ip)]);
         let (tunnel, begun) = (Process::spawn("ssh", &mut tunnel).map_err(broken)?, Instant::now());
         while self.laptop.run_in(|| TcpStream::connect(format!("127.0.0.1:{SSH_TUNNEL}")))?.is_err() {
             if begun.elapsed() > STEP_TIMEOUT {
-                return Err(BenchError::Unexpected("ssh does not listen".to_owned()));
+                return Err(HarnessError::Unexpected("ssh does not listen".to_owned()));
             }
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -87,9 +87,9 @@ impl Setup<'_> {
 }
 
 /// Starts a server that discards its input and replies with the number of bytes.
-fn sink(home: &Host) -> Result<u16, BenchError> {
-    let listener = home.run_in(|| TcpListener::bind("127.0.0.1:0"))?.map_err(BenchError::io("a port"))?;
-    let port = listener.local_addr().map_err(BenchError::io("a port"))?.port();
+fn sink(home: &Host) -> Result<u16, HarnessError> {
+    let listener = home.run_in(|| TcpListener::bind("127.0.0.1:0"))?.map_err(HarnessError::io("a port"))?;
+    let port = listener.local_addr().map_err(HarnessError::io("a port"))?.port();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             std::thread::spawn(move || {
@@ -106,8 +106,8 @@ fn sink(home: &Host) -> Result<u16, BenchError> {
 }
 
 /// Sends `megabytes` to a port, and waits until the other end has them.
-fn transfer(from: &Host, port: &str, megabytes: usize) -> Result<Duration, BenchError> {
-    let failed = BenchError::io("the transfer");
+fn transfer(from: &Host, port: &str, megabytes: usize) -> Result<Duration, HarnessError> {
+    let failed = HarnessError::io("the transfer");
     let send = || {
         let mut stream = TcpStream::connect(format!("127.0.0.1:{port}"))?;
         let (part, begun) = (vec![7; 1_000_000], Instant::now());

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::ServicesArgs;
 use super::load::{self, Caller, quantile, unanswered};
 use super::pool::{WorkerPool, WorkerProfile};
-use crate::BenchError;
+use crate::HarnessError;
 
 const WORKERS: usize = 20;
 const WORK_PER_CALL: Duration = Duration::from_millis(10);
@@ -18,7 +18,7 @@ const UTILIZATION: f64 = 0.7;
 /// The first calls teach the callers, and are not counted.
 const WARM_UP: Duration = Duration::from_secs(3);
 
-pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
+pub(super) async fn run(args: &ServicesArgs) -> Result<(), HarnessError> {
     let mut profiles = vec![WorkerProfile { slots: 1, work: WORK_PER_CALL }; WORKERS];
     profiles[0].work *= SLOWDOWN_FACTOR;
     let all: f64 = profiles.iter().map(|profile| 1.0 / profile.work.as_secs_f64()).sum();

@@ -9,15 +9,15 @@ use tokio::time::sleep;
 use super::load::{self, Caller, Sample, disturbed_for, quantile, unanswered};
 use super::pool::{WorkerPool, WorkerProfile};
 use super::{ServicesArgs, failed};
-use crate::BenchError;
-use crate::meter::Meter;
+use crate::HarnessError;
+use meetpoint_test_support::harness::meter::Meter;
 
 const WORKERS: usize = 10;
 const PROFILE: WorkerProfile = WorkerProfile { slots: 100, work: Duration::from_millis(2) };
 /// The time of the kill, join or restart, after the load has begun.
 const EVENT_TIME: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
+pub(super) async fn run(args: &ServicesArgs) -> Result<(), HarnessError> {
     let pool = WorkerPool::launch(&[PROFILE; WORKERS]).await?;
     let member = |is_repeatable| Caller { member: pool.caller.clone(), is_repeatable };
     let after = Duration::from_secs_f64(args.seconds);

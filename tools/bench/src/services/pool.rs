@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meetpoint::Node;
 use meetpoint_cluster::Cluster;
-use meetpoint_tests::binary::Server;
+use meetpoint_test_support::binary::Server;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use super::failed;
-use crate::BenchError;
+use crate::HarnessError;
 use crate::program::program;
 
 /// Timeout for all workers to be there.
@@ -51,8 +51,8 @@ pub(super) struct WorkerPool {
 }
 
 impl WorkerPool {
-    pub(super) async fn launch(profiles: &[WorkerProfile]) -> Result<Arc<Self>, BenchError> {
-        let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
+    pub(super) async fn launch(profiles: &[WorkerProfile]) -> Result<Arc<Self>, HarnessError> {
+        let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
         let server = Server::on_loopback_by(&program(None)?, &folder.path().join("data"), &[]);
         let builder = Node::builder(server.url()).name("caller").join_token(server.join_token());
         let caller = Cluster::start(builder.start().await.map_err(failed)?).map_err(failed)?;
@@ -64,14 +64,14 @@ impl WorkerPool {
         Ok(pool)
     }
 
-    pub(super) fn start(&self, name: String, profile: WorkerProfile) -> Result<(), BenchError> {
+    pub(super) fn start(&self, name: String, profile: WorkerProfile) -> Result<(), HarnessError> {
         let worker = self.spawn(name, profile)?;
         self.workers.lock().push(worker);
         Ok(())
     }
 
-    fn spawn(&self, name: String, profile: WorkerProfile) -> Result<Worker, BenchError> {
-        let own = std::env::current_exe().map_err(BenchError::io("this program"))?;
+    fn spawn(&self, name: String, profile: WorkerProfile) -> Result<Worker, HarnessError> {
+        let own = std::env::current_exe().map_err(HarnessError::io("this program"))?;
         let (url, token) = {
             let server = self.server.lock();
             (server.url(), server.join_token())
@@ -83,7 +83,7 @@ impl WorkerPool {
             .args(numbers)
             .arg(self.notes(&name))
             .stdin(Stdio::null());
-        let process = command.spawn().map_err(BenchError::io("a worker"))?;
+        let process = command.spawn().map_err(HarnessError::io("a worker"))?;
         Ok(Worker { process, name, profile })
     }
 
@@ -93,7 +93,7 @@ impl WorkerPool {
     }
 
     /// Waits until this many workers offer their service.
-    pub(super) async fn await_workers(&self, workers: usize) -> Result<(), BenchError> {
+    pub(super) async fn await_workers(&self, workers: usize) -> Result<(), HarnessError> {
         let offers = |member: &meetpoint_cluster::Member| {
             member
                 .metadata
@@ -113,7 +113,7 @@ impl WorkerPool {
     }
 
     /// Sends a signal to the first worker, or to that of this name.
-    pub(super) fn signal(&self, name: &str, signal: Signal) -> Result<(), BenchError> {
+    pub(super) fn signal(&self, name: &str, signal: Signal) -> Result<(), HarnessError> {
         let workers = self.workers.lock();
         let worker =
             workers.iter().find(|worker| worker.name == name).ok_or_else(|| failed("no such worker"))?;
@@ -121,7 +121,7 @@ impl WorkerPool {
     }
 
     /// Starts workers that have ended again, until this is dropped.
-    pub(super) async fn supervise(&self) -> Result<(), BenchError> {
+    pub(super) async fn supervise(&self) -> Result<(), HarnessError> {
         loop {
             let ended: Vec<Worker> = {
                 let mut workers = self.workers.lock();

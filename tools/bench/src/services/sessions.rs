@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::failed;
 use super::pool::{WorkerPool, WorkerProfile};
-use crate::BenchError;
+use crate::HarnessError;
 
 const WORKERS: usize = 10;
 const SESSIONS: usize = 10_000;
@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a member is paused. The others have declared it dead by then.
 const PAUSE_DURATION: Duration = Duration::from_secs(10);
 
-pub(super) async fn run() -> Result<(), BenchError> {
+pub(super) async fn run() -> Result<(), HarnessError> {
     let pool = WorkerPool::launch(&[PROFILE; WORKERS]).await?;
     println!("\n{SESSIONS} sessions at {WORKERS} members and the caller\n");
     println!("| | states lost | all were served again after |\n|---|---|---|");
@@ -68,28 +68,28 @@ fn key(session: usize) -> String {
 }
 
 /// Writes all sessions, and returns the number that have no backup.
-async fn write(caller: &Cluster, state: &'static str) -> Result<usize, BenchError> {
+async fn write(caller: &Cluster, state: &'static str) -> Result<usize, HarnessError> {
     let writes = iter(0..SESSIONS).map(|session| async move {
         let stored = caller.sessions().put(&key(session), state).await.map_err(failed)?;
-        Ok::<_, BenchError>(usize::from(!stored.has_backup))
+        Ok::<_, HarnessError>(usize::from(!stored.has_backup))
     });
     let written: Vec<_> = writes.buffer_unordered(CONCURRENCY).collect().await;
     written.into_iter().sum()
 }
 
 /// Reads all sessions, and returns the number with a wrong state, and how long it took.
-async fn read(caller: &Cluster, state: &'static str) -> Result<(usize, Duration), BenchError> {
+async fn read(caller: &Cluster, state: &'static str) -> Result<(usize, Duration), HarnessError> {
     let begun = Instant::now();
     let reads = iter(0..SESSIONS).map(|session| async move {
         let found = caller.sessions().get(&key(session)).await.map_err(failed)?;
-        Ok::<_, BenchError>(usize::from(found.as_deref() != Some(state.as_bytes())))
+        Ok::<_, HarnessError>(usize::from(found.as_deref() != Some(state.as_bytes())))
     });
     let read: Vec<_> = reads.buffer_unordered(CONCURRENCY).collect().await;
     Ok((read.into_iter().sum::<Result<usize, _>>()?, begun.elapsed()))
 }
 
 /// How many sessions have an owner, and how many a copy, as the members say.
-async fn owners(pool: &Arc<WorkerPool>) -> Result<(usize, usize), BenchError> {
+async fn owners(pool: &Arc<WorkerPool>) -> Result<(usize, usize), HarnessError> {
     let own = pool.caller.sessions().counters();
     let (mut owned, mut copies) = (own.owned, own.copies);
     for name in pool.names().into_iter().filter(|name| name != "worker1") {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::failed;
 use super::pool::{WorkerPool, WorkerProfile};
-use crate::BenchError;
+use crate::HarnessError;
 
 const WORKERS: usize = 10;
 const TRANSACTIONS: usize = 10_000;
@@ -25,7 +25,7 @@ const PAUSE_DURATION: Duration = Duration::from_secs(2);
 /// How long a transaction may be in doubt at most.
 const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn run() -> Result<(), BenchError> {
+pub(super) async fn run() -> Result<(), HarnessError> {
     let pool = WorkerPool::launch(&[PROFILE; WORKERS]).await?;
     let begun = Instant::now();
     let transactions =
@@ -63,7 +63,7 @@ pub(super) async fn run() -> Result<(), BenchError> {
     if doubtful + mixed > 0 { Err(failed("transactions did not end as they should")) } else { Ok(()) }
 }
 
-async fn transfer(pool: &Arc<WorkerPool>, number: usize) -> Result<Option<TransactionId>, BenchError> {
+async fn transfer(pool: &Arc<WorkerPool>, number: usize) -> Result<Option<TransactionId>, HarnessError> {
     let mut transaction = pool.caller.transaction().within(Duration::from_secs(2));
     for part in 0..3 {
         transaction = transaction.add(&format!("worker{}", (number + part * 3) % WORKERS), "notes", "");
@@ -76,7 +76,7 @@ async fn transfer(pool: &Arc<WorkerPool>, number: usize) -> Result<Option<Transa
 }
 
 /// Kills members, and stops others for a while.
-async fn inject_faults(pool: &WorkerPool, faults: &mut usize) -> Result<(), BenchError> {
+async fn inject_faults(pool: &WorkerPool, faults: &mut usize) -> Result<(), HarnessError> {
     loop {
         sleep(FAULT_INTERVAL).await;
         let victim = format!("worker{}", *faults * 7 % WORKERS);
@@ -92,11 +92,11 @@ async fn inject_faults(pool: &WorkerPool, faults: &mut usize) -> Result<(), Benc
 
 /// Reads what the members have noted: how many transactions are in doubt somewhere, and how many have ended in two ways, or in another one
 /// than the coordinator was told.
-fn compare(pool: &WorkerPool, committed: &BTreeSet<String>) -> Result<(usize, usize), BenchError> {
+fn compare(pool: &WorkerPool, committed: &BTreeSet<String>) -> Result<(usize, usize), HarnessError> {
     let mut ends: BTreeMap<String, BTreeSet<bool>> = BTreeMap::new();
     let mut doubtful = BTreeSet::new();
     for name in pool.names() {
-        let text = std::fs::read_to_string(pool.notes(&name)).map_err(BenchError::io("the notes"))?;
+        let text = std::fs::read_to_string(pool.notes(&name)).map_err(HarnessError::io("the notes"))?;
         let mut prepared = BTreeSet::new();
         for (what, id) in text.lines().filter_map(|line| line.split_once(' ')) {
             if what == "prepared" {

@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::failed;
-use crate::BenchError;
+use crate::HarnessError;
 
 /// `meetpoint-bench worker`: one worker process of `services`.
 #[derive(Debug, Args)]
@@ -55,9 +55,9 @@ impl Work {
 ///
 /// # Errors
 /// If it can't join.
-pub fn run(args: &WorkerArgs) -> Result<(), BenchError> {
+pub fn run(args: &WorkerArgs) -> Result<(), HarnessError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    runtime.map_err(BenchError::io("the runtime"))?.block_on(async {
+    runtime.map_err(HarnessError::io("the runtime"))?.block_on(async {
         let member = join(args).await?;
         let work = Arc::new(Work {
             slots: Semaphore::new(args.slots),
@@ -87,7 +87,7 @@ pub fn run(args: &WorkerArgs) -> Result<(), BenchError> {
     })
 }
 
-async fn join(args: &WorkerArgs) -> Result<Cluster, BenchError> {
+async fn join(args: &WorkerArgs) -> Result<Cluster, HarnessError> {
     loop {
         // The server may not have noticed yet that the killed process of this name is gone.
         let builder = Node::builder(&args.server).name(&args.name).join_token(&args.token);
@@ -105,7 +105,7 @@ struct OutcomeLog {
 }
 
 impl OutcomeLog {
-    fn open(path: &PathBuf) -> Result<Self, BenchError> {
+    fn open(path: &PathBuf) -> Result<Self, HarnessError> {
         let text = std::fs::read_to_string(path).unwrap_or_default();
         let mut unfinished = BTreeSet::new();
         for (what, id) in text.lines().filter_map(|line| line.split_once(' ')) {
@@ -113,7 +113,7 @@ impl OutcomeLog {
             let _ = if what == "prepared" { unfinished.insert(id) } else { unfinished.remove(&id) };
         }
         let file =
-            OpenOptions::new().append(true).create(true).open(path).map_err(BenchError::io("the notes"))?;
+            OpenOptions::new().append(true).create(true).open(path).map_err(HarnessError::io("the notes"))?;
         Ok(Self { file: Mutex::new(file), unfinished: unfinished.into_iter().collect() })
     }
 

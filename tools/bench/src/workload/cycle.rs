@@ -9,12 +9,12 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::{Figure, Settings, Target, trips};
-use crate::BenchError;
+use crate::HarnessError;
 use crate::engine::Tally;
 use crate::exchange::transaction;
-use crate::meter::Stopwatch;
 use crate::socket::MAX_DATAGRAM_LEN;
 use crate::turn::{Challenge, Identity, allocate, release};
+use meetpoint_test_support::harness::meter::Stopwatch;
 
 const SOCKETS: usize = 8;
 /// A request that was not answered by then counts as lost, and is sent again.
@@ -50,7 +50,7 @@ struct Lane<'a> {
 }
 
 impl<'a> Lane<'a> {
-    fn new(target: &'a Target, index: usize) -> Result<Self, BenchError> {
+    fn new(target: &'a Target, index: usize) -> Result<Self, HarnessError> {
         let now = Instant::now();
         Ok(Self {
             target,
@@ -65,7 +65,7 @@ impl<'a> Lane<'a> {
     }
 
     /// Sends the request of the current step.
-    fn ask(&mut self, now: Instant) -> Result<(), BenchError> {
+    fn ask(&mut self, now: Instant) -> Result<(), HarnessError> {
         let id = transaction(self.number);
         let mut writer = if self.step == Step::Release { release(id) } else { allocate(id) };
         match &self.identity {
@@ -78,7 +78,7 @@ impl<'a> Lane<'a> {
         Ok(())
     }
 
-    fn receive(&mut self, tally: &mut Tally) -> Result<(), BenchError> {
+    fn receive(&mut self, tally: &mut Tally) -> Result<(), HarnessError> {
         let mut buffer = [0; MAX_DATAGRAM_LEN];
         let Ok(len) = self.socket.recv(&mut buffer) else { return Ok(()) };
         let now = Instant::now();
@@ -127,7 +127,7 @@ impl<'a> Lane<'a> {
     }
 }
 
-pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
     let mut lanes = (0..SOCKETS).map(|index| Lane::new(target, index)).collect::<Result<Vec<_>, _>>()?;
     for lane in &mut lanes {
         lane.ask(Instant::now())?;
@@ -142,7 +142,7 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
 }
 
 /// Releases the remaining allocations. Those whose release is not answered expire by themselves.
-fn finish(mut lanes: Vec<Lane<'_>>) -> Result<(), BenchError> {
+fn finish(mut lanes: Vec<Lane<'_>>) -> Result<(), HarnessError> {
     let end = Instant::now() + RESEND_AFTER;
     while !lanes.is_empty() && Instant::now() < end {
         receive(&mut lanes, &mut Tally::default())?;
@@ -151,7 +151,7 @@ fn finish(mut lanes: Vec<Lane<'_>>) -> Result<(), BenchError> {
     Ok(())
 }
 
-fn turn(lanes: &mut [Lane<'_>], duration: Duration, tally: &mut Tally) -> Result<(), BenchError> {
+fn turn(lanes: &mut [Lane<'_>], duration: Duration, tally: &mut Tally) -> Result<(), HarnessError> {
     let end = Instant::now() + duration;
     while Instant::now() < end {
         receive(lanes, tally)?;
@@ -160,12 +160,12 @@ fn turn(lanes: &mut [Lane<'_>], duration: Duration, tally: &mut Tally) -> Result
 }
 
 /// Waits for answers, takes one for each lane that has any, and repeats what stayed without.
-fn receive(lanes: &mut [Lane<'_>], tally: &mut Tally) -> Result<(), BenchError> {
+fn receive(lanes: &mut [Lane<'_>], tally: &mut Tally) -> Result<(), HarnessError> {
     let mut fds: Vec<_> =
         lanes.iter().map(|lane| PollFd::new(lane.socket.as_fd(), PollFlags::POLLIN)).collect();
     match poll(&mut fds, PollTimeout::from(WAIT_MS)) {
         Ok(_) | Err(Errno::EINTR) => {}
-        Err(errno) => return Err(BenchError::os("waiting")(errno)),
+        Err(errno) => return Err(HarnessError::os("waiting")(errno)),
     }
     let ready: Vec<_> = fds.iter().map(|fd| fd.any().unwrap_or(true)).collect();
     for (lane, ready) in lanes.iter_mut().zip(ready) {

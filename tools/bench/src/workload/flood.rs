@@ -16,7 +16,7 @@ use nix::sys::socket::{ControlMessage, MsgFlags, SockaddrIn, sendmsg};
 use std::io::IoSlice;
 
 use super::{Figure, Settings, Sources, Target, figure, trips};
-use crate::BenchError;
+use crate::HarnessError;
 use crate::engine::{LoadModel, Tally};
 use crate::exchange::payload;
 use crate::priority::{Priority, set_priority};
@@ -64,9 +64,9 @@ impl TrafficCounts {
     }
 }
 
-pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
     let meter = target.meter()?;
-    let missing = || BenchError::Unexpected("give --sources: addresses to send the flood from".to_owned());
+    let missing = || HarnessError::Unexpected("give --sources: addresses to send the flood from".to_owned());
     let sources = target.sources.ok_or_else(missing)?;
     let packets = Duration::from_secs_f64(settings.flood_packets as f64 / f64::from(settings.flood_per_s));
     let load_model = LoadModel::Open { per_s: GOOD_PER_S };
@@ -80,7 +80,7 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
         Some(nobody) => beside(|| flood(nobody), settings.flood_per_s, Duration::ZERO, good)?.0,
         None => before_all(good)?,
     };
-    let memory = || Ok::<_, BenchError>([meter.resident_bytes()? as f64, meter.anonymous_bytes()? as f64]);
+    let memory = || Ok::<_, HarnessError>([meter.resident_bytes()? as f64, meter.anonymous_bytes()? as f64]);
     let before = memory()?;
     let begun = Instant::now();
     let (under_flood, counts) = beside(|| flood(target.server), settings.flood_per_s, packets, good)?;
@@ -92,11 +92,11 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
 
 /// Does something while a flood runs, which lasts at least that long.
 fn beside<T>(
-    flood: impl FnOnce() -> Result<Flood, BenchError> + Send,
+    flood: impl FnOnce() -> Result<Flood, HarnessError> + Send,
     per_s: u32,
     at_least: Duration,
-    work: impl FnOnce() -> Result<T, BenchError>,
-) -> Result<(T, [TrafficCounts; KINDS]), BenchError> {
+    work: impl FnOnce() -> Result<T, HarnessError>,
+) -> Result<(T, [TrafficCounts; KINDS]), HarnessError> {
     let over = AtomicBool::new(false);
     let begun = Instant::now();
     thread::scope(|scope| {
@@ -113,7 +113,7 @@ fn beside<T>(
 }
 
 /// Runs work on a thread with the highest priority.
-fn before_all<T>(work: impl FnOnce() -> Result<T, BenchError>) -> Result<T, BenchError> {
+fn before_all<T>(work: impl FnOnce() -> Result<T, HarnessError>) -> Result<T, HarnessError> {
     set_priority(Priority::First)?;
     let done = work();
     set_priority(Priority::Usual)?;
@@ -166,7 +166,11 @@ struct Flood {
 }
 
 impl Flood {
-    fn new(server: SocketAddrV4, sources: Sources, templates: [Vec<u8>; KINDS]) -> Result<Self, BenchError> {
+    fn new(
+        server: SocketAddrV4,
+        sources: Sources,
+        templates: [Vec<u8>; KINDS],
+    ) -> Result<Self, HarnessError> {
         Ok(Self {
             socket: open(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0))?,
             server: server.into(),
@@ -177,7 +181,7 @@ impl Flood {
         })
     }
 
-    fn run(mut self, per_s: u32, over: &AtomicBool) -> Result<[TrafficCounts; KINDS], BenchError> {
+    fn run(mut self, per_s: u32, over: &AtomicBool) -> Result<[TrafficCounts; KINDS], HarnessError> {
         let begun = Instant::now();
         // On a busy machine this thread may first run when the time is over.
         while !over.load(Ordering::Relaxed) || self.number < KINDS as u64 {
@@ -194,7 +198,7 @@ impl Flood {
         Ok(self.counts)
     }
 
-    fn send(&mut self) -> Result<(), BenchError> {
+    fn send(&mut self) -> Result<(), HarnessError> {
         let kind = (self.number % KINDS as u64) as usize;
         let datagram = &mut self.templates[kind];
         stamp(datagram, kind, self.number);
@@ -215,11 +219,11 @@ impl Flood {
                 Ok(())
             }
             Err(Errno::EAGAIN | Errno::ENOBUFS | Errno::ECONNREFUSED) => Ok(()),
-            Err(errno) => Err(BenchError::os("sending from a source")(errno)),
+            Err(errno) => Err(HarnessError::os("sending from a source")(errno)),
         }
     }
 
-    fn receive(&mut self) -> Result<(), BenchError> {
+    fn receive(&mut self) -> Result<(), HarnessError> {
         let mut buffer = [0; MAX_DATAGRAM_LEN];
         while let Ok(len) = self.socket.recv(&mut buffer) {
             let kind = match buffer.get(8..10) {

@@ -4,7 +4,7 @@ use std::net::SocketAddrV4;
 use std::thread;
 
 use super::{Figure, Settings, Target, figure};
-use crate::BenchError;
+use crate::HarnessError;
 use crate::turn::Client;
 
 pub(super) const BYTES_PER_ALLOCATION: &str = "resident bytes each";
@@ -14,7 +14,7 @@ const WARM_UP_ALLOCATIONS: u32 = 64;
 /// The discard port, of a peer that need not be there.
 const PEER_PORT: u16 = 9;
 
-pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
     let meter = target.meter()?;
     release(allocate(target, WARM_UP_ALLOCATIONS)?)?;
     thread::sleep(settings.span.warm_up);
@@ -36,7 +36,7 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
     ])
 }
 
-fn allocate(target: &Target, count: u32) -> Result<Vec<Client>, BenchError> {
+fn allocate(target: &Target, count: u32) -> Result<Vec<Client>, HarnessError> {
     let credentials = target.credentials()?;
     let peer = SocketAddrV4::new(target.peer, PEER_PORT);
     (0..count)
@@ -50,6 +50,6 @@ fn allocate(target: &Target, count: u32) -> Result<Vec<Client>, BenchError> {
         .collect()
 }
 
-fn release(clients: Vec<Client>) -> Result<(), BenchError> {
+fn release(clients: Vec<Client>) -> Result<(), HarnessError> {
     clients.into_iter().try_for_each(Client::release)
 }

@@ -4,12 +4,12 @@ use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use super::{Figure, Settings, Target, figure};
-use crate::BenchError;
+use crate::HarnessError;
 use crate::engine::{Change, Engine, LoadModel, Span, Tally};
 use crate::exchange::{Binding, Channel, Exchange, Indication, MIN_PAYLOAD_LEN, Plain};
-use crate::meter::Meter;
 use crate::socket::{BatchSocket, local_addr, open};
 use crate::turn::Client;
+use meetpoint_test_support::harness::meter::Meter;
 
 pub(super) const CPU: &str = "server CPU us each";
 pub(super) const WRONG: &str = "wrong";
@@ -39,17 +39,17 @@ pub(super) struct ChannelLoad {
 }
 
 impl ChannelLoad {
-    pub(super) fn measure(&self, target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+    pub(super) fn measure(&self, target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
         report(&self.run(target, settings, settings.span)?, target)
     }
 
-    fn run(&self, target: &Target, settings: &Settings, span: Span) -> Result<Tally, BenchError> {
+    fn run(&self, target: &Target, settings: &Settings, span: Span) -> Result<Tally, HarnessError> {
         let relayed = Relayed::new(target, self.clients, true)?;
         relayed.run(Channel { len: self.len }, self.model, span, settings.tamper, target.meter.as_ref())
     }
 }
 
-pub(super) fn binding(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn binding(target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
     let load_model = LoadModel::Closed { window: BINDING_WINDOW };
     if target.credentials.is_none() {
         let engine = Engine::new(Plain { len: BINDING_LEN }, target.wires(BINDING_SOCKETS)?);
@@ -62,11 +62,11 @@ pub(super) fn binding(target: &Target, settings: &Settings) -> Result<Vec<Figure
     report(&engine.run(load_model, settings.span, target.meter.as_ref())?, target)
 }
 
-pub(super) fn channel(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn channel(target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
     report(&closed_channel(target, settings)?, target)
 }
 
-fn closed_channel(target: &Target, settings: &Settings) -> Result<Tally, BenchError> {
+fn closed_channel(target: &Target, settings: &Settings) -> Result<Tally, HarnessError> {
     let load_model = LoadModel::Closed { window: RELAY_WINDOW };
     if target.credentials.is_none() {
         let engine = Engine::new(Plain { len: AUDIO_LEN }, target.wires(RELAY_CLIENTS)?);
@@ -81,11 +81,11 @@ pub(super) fn through_channels(
     settings: &Settings,
     load_model: LoadModel,
     span: Span,
-) -> Result<Tally, BenchError> {
+) -> Result<Tally, HarnessError> {
     ChannelLoad { clients: RELAY_CLIENTS, len: AUDIO_LEN, model: load_model }.run(target, settings, span)
 }
 
-pub(super) fn indication(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn indication(target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
     let relayed = Relayed::new(target, RELAY_CLIENTS, false)?;
     let exchange = Indication { len: AUDIO_LEN, peers: relayed.peer_addrs.clone() };
     let load_model = LoadModel::Closed { window: RELAY_WINDOW };
@@ -93,7 +93,7 @@ pub(super) fn indication(target: &Target, settings: &Settings) -> Result<Vec<Fig
     report(&tally, target)
 }
 
-pub(super) fn latency(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn latency(target: &Target, settings: &Settings) -> Result<Vec<Figure>, HarnessError> {
     let per_s = match settings.per_s {
         Some(per_s) => per_s,
         None => closed_channel(target, settings)?.per_s() / 2.0,
@@ -110,7 +110,7 @@ struct Relayed {
 }
 
 impl Relayed {
-    fn new(target: &Target, clients: usize, by_channel: bool) -> Result<Self, BenchError> {
+    fn new(target: &Target, clients: usize, by_channel: bool) -> Result<Self, HarnessError> {
         let credentials = target.credentials()?;
         let mut relayed = Self { clients: vec![], peers: vec![], peer_addrs: vec![] };
         // A crowd at one address would exceed a server's limits for one source.
@@ -120,7 +120,7 @@ impl Relayed {
             let mut client = Client::allocate(target.socket(local)?, credentials.of(number))?;
             let peer = open(SocketAddrV4::new(target.peer, 0))?;
             let peer_addr = local_addr(&peer)?;
-            peer.connect(client.relayed).map_err(BenchError::io("connecting to a relayed address"))?;
+            peer.connect(client.relayed).map_err(HarnessError::io("connecting to a relayed address"))?;
             if by_channel {
                 client.bind_channel(peer_addr)?;
             } else {
@@ -140,7 +140,7 @@ impl Relayed {
         span: Span,
         tamper: bool,
         meter: Option<&Meter>,
-    ) -> Result<Tally, BenchError> {
+    ) -> Result<Tally, HarnessError> {
         let change: Change = if tamper { flip_a_bit } else { |_| {} };
         let wires = self.clients.iter().map(|client| client.socket().map(BatchSocket::new));
         let engine = Engine::new(exchange, wires.collect::<Result<_, _>>()?);
@@ -157,12 +157,12 @@ fn flip_a_bit(datagram: &mut [u8]) {
     }
 }
 
-pub(super) fn report(tally: &Tally, target: &Target) -> Result<Vec<Figure>, BenchError> {
+pub(super) fn report(tally: &Tally, target: &Target) -> Result<Vec<Figure>, HarnessError> {
     figures_of(tally, target.meter.as_ref())
 }
 
 /// The figures of a tally. Lost and wrong answers are listed even if there are none, because the other figures depend on that.
-pub(crate) fn figures_of(tally: &Tally, meter: Option<&Meter>) -> Result<Vec<Figure>, BenchError> {
+pub(crate) fn figures_of(tally: &Tally, meter: Option<&Meter>) -> Result<Vec<Figure>, HarnessError> {
     // At least one, to avoid a division by zero.
     let trips = tally.latency.total().max(1) as f64;
     let micros = |time: Duration| time.as_secs_f64() * 1e6;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use meetpoint_tests::binary;
+use meetpoint_test_support::binary;
 
 #[test]
 fn nodes_of_all_processes_are_counted() {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use meetpoint_bench::engine::Span;
 use meetpoint_bench::joins::{self, JoinsArgs};
-use meetpoint_bench::meter::Meter;
 use meetpoint_bench::turn::Credentials;
 use meetpoint_bench::workload::{Figure, Settings, Sources, Target, Workload, measure};
-use meetpoint_tests::binary::{self, STEP_TIMEOUT, Server};
+use meetpoint_test_support::binary::{self, STEP_TIMEOUT, Server};
+use meetpoint_test_support::harness::meter::Meter;
 use meetpoint_turn::Secret;
 
 /// On loopback every address of 127.0.0.0/8 is this machine's. Peers must not be at the relay's own.

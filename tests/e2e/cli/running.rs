@@ -1,0 +1,20 @@
+//! The running binary: durability while it is killed or backed up, restoration, reloading, draining, and the
+//! operator's commands.
+#![cfg(target_os = "linux")]
+
+mod access;
+mod backup;
+mod ca;
+mod deployment;
+mod drain;
+mod kill;
+mod lifecycle;
+mod listeners;
+mod live;
+mod logs;
+mod node;
+mod operate;
+mod restore;
+pub(crate) mod server;
+mod turn;
+mod writers;

@@ -1,0 +1,157 @@
+//! The operator's commands for rules, owners and tags, issuers, lock-outs, scoped tokens and the relay's limits.
+
+use meetpoint_lab::Process;
+use serde_json::Value;
+
+use super::node::node;
+use super::server::{STEP_TIMEOUT, Server, meetpoint};
+use crate::cli::scratch::Scratch;
+
+const KEY: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA0WLqf0R5dt7evEVfEJ4ANWq91wlL0TbxltV9TrJYi/0=\n-----END PUBLIC KEY-----\n";
+const RULES: &str = r#"{"rules": [
+    {"name": "backups", "from": ["owner:ann"], "to": ["tag:db"], "allow": ["connect"]}]}"#;
+
+struct Operator {
+    server: Server,
+    dir: Scratch,
+}
+
+impl Operator {
+    fn new() -> Self {
+        let dir = Scratch::new();
+        Self { server: Server::start(&dir.path().join("data"), 0), dir }
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        std::fs::write(self.dir.path().join(file), text).expect("a file");
+    }
+
+    /// Checks a command's exit code and a part of its output. Returns the output, with single spaces.
+    #[track_caller]
+    fn run(&self, line: &str, code: i32, part: &str) -> String {
+        let mut command = meetpoint();
+        command.args(line.split(' ')).current_dir(self.dir.path());
+        command.env("MEETPOINT_SERVER", format!("http://{}", self.server.http));
+        let output = command.env("MEETPOINT_ADMIN_TOKEN_FILE", "data/admin-token").output().expect("it runs");
+        let text = String::from_utf8_lossy(if code == 0 { &output.stdout } else { &output.stderr });
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(output.status.code() == Some(code) && text.contains(part), "{line}: {output:?}");
+        text
+    }
+}
+
+#[test]
+fn a_mistake_in_the_rules_is_named_with_its_place() {
+    let admin = Operator::new();
+    for (right, wrong, place) in [("tag:db", "group:db", "rules[0].to[0]"), ("allow", "alow", "line 2")] {
+        admin.write("rules.json", &RULES.replace(right, wrong));
+        admin.run("rules check rules.json", 1, place);
+        admin.run("rules set rules.json", 1, place);
+    }
+    admin.write("rules.json", RULES);
+    admin.run("rules check rules.json --admin-token-file missing", 0, "is valid");
+    admin.run("rules show", 1, "no_rules");
+}
+
+#[test]
+fn explain_names_the_rule_for_an_owner_and_a_tag() {
+    let admin = Operator::new();
+    let _nodes = ["alice", "bob"].map(|name| node(&admin.server, name, &["--echo"]));
+    assert!(!admin.run("nodes", 0, "alice").contains("OWNER"));
+    admin.run("nodes set alice --owner ann", 0, "owner ann, tags -");
+    admin.run("nodes set bob --tag db,eu", 0, "owner -, tags db,eu");
+    admin.run("nodes set bob --owner ben", 0, "owner ben, tags db,eu");
+    admin.run("nodes", 0, "ben db,eu");
+    admin.run("nodes bob", 0, "owner ben tags db,eu");
+    admin.write("rules.json", RULES);
+    admin.run("rules set rules.json", 0, "rules: 1");
+    admin.write("shown.json", &admin.run("rules show", 0, "backups"));
+    admin.run("rules set shown.json", 0, "rules: 1");
+    admin.run(
+        "explain alice bob",
+        0,
+        "rules[0] (backups) lets alice reach bob: connect No rule lets bob reach alice.",
+    );
+    admin.run("explain alice bob --json", 0, "access_b_to_a");
+    admin.run("nodes set bob --clear", 0, "owner -, tags -");
+    admin.run("explain alice bob", 0, "No rule lets alice reach bob.");
+    admin.run("rules remove", 0, "removed");
+    assert!(!admin.run("explain alice bob", 0, "alice").contains("No rule"));
+}
+
+#[test]
+fn join_tokens_and_invitations_take_an_owner_and_tags() {
+    let admin = Operator::new();
+    admin.run("tokens create --tag db", 0, "mpj1");
+    admin.run("tokens list --json", 0, r#""tags":["db"]"#);
+    invite(&admin, "ann");
+    // These rules let no machine reach the node of `invite`.
+    admin.write("rules.json", RULES);
+    admin.run("rules set rules.json", 0, "rules: 1");
+    invite(&admin, "ben");
+}
+
+/// Invites a machine, and checks that its own token has the owner.
+fn invite(admin: &Operator, owner: &str) {
+    let url = format!("https://{}", admin.server.http);
+    let mut command = admin.server.operate(&["invite", "--json", "--url", &url, "--owner", owner]);
+    let mut process = Process::spawn("invite", &mut command).expect("it starts");
+    let mut printed = |field: &'static str| {
+        let of = |line: &str| serde_json::from_str::<Value>(line).ok()?[field].as_str().map(str::to_owned);
+        process.expect_line(field, STEP_TIMEOUT, of).expect("a line")
+    };
+    let mut login = meetpoint();
+    login.args(printed("command").split(' ').skip(1)).args(["--name", owner]);
+    let output = login.env("XDG_CONFIG_HOME", admin.dir.path().join(owner)).output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    let path = format!("/v1/clusters/default/join-tokens/{}", printed("token"));
+    let (_, token) = admin.server.caller().call("GET", &path, "").expect("an answer");
+    assert_eq!(token["owner"], owner);
+}
+
+#[test]
+fn an_issuer_is_added_by_its_public_key_only() {
+    let admin = Operator::new();
+    for private in [KEY.replace("PUBLIC", "PRIVATE").as_str(), r#"{"keys": [{"d" : "AA"}]}"#] {
+        admin.write("key", private);
+        admin.run("issuers add app --key key", 2, "private key");
+    }
+    admin.write("key", KEY);
+    admin.run("issuers add app --key key --issuer backend", 0, "meetpoint:default");
+    admin.run("issuers list", 0, "app backend meetpoint:default EdDSA");
+    admin.run("issuers remove app", 0, "removed app");
+    admin.run("issuers remove app", 1, "unknown_issuer");
+}
+
+#[test]
+fn a_user_is_locked_out_and_let_in_again() {
+    let admin = Operator::new();
+    admin.run("users lock idp|a/b?c", 0, "locked out");
+    admin.run("users list", 0, "idp|a/b?c");
+    admin.run("users unlock idp|a/b?c", 0, "may join again");
+    admin.run("users list --json", 0, "[]");
+}
+
+#[test]
+fn a_scoped_token_works_within_its_scopes_until_it_is_revoked() {
+    let admin = Operator::new();
+    let token =
+        admin.run("api-tokens create ci --scope read,invite --cluster default --expires-in 1d", 0, "mpk1");
+    admin.write("token", &token);
+    admin.run("api-tokens list", 0, "ci read,invite default 20");
+    admin.run("tokens create --admin-token-file token", 0, "mpj1");
+    admin.run("users lock ann --admin-token-file token", 1, "scope");
+    admin.run("api-tokens revoke ci", 0, "revoked ci");
+    admin.run("tokens create --admin-token-file token", 1, "does not accept");
+}
+
+#[test]
+fn the_relays_users_are_limited() {
+    let admin = Operator::new();
+    admin.run("relay quotas set default/ann 5G", 0, "5.0 GB");
+    admin.run("relay quotas list", 0, "default/ann 5.0 GB");
+    admin.run("relay quotas remove default/ann", 0, "removed");
+    admin.run("relay quotas list --json", 0, "[]");
+    admin.run("relay usage --period 2026-11", 0, "DAY USER");
+    admin.run("relay revoke default/ann", 0, "revoked");
+}

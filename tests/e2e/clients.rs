@@ -1,0 +1,18 @@
+//! Clients that share no code with the server: coturn's tools, a browser, the client of webrtc-rs.
+//!
+//! Each test measures one client against the real binary in the NAT lab, and compares the result with its section of
+//! `docs/conformance.md`. This command rewrites the sections and prints every outcome as it comes:
+//!
+//! ```text
+//! MEETPOINT_UPDATE=1 cargo test --test privileged clients:: -- --nocapture
+//! ```
+
+mod browser;
+mod call;
+mod coturn;
+mod dashboard;
+mod document;
+mod kernel;
+mod monitoring;
+mod rig;
+mod webrtc;

@@ -1,0 +1,16 @@
+//! Members of a cluster with real connections, a real server, and processes that are killed.
+
+mod audit;
+mod common;
+mod embedding;
+mod kept;
+mod logs;
+mod members;
+mod messages;
+mod quorum;
+mod report;
+mod restart;
+mod services;
+mod sessions;
+mod shop;
+mod transactions;

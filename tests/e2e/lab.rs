@@ -1,0 +1,38 @@
+//! The real binary behind real NATs, in network namespaces: needs root. See [`meetpoint_lab`].
+//!
+//! Each test has a lab of its own, and waits most of its time, so that they run well side by side.
+
+mod acme;
+mod addresses;
+mod admission;
+mod applications;
+mod cluster;
+mod direct;
+mod discover;
+mod documents;
+mod explain;
+mod faults;
+mod formation;
+mod guide;
+mod internet;
+mod invited;
+mod isolation;
+mod lifetimes;
+mod lift;
+mod nearest_relay;
+mod netcheck;
+mod networks;
+mod node_flags;
+mod portmap;
+mod public_host;
+mod punching;
+mod reach;
+mod reachability;
+mod relay;
+mod rendezvous;
+mod roam;
+mod seeds;
+mod self_test;
+mod servers;
+mod traces;
+mod wireguard;

@@ -1,0 +1,101 @@
+//! The programs of the README and of the SDK guide, twenty times each, with a check of what their peer gets.
+
+use std::process::Command;
+
+use meetpoint_lab::{Host, Lab, NatKind, Process};
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_test_support::command::{started, succeeds};
+use meetpoint_test_support::lab::lab_or_skip;
+use tempfile::TempDir;
+
+const RUNS: usize = 20;
+
+/// A machine with a server that has default flags.
+struct Machine {
+    server: Server,
+    lab: Lab,
+    home: TempDir,
+}
+
+impl Machine {
+    fn new(test: &str) -> Option<Self> {
+        let lab = lab_or_skip(test)?;
+        let home = tempfile::tempdir().expect("a directory");
+        let server = Server::start(lab.server().command(meetpoint()), &home.path().join("data"), &[]);
+        Some(Self { server, lab, home })
+    }
+
+    fn program(&self, name: &str) -> Command {
+        let mut command = self.lab.server().command(meetpoint().with_file_name("meetpoint-guide"));
+        command.arg(name).env("JOIN_TOKEN", self.server.join_token()).current_dir(self.home.path());
+        command
+    }
+}
+
+fn example(host: &Host, url: &str, server: &Server, name: &str) -> Command {
+    let mut command = host.command(meetpoint().with_file_name("examples").join(name));
+    command.env("MEETPOINT_URL", url).env("MEETPOINT_JOIN_TOKEN", server.join_token());
+    command.env("JOIN_TOKEN", server.join_token());
+    command
+}
+
+/// Runs a sender again and again. It has to print `prints`, and bob what it has sent.
+fn greets(mut sender: Command, prints: &str, bob: &mut Process) {
+    for run in 0..RUNS {
+        assert_eq!(succeeds(&mut sender).trim(), prints);
+        let heard = bob.expect_line("a greeting", STEP_TIMEOUT, |line| Some(line.to_owned()));
+        assert_eq!(heard.unwrap_or_else(|error| panic!("run {run}: {error}")), "alice writes hello");
+    }
+}
+
+#[test]
+fn a_program_that_ends_after_its_write_is_heard() {
+    let Some(machine) = Machine::new("a_program_that_ends_after_its_write_is_heard") else { return };
+    let mut bob = started(&mut machine.program("listen"), "listening");
+    greets(machine.program("dial"), "", &mut bob);
+}
+
+#[test]
+fn the_streams_of_the_programs_arrive() {
+    let Some(machine) = Machine::new("the_streams_of_the_programs_arrive") else { return };
+    let mut bob = started(&mut machine.program("accept"), "listening");
+    greets(example(machine.lab.server(), "", &machine.server, "hello"), "bob answers hello", &mut bob);
+    greets(machine.program("send"), "", &mut bob);
+    greets(machine.program("path"), "the path is direct", &mut bob);
+}
+
+#[test]
+fn the_other_programs_do_what_the_guide_says() {
+    let Some(machine) = Machine::new("the_other_programs_do_what_the_guide_says") else { return };
+    let films = machine.home.path().join("films");
+    std::fs::create_dir(&films).expect("a directory");
+    std::fs::write(films.join("holiday.mp4"), "sun").expect("a file");
+    let mut store = example(machine.lab.server(), "https://127.0.0.1:8080", &machine.server, "store");
+    let _bob = started(store.arg("bob").arg(&films), "sharing");
+    succeeds(&mut machine.program("lease"));
+    let copy = machine.home.path().join("copy.mp4");
+    for _ in 0..RUNS {
+        for (name, prints) in
+            [("join", "joined as"), ("lease", "page 7"), ("events", "left,"), ("sources", "joined as")]
+        {
+            let printed = succeeds(&mut machine.program(name));
+            assert!(printed.contains(prints), "{name}: {printed}");
+        }
+        succeeds(&mut machine.program("blocks"));
+        assert_eq!(std::fs::read_to_string(&copy).expect("a copy"), "sun");
+        std::fs::remove_file(&copy).expect("a copy");
+    }
+}
+
+#[test]
+fn hyper_reaches_axum_between_two_nats() {
+    let Some(mut lab) = lab_or_skip("hyper_reaches_axum_between_two_nats") else { return };
+    let [near, far] = [NatKind::PortRestricted, NatKind::Remap].map(|kind| lab.node(kind).expect("a host"));
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    let _bob = started(example(&far, &server.url(), &server, "http").arg("bob"), "serving");
+    for _ in 0..RUNS {
+        let page = succeeds(example(&near, &server.url(), &server, "http").args(["alice", "http://bob/"]));
+        assert_eq!(page.trim(), "hello, alice");
+    }
+}

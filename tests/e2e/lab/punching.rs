@@ -1,0 +1,146 @@
+//! Port guessing closes its sockets, also if the server dies meanwhile. With the real binary.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
+use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_test_support::lab::{keep_apart, lab_or_skip};
+use meetpoint_test_support::poll::poll;
+
+/// A node with this many sockets is guessing ports: the symmetric side opens 512.
+const MIN_PUNCH_SOCKETS: usize = 200;
+/// Each of two nodes keeps up to four pairs to the other. Mostly it is one; on a busy machine several guesses hit before the first one
+/// ends the others.
+const MAX_KEPT_SOCKETS: usize = 8;
+/// Timeout for the sockets of a punch to close: a ticket's ten seconds, and what a busy machine needs.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Pause between two counts of a node's sockets.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Echoes of an established path that show that it goes on.
+const ECHOES: usize = 40;
+
+fn start(server: &Server, host: &Host, name: &str, args: &[&str]) -> Node {
+    Node::start(host.command(meetpoint()), &server.url(), name, Some(&server.join_token()), args)
+}
+
+/// The UDP sockets of the network namespace that a node has for itself.
+fn sockets(node: &Node) -> usize {
+    let count = |table: &str| {
+        let text = fs::read_to_string(format!("/proc/{}/net/{table}", node.process.id()));
+        text.expect("the table of a running process").lines().count() - 1
+    };
+    count("udp") + count("udp6")
+}
+
+/// Waits until the number of a node's sockets satisfies `fits`.
+fn await_sockets(node: &Node, what: &str, timeout: Duration, fits: impl Fn(usize) -> bool) {
+    poll(timeout, POLL_INTERVAL, || {
+        let open = sockets(node);
+        fits(open).then_some(()).ok_or_else(|| format!("{what}: {open} sockets are open"))
+    });
+}
+
+/// A node behind a symmetric NAT punches to a peer behind a port-restricted one. The node must close all sockets but those that were
+/// hit, and these too once they are unused.
+fn leaves_nothing(name: &str, wins: bool) {
+    let Some(mut lab) = lab_or_skip(name) else { return };
+    let mut home = lab.gateway(NatKind::SymmetricRandom).expect("a gateway");
+    let mut other = lab.gateway(NatKind::PortRestricted).expect("a gateway");
+    let (near, far) =
+        (lab.host_behind(&mut home).expect("a host"), lab.host_behind(&mut other).expect("a host"));
+    if !wins {
+        keep_apart(&lab, &home, &other);
+    }
+    let data = tempfile::tempdir().expect("a directory");
+    let relay = SERVER_ADDRS[0].to_string();
+    let server =
+        Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay, "--admit-relayed"]);
+    let mut alice = start(&server, &near, "alice", &["--settle", "--connect", "bob"]);
+    alice.event("behavior");
+    // The socket for the NAT tests is closed by now.
+    await_sockets(&alice, "before", STEP_TIMEOUT, |count| count <= 2);
+    let before = sockets(&alice);
+    let mut bob = start(&server, &far, "bob", &["--echo"]);
+    bob.event("behavior");
+    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > MIN_PUNCH_SOCKETS);
+    let kept = if wins { MAX_KEPT_SOCKETS } else { 0 };
+    await_sockets(&alice, "after the punch", CLOSE_TIMEOUT, |count| count <= before + kept);
+    let wanted = if wins { "direct" } else { "relayed" };
+    while alice.event("path")["kind"] != wanted {}
+    assert_eq!(bob.process.terminate().expect("a clean end").code(), Some(0));
+    await_sockets(&alice, "alone again", CLOSE_TIMEOUT, |count| count <= before);
+    assert_eq!(alice.process.terminate().expect("a clean end").code(), Some(0));
+}
+
+#[test]
+fn a_won_punch_leaves_few_sockets() {
+    leaves_nothing("a_won_punch_leaves_few_sockets", true);
+}
+
+#[test]
+fn a_lost_punch_leaves_no_socket() {
+    leaves_nothing("a_lost_punch_leaves_no_socket", false);
+}
+
+/// Waits for the outcome of a punch that was under way when the server died: a path, or the node's reason for having none. Returns the
+/// node if it still runs.
+fn outcome(mut alice: Node) -> Option<Node> {
+    let end = Instant::now() + STEP_TIMEOUT;
+    loop {
+        if let Ok(path) = alice.next_event("path", Duration::from_millis(200)) {
+            println!("the punch in flight: {path}");
+            return Some(alice);
+        }
+        if let Ok(status) = alice.process.wait(Duration::ZERO) {
+            let said = alice.process.output().to_string();
+            println!("the punch in flight failed: {said}");
+            assert_eq!(status.code(), Some(1), "{said}");
+            assert!(said.contains("no path to bob"), "{said}");
+            return None;
+        }
+        assert!(Instant::now() < end, "neither a path nor a reason: {}", alice.process.output());
+    }
+}
+
+/// The server is killed while ports are guessed. Existing paths and the guessing go on. When the server is back at the same address, it
+/// introduces both the former nodes and new ones.
+#[test]
+fn nodes_recover_from_a_server_killed_during_a_punch() {
+    let Some(mut lab) = lab_or_skip("nodes_recover_from_a_server_killed_during_a_punch") else { return };
+    let kinds = [NatKind::SymmetricRandom, NatKind::PortRestricted, NatKind::PortRestricted, NatKind::Remap];
+    let [near, far, left, right] = kinds.map(|kind| lab.node(kind).expect("a host"));
+    let data = tempfile::tempdir().expect("a directory");
+    let data = data.path().join("data");
+    let mut server = Server::on_the_internet(&lab, &data, &[]);
+    let mut dave = start(&server, &right, "dave", &["--echo"]);
+    dave.event("classified");
+    let mut carol = start(&server, &left, "carol", &["--connect", "dave", "--ping-interval", "20ms"]);
+    assert_eq!(carol.event("path")["kind"], "direct");
+    carol.event("echo");
+    let mut bob = start(&server, &far, "bob", &["--echo"]);
+    bob.event("behavior");
+    let mut alice = start(&server, &near, "alice", &["--settle", "--connect", "bob"]);
+    alice.event("behavior");
+
+    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > MIN_PUNCH_SOCKETS);
+    server.process.kill().expect("SIGKILL");
+    while carol.take_passed("echo").is_some() {}
+    (0..ECHOES).for_each(|_| drop(carol.event("echo")));
+    assert!(carol.take_passed("path").is_none_or(|path| path["kind"] == "direct"));
+    let alice = outcome(alice);
+
+    let server = Server::on_the_internet(&lab, &data, &[]);
+    // Each node's first join was before the server died.
+    for node in [&mut bob, &mut carol, &mut dave] {
+        node.event("joined");
+        node.event("joined");
+    }
+    let mut erin = start(&server, &near, "erin", &["--settle", "--connect", "bob"]);
+    assert_eq!(erin.event("path")["kind"], "direct");
+    erin.event("echo");
+    carol.event("echo");
+    for mut node in [Some(bob), Some(carol), Some(dave), Some(erin), alice].into_iter().flatten() {
+        assert_eq!(node.process.terminate().expect("a clean end").code(), Some(0));
+    }
+}

@@ -1,0 +1,31 @@
+//! The real binary and the SDK on loopback: on any Linux machine, without privileges.
+
+mod addon_rules;
+mod at_rest;
+mod blocks;
+mod cluster_commands;
+mod command;
+mod deployments;
+mod formation;
+mod help;
+mod identity;
+mod install;
+mod invite;
+mod leases;
+mod lifetimes;
+mod notifications;
+mod passes;
+mod polling;
+mod power;
+mod protocols;
+mod proxy;
+mod reach;
+mod sdk;
+mod secret;
+mod seeds;
+mod servers;
+mod survival;
+mod trace;
+mod turns;
+mod udp;
+mod webrtc;

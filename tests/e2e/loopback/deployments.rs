@@ -1,0 +1,274 @@
+//! The deployment files. Each test of several servers starts the real binary three times, with the commands and the environment of one
+//! file; only addresses and folders are replaced.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use meetpoint_lab::Process;
+use meetpoint_test_support::binary::{STEP_TIMEOUT, meetpoint};
+use meetpoint_test_support::command::succeeds;
+use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
+use serde_json::Value;
+use yaml_serde::Value as Yaml;
+
+type Environment = BTreeMap<String, String>;
+
+/// The arguments and the environment of one server.
+struct Launch {
+    args: Vec<String>,
+    env: Environment,
+}
+
+fn file(name: &str) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker").join(name);
+    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// All documents of a YAML file, with `<<` resolved.
+fn documents(name: &str) -> Vec<Yaml> {
+    let parse = |document| {
+        let mut value: Yaml = yaml_serde::from_str(document).expect("YAML");
+        value.apply_merge().expect("merges");
+        value
+    };
+    file(name).split("\n---\n").map(parse).collect()
+}
+
+fn text(value: &Yaml) -> String {
+    value.as_str().unwrap_or_else(|| panic!("{value:?} is no text")).to_owned()
+}
+
+fn list(value: &Yaml) -> Vec<String> {
+    value.as_sequence().into_iter().flatten().map(text).collect()
+}
+
+/// The variables of a file for systemd or `docker run --env-file`.
+fn variables(text: &str) -> Environment {
+    let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let pair = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
+    lines.map(|line| pair(line).unwrap_or_else(|| panic!("{line}"))).collect()
+}
+
+/// The hosts of a list of addresses.
+fn hosts(env: &Environment) -> Vec<String> {
+    let join = env.get("MEETPOINT_JOIN").expect("a list of servers");
+    join.split(',').map(|addr| addr.rsplit_once(':').expect("a port").0.to_owned()).collect()
+}
+
+/// Three servers with folders and addresses of their own.
+struct Deployment {
+    folder: tempfile::TempDir,
+    /// `127.x.y.`: each server has all ports of an address, as on a machine of its own.
+    network: String,
+    running: Vec<Option<Process>>,
+}
+
+impl Deployment {
+    /// Files that a deployment expects are in `etc`.
+    fn new() -> Self {
+        static NEXT: AtomicU8 = AtomicU8::new(1);
+        super::turns::wait_for_turn();
+
+        let process = std::process::id() % 250 + 1;
+        let network = format!("127.{process}.{}.", NEXT.fetch_add(1, Ordering::Relaxed));
+        let folder = tempfile::tempdir().expect("a directory");
+        let site = Self { folder, network, running: Vec::new() };
+        std::fs::create_dir(site.etc()).expect("a directory");
+        std::fs::write(site.etc().join("servers-secret"), "a phrase that all servers share").expect("a file");
+        site
+    }
+
+    fn etc(&self) -> PathBuf {
+        self.folder.path().join("etc")
+    }
+
+    fn ip(&self, number: usize) -> String {
+        format!("{}{}", self.network, number + 1)
+    }
+
+    /// Starts all servers, kills the leader, and checks that no change is lost.
+    fn check(mut self, plans: Vec<Launch>) {
+        let hosts = hosts(&plans[0].env);
+        assert_eq!((plans.len(), hosts.len()), (3, 3));
+        for (number, plan) in plans.into_iter().enumerate() {
+            let process = self.start(number, plan, &hosts);
+            self.running.push(Some(process));
+        }
+        let leading = |server: &Value| server["role"] == "leader";
+        let servers = self.until("three servers, one of which leads", &["servers"], |servers| {
+            let voters = servers.iter().filter(|server| server["role"] != "learner");
+            voters.count() == 3 && servers.iter().any(leading)
+        });
+        let (before, after) =
+            (["tokens", "create", "--label", "before"], ["tokens", "create", "--label", "after"]);
+        self.until("a change", &before, |_| true);
+        let leader = servers.iter().find(|server| leading(server)).expect("one leads");
+        let addr = leader["raft_addr"].as_str().expect("an address");
+        let lost = (0..3).find(|number| addr.starts_with(&format!("{}:", self.ip(*number))));
+        let lost = lost.unwrap_or_else(|| panic!("{addr} is of none of them"));
+        self.running[lost].take().expect("it runs").kill().expect("SIGKILL");
+        self.until("a change without the leading server", &after, |_| true);
+        self.until("both changes", &["tokens", "list"], |tokens| {
+            ["before", "after"].iter().all(|label| tokens.iter().any(|token| token["label"] == *label))
+        });
+    }
+
+    fn start(&self, number: usize, plan: Launch, hosts: &[String]) -> Process {
+        let (ip, etc) = (self.ip(number), self.etc().display().to_string());
+        // By default a server listens on all addresses, which here are also those of the others.
+        let listen = [("MEETPOINT_HTTP", 8080), ("MEETPOINT_STUN", 3478)];
+        let mut env: Environment =
+            listen.map(|(name, port)| (name.to_owned(), format!("{ip}:{port}"))).into_iter().collect();
+        for (name, mut value) in plan.env {
+            for (other, host) in hosts.iter().enumerate() {
+                value = value.replace(&format!("{host}:"), &format!("{}:", self.ip(other)));
+                if value == *host {
+                    value = self.ip(other);
+                }
+            }
+            env.insert(name, value.replace("/etc/meetpoint", &etc).replace("/run/secrets", &etc));
+        }
+        let data = self.folder.path().join(number.to_string());
+        std::fs::create_dir(&data).expect("a directory");
+        let mut command = Command::new(meetpoint());
+        command.args(plan.args).env_clear().envs(env).current_dir(data);
+        Process::spawn(&format!("server {number}"), &mut command).expect("it starts")
+    }
+
+    /// Runs an operator's command as on the machine of this server. Returns `None` if the server was killed.
+    fn operate(&self, number: usize, args: &[&str]) -> Option<Output> {
+        self.running[number].as_ref()?;
+        let url = format!("http://{}:8080", self.ip(number));
+        let mut command = Command::new(meetpoint());
+        command.args(args).args(["--json", "--server", &url]).env_clear();
+        Some(command.current_dir(self.folder.path().join(number.to_string())).output().expect("it runs"))
+    }
+
+    /// Repeats a command until one of the servers gives the expected list, and returns that.
+    fn until(&self, what: &str, args: &[&str], is_expected: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+        poll(STEP_TIMEOUT * 2, POLL_INTERVAL, || {
+            for output in (0..3).filter_map(|number| self.operate(number, args)) {
+                let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+                let items = answer.as_array().cloned().unwrap_or_default();
+                if output.status.success() && is_expected(&items) {
+                    return Ok(items);
+                }
+            }
+            let logs = self.running.iter().flatten().map(|process| format!("\n{}", process.output()));
+            Err(format!("no {what}:{}", logs.collect::<String>()))
+        })
+    }
+}
+
+/// Derives three servers from the file of the first, by replacing its own address.
+fn by_variables(name: &str, more: &Environment) -> Vec<Launch> {
+    let first = variables(&file(name));
+    let hosts = hosts(&first);
+    let of = |host: &String| {
+        let own = first.iter().map(|(name, value)| {
+            let is_shared = value.contains(',');
+            (name.clone(), if is_shared { value.clone() } else { value.replace(&hosts[0], host) })
+        });
+        Launch { args: vec!["serve".to_owned()], env: own.chain(more.clone()).collect() }
+    };
+    hosts.iter().map(of).collect()
+}
+
+/// The variables that the systemd drop-in for several servers sets.
+fn by_unit() -> Environment {
+    let unit = file("several.conf");
+    let set =
+        unit.lines().filter_map(|line| line.strip_prefix("Environment=")).collect::<Vec<_>>().join("\n");
+    let credential = "LoadCredential=servers-secret:/etc/meetpoint/servers-secret";
+    assert!(unit.lines().any(|line| line == credential), "{unit}");
+    variables(&set.replace("/run/credentials/%n/", "/etc/meetpoint/"))
+}
+
+#[test]
+fn compose_starts_three_servers() {
+    let compose = documents("compose.cluster.yaml").remove(0);
+    let services = compose["services"].as_mapping().expect("services");
+    let plan = |(_, service): (&Yaml, &Yaml)| {
+        let env = service["environment"].as_mapping().expect("variables");
+        let env = env.iter().map(|(name, value)| (text(name), text(value))).collect();
+        // Without a command, the image's default applies.
+        assert!(service.get("command").is_none());
+        Launch { args: vec!["serve".to_owned()], env }
+    };
+    Deployment::new().check(services.iter().map(plan).collect());
+}
+
+#[test]
+fn three_machines_with_systemd_are_one_service() {
+    Deployment::new().check(by_variables("server.env", &by_unit()));
+}
+
+#[test]
+fn servers_for_several_lans_are_one_service() {
+    Deployment::new().check(by_variables("lans.env", &by_unit()));
+}
+
+/// With a certificate of the authority that the operator has made.
+#[test]
+fn servers_of_an_isolated_network_are_one_service() {
+    let site = Deployment::new();
+    let tls = site.etc().join("tls");
+    let names: Vec<String> = (0..3).map(|number| site.ip(number)).collect();
+    let ca = |args: &[&str]| {
+        let made = Command::new(meetpoint()).args(["ca", "--dir"]).arg(&tls).args(args).output();
+        let made = made.expect("it runs");
+        assert!(made.status.success(), "{made:?}");
+    };
+    ca(&["init"]);
+    ca(&["issue", "server", &names[0], &names[1], &names[2]]);
+    site.check(by_variables("airgap.env", &by_unit()));
+}
+
+/// The variables of a pod: `$(NAME)` stands for an earlier one.
+fn of_pod(env: &Yaml, name: &str, host: &str) -> Environment {
+    let mut known = Environment::new();
+    for variable in env.as_sequence().expect("variables") {
+        let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+            Some("status.podIP") => host.to_owned(),
+            Some("metadata.name") => name.to_owned(),
+            Some(other) => panic!("{other}"),
+            None => known.iter().fold(text(&variable["value"]), |value, (name, known)| {
+                value.replace(&format!("$({name})"), known)
+            }),
+        };
+        known.insert(text(&variable["name"]), value);
+    }
+    known
+}
+
+#[test]
+fn kubernetes_starts_three_servers() {
+    let objects = documents("kubernetes.yaml");
+    let of = |kind: &str| objects.iter().find(|object| object["kind"] == kind).expect("an object");
+    let set = &of("StatefulSet")["spec"];
+    let container = &set["template"]["spec"]["containers"][0];
+    assert_eq!(text(&container["image"]), format!("meetpoint:{}", env!("CARGO_PKG_VERSION")));
+    let (name, domain) = (text(&of("StatefulSet")["metadata"]["name"]), text(&set["serviceName"]));
+    let pods = 0..set["replicas"].as_u64().expect("a number");
+    let plan = |pod| {
+        let (name, host) = (format!("{name}-{pod}"), format!("{name}-{pod}.{domain}"));
+        Launch { args: list(&container["args"]), env: of_pod(&container["env"], &name, &host) }
+    };
+    Deployment::new().check(pods.map(plan).collect());
+}
+
+#[test]
+fn compose_passes_on_every_setting_of_the_server() {
+    let settings = succeeds(Command::new(meetpoint()).env_clear().args(["config", "explain", "serve"]));
+    let variables: Vec<&str> =
+        settings.split_whitespace().filter(|word| word.starts_with("MEETPOINT_")).collect();
+    assert!(variables.contains(&"MEETPOINT_SEEDS"), "{settings}");
+    for name in ["compose.yaml", "compose.bridge.yaml"] {
+        let compose = documents(name).remove(0);
+        let passed = &compose["services"]["server"]["environment"];
+        let missing: Vec<_> = variables.iter().filter(|variable| passed.get(variable).is_none()).collect();
+        assert!(missing.is_empty(), "add to the environment in docker/{name}: {missing:?}");
+    }
+}

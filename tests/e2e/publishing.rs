@@ -1,0 +1,8 @@
+//! Public addresses on loopback, with curl as the visitor.
+
+mod access;
+mod authority;
+mod devices;
+mod http;
+mod proxies;
+mod tls_server;

@@ -1,0 +1,205 @@
+//! Data flows again within five seconds after UDP or a relay has failed.
+
+use meetpoint_agent::Counters;
+use meetpoint_proto::wire::RelayState;
+use meetpoint_sim::seeds::Fault;
+
+use super::*;
+
+/// How often the SDK reads its packet counters.
+const TICK: Duration = Duration::from_millis(500);
+const RECOVERY_LIMIT: Duration = Duration::from_secs(5);
+const NATS: [Nat; 3] = [Nat::PortRestricted, Nat::Random, Nat::UdpBlocked];
+/// No direct path exists between any two of these.
+const RELAYED_NATS: [Nat; 2] = [Nat::Random, Nat::UdpBlocked];
+
+/// The changes at both nodes, which explain a late recovery.
+#[derive(Default)]
+struct Timeline {
+    states: [String; 2],
+    lines: Vec<String>,
+}
+
+impl Timeline {
+    fn note(&mut self, world: &World) {
+        for (index, node) in world.nodes.iter().enumerate() {
+            let Counters { tickets, allocations, checks_sent, checks_answered, checks_paced, .. } =
+                node.agent.counters();
+            let pair = node.paths.values().next().map(|path| path.pair);
+            let [streams, _] = world.stream_count();
+            let state = format!("{pair:?}, {tickets} tickets, {allocations} allocations, {streams} streams");
+
+            if state != self.states[index] {
+                let checks = format!("{checks_sent} sent, {checks_answered} answered, {checks_paced} paced");
+                self.lines.push(format!("{:.3?} node {index}: {state}; checks: {checks}", world.now()));
+                self.states[index] = state;
+            }
+        }
+    }
+}
+
+fn time_to_echo(world: &mut World, limit: Duration) -> Option<Duration> {
+    watch_echo(world, limit, |_| {})
+}
+
+/// Node 0 sends for up to `limit`, and node 1 responds to what it receives. Both report activity as
+/// the SDK does. Returns the time until the first response.
+fn watch_echo(world: &mut World, limit: Duration, mut watch: impl FnMut(&World)) -> Option<Duration> {
+    let start = world.now();
+    let ids = [0, 1].map(|node| world.nodes[node].id);
+    let mut arrives = |world: &mut World, node: usize, end| {
+        world.nodes[node].has_data = false;
+        world.send_data(1 - node);
+        world.input(1 - node, Input::Busy { peer: ids[node] });
+        world.run_until(end, |world| {
+            watch(world);
+            world.nodes[node].has_data
+        })
+    };
+
+    for tick in 1_u32.. {
+        for node in 0..2 {
+            let is_stranded = world.nodes[node].paths.is_empty();
+            world.input(node, Input::Stranded { peer: ids[1 - node], is_stranded });
+        }
+
+        let end = start + TICK * tick;
+        if arrives(world, 1, end) && arrives(world, 0, end) {
+            return Some(world.now() - start);
+        }
+
+        if TICK * tick >= limit {
+            break;
+        }
+        if tick.is_multiple_of(2) {
+            world.input(0, Input::Unheard { peer: ids[1] });
+        }
+    }
+    None
+}
+
+fn pause(world: &mut World, seconds: u64) {
+    world.run_until(world.now() + Duration::from_secs(seconds), |_| false);
+}
+
+fn keep_talking(world: &mut World, seconds: u64, case: &str) {
+    for _ in 0..seconds {
+        assert!(time_to_echo(world, TICK * 2).is_some(), "{case}: interrupted at {:?}", world.now());
+        pause(world, 1);
+    }
+}
+
+/// A connection that is old enough to have dropped its spare pairs and allocations.
+fn settled(mut world: World, is_busy: bool) -> World {
+    pause(&mut world, 15);
+    connect(&mut world);
+    pause(&mut world, 3);
+
+    if is_busy {
+        keep_talking(&mut world, 130, "before the failure");
+    } else {
+        pause(&mut world, 130);
+    }
+    world
+}
+
+fn with_seeds(pair: [Nat; 2], count: usize) -> World {
+    let mut world = equal_world(pair);
+    world.relay_by_seeds_only();
+    for _ in 0..count {
+        world.add_seed(&[20, 20], Some(RelayState::Open));
+    }
+    world
+}
+
+/// Runs `case` for all pairs of NATs, on a busy and on an idle connection. `case` returns when a
+/// usable path exists again.
+fn recovers(nats: &[Nat], world: impl Fn([Nat; 2]) -> World, case: impl Fn(&mut World)) {
+    let mut late = Vec::new();
+    for pair in nats.iter().flat_map(|own| nats.iter().map(move |other| [*own, *other])) {
+        for is_busy in [true, false] {
+            let name = format!("{pair:?}, busy: {is_busy}");
+            let mut world = settled(world(pair), is_busy);
+            case(&mut world);
+
+            let mut timeline = Timeline::default();
+            match watch_echo(&mut world, Duration::from_secs(60), |world| timeline.note(world)) {
+                Some(elapsed) if elapsed <= RECOVERY_LIMIT => keep_talking(&mut world, 30, &name),
+                elapsed => late.push(format!("{name}: {elapsed:?}\n{}", timeline.lines.join("\n"))),
+            }
+            finish(&world);
+        }
+    }
+    assert!(late.is_empty(), "{}", late.join("\n\n"));
+}
+
+#[test]
+fn the_sender_loses_udp() {
+    recovers(&NATS, equal_world, |world| world.block_udp(0, true));
+}
+
+#[test]
+fn the_receiver_loses_udp() {
+    recovers(&NATS, equal_world, |world| world.block_udp(1, true));
+}
+
+#[test]
+fn streams_die_without_being_closed() {
+    recovers(&NATS, equal_world, World::forget_streams);
+}
+
+#[test]
+fn the_relay_in_use_loses_power() {
+    recovers(
+        &RELAYED_NATS,
+        |pair| with_seeds(pair, 2),
+        |world| {
+            let seed = world.seed_between(0, 1).expect("a relayed path");
+            world.seeds[seed].fault = Some(Fault::Silent);
+        },
+    );
+}
+
+fn the_only_relay_returns_after(outage: Duration) {
+    recovers(
+        &RELAYED_NATS,
+        |pair| with_seeds(pair, 1),
+        |world| {
+            world.seeds[0].fault = Some(Fault::Silent);
+            assert_eq!(time_to_echo(world, outage), None);
+
+            world.forget_streams();
+            world.restart_seed(0);
+            world.seeds[0].fault = None;
+        },
+    );
+}
+
+#[test]
+fn the_only_relay_restarts() {
+    the_only_relay_returns_after(Duration::from_secs(2));
+}
+
+#[test]
+fn the_only_relay_returns_after_the_path_is_lost() {
+    the_only_relay_returns_after(Duration::from_secs(9));
+}
+
+#[test]
+fn the_only_relay_returns_after_a_reboot() {
+    the_only_relay_returns_after(Duration::from_secs(70));
+}
+
+#[test]
+fn a_node_without_connections_does_not_hurry() {
+    let mut world = with_seeds([Nat::UdpBlocked; 2], 1);
+    world.seeds[0].fault = Some(Fault::Silent);
+    pause(&mut world, 60);
+
+    let [_, before] = world.stream_count();
+    pause(&mut world, 600);
+    let [_, after] = world.stream_count();
+
+    // Each node tries two transports, and then waits for 15 s.
+    assert!((1..=2 * 2 * 600 / 15).contains(&(after - before)), "{}", after - before);
+}

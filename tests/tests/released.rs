@@ -1,8 +1,0 @@
-//! Compatibility with the first release: see "Compatibility" in `docs/upgrade.md`. The data in `tests/released` was written by programs
-//! of that release and is never regenerated. The SDK's part is `tests/released/sdk`.
-
-mod api;
-mod auto_traits;
-mod flags;
-mod registry;
-mod wire;
