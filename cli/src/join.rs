@@ -12,8 +12,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use meetpoint::{Builder, ConnectError, Event, Events, Node, StartError};
+use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::Code;
-use meetpoint_server::read_secret;
 
 use crate::args::JoinArgs;
 use crate::exit::Failure;

@@ -41,7 +41,6 @@ pub use layers::{FORMER_SECRET_FILE, Invocation, LayerError, Layered, Origin, Se
 pub use limits::{AccessLimits, LimitArgs};
 pub use public_addr::PublicAddr;
 pub use quotas::QuotaArgs;
-pub use quotas::parse_size;
 pub use raft_secret::RaftSecret;
 pub use seed::SeedArgs;
 pub(crate) use settings::ListensByDefault;

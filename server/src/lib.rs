@@ -77,7 +77,7 @@ pub use config::{
     Invocation, LayerError, Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin,
     PortRange, ProgramSources, PublicAddr, QuotaArgs, RaftArgs, RaftSecret, RaftSettings, RegisterWith,
     RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting,
-    StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
+    StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
 };
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
@@ -105,8 +105,6 @@ pub use types::audit_chain::{
 pub use types::invitation;
 pub use types::limits::{Block, ParsePolicyError, Policy, Quota};
 pub use types::warning::{CapacityWarning, CertificateWarning, Trouble, Warning};
-pub use util::date;
-pub use util::text_file::{read_secret, read_text};
 
 /// The REST contract, as it is committed in `openapi.yaml`.
 #[must_use]

@@ -1,9 +1,7 @@
 //! Small utilities that depend on no other module of the server.
 
 pub(crate) mod clock;
-pub mod date;
 pub(crate) mod nearest;
 pub(crate) mod page;
 pub(crate) mod random;
-pub(crate) mod text_file;
 pub(crate) mod uplink;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use meetpoint_server::parse_size;
+use meetpoint_io::size::parse_size;
 
 use super::duration;
 use super::operator::ClusterArgs;

@@ -145,7 +145,7 @@ pub(crate) enum QuotasCommand {
         /// The user, or `*` for the default. That of a pass is CLUSTER/OWNER.
         user: String,
         /// Bytes of both directions, such as 500M or 20G.
-        #[arg(value_parser = meetpoint_server::parse_size)]
+        #[arg(value_parser = meetpoint_io::size::parse_size)]
         bytes: u64,
     },
     /// Remove a daily quota.

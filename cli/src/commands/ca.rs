@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use data_encoding::HEXLOWER;
 use meetpoint_io::file::Mode;
+use meetpoint_io::text_file::read_text;
 use meetpoint_proto::text::pem;
-use meetpoint_server::read_text;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PublicKeyData as _, date_time_ymd,

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::shown;
-use meetpoint_server::read_secret;
 
 use crate::exit::Failure;
 

@@ -4,6 +4,8 @@
 //! Only [`dial`] opens a socket to another machine. Elsewhere callers pass in a stream, because all
 //! traffic of a node has to pass the SDK's egress filter. This crate is not part of the SDK's API.
 
+#[cfg(feature = "text")]
+pub mod date;
 pub mod dial;
 pub mod file;
 pub mod http;
@@ -12,6 +14,10 @@ pub mod local;
 pub mod nat64;
 pub mod proxy;
 pub mod route;
+#[cfg(feature = "text")]
+pub mod size;
+#[cfg(feature = "text")]
+pub mod text_file;
 pub mod tls;
 
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -1,9 +1,9 @@
 //! The tokens of the REST interface that flags set.
 
+use meetpoint_io::text_file::read_secret;
 use std::path::{Path, PathBuf};
 
 use super::{ConfigError, GivenToken, Secret};
-use crate::util::text_file::read_secret;
 
 /// The shortest admin or viewer token, in characters. A shorter one can be guessed.
 pub const MIN_ADMIN_TOKEN_LEN: usize = 16;

@@ -45,7 +45,7 @@ pub struct ServeArgs {
     pub audit_retention: Option<Duration>,
     /// Bytes of the logs and kept messages of one cluster, with the suffix k, M or G. Beyond them new entries are refused.
     #[cfg(feature = "logs")]
-    #[arg(long, env = "MEETPOINT_LOGS_QUOTA", value_name = "BYTES", default_value = "10G", value_parser = super::quotas::parse_size)]
+    #[arg(long, env = "MEETPOINT_LOGS_QUOTA", value_name = "BYTES", default_value = "10G", value_parser = meetpoint_io::size::parse_size)]
     pub logs_quota: u64,
     /// Folder with the programs that /install and `meetpoint upgrade` hand out, as a release has it, or `off`. Without one for its own
     /// system, the server hands out itself.

@@ -6,10 +6,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use meetpoint_io::file::{self, Mode, create_private_folder, open_private, remove_if_exists};
+use meetpoint_io::text_file::read_text;
 use meetpoint_proto::text::trim;
 use thiserror::Error;
-
-use crate::util::text_file::read_text;
 
 pub(crate) mod files;
 #[cfg_attr(windows, path = "data_dir/owner_windows.rs")]

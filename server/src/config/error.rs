@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+use meetpoint_io::text_file::is_wrong_path;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::shown::secret_file;
 use meetpoint_proto::token::ParseTokenError;
@@ -12,7 +13,6 @@ use thiserror::Error;
 
 use super::{MAX_ADMIN_TOKEN_LEN, MAX_SEEDS, MAX_STUN_PER_FAMILY, MIN_ADMIN_TOKEN_LEN, MIN_SECRET_CHARS};
 use crate::config::data_dir::details_of;
-use crate::util::text_file::is_wrong_path;
 
 /// The configuration is refused. Nothing has been stored.
 #[derive(Debug, Error)]

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use clap::builder::PossibleValue;
 use clap::{Arg, ArgAction};
+use meetpoint_io::text_file::read_text;
 use toml::Value;
 
 use meetpoint_proto::text::{trim, truth};
 
 use super::LayerError;
-use crate::util::text_file::read_text;
 
 /// Reads the file.
 pub(super) fn read(path: &Path) -> Result<toml::Table, LayerError> {

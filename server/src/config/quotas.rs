@@ -4,6 +4,7 @@ use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
 use clap::Args;
+use meetpoint_io::size::parse_rate;
 use meetpoint_turn::{ByteRate, Limits, Rate, RelayLimits};
 
 /// The burst of a rate is a fifth of a second's worth, so that a little jitter loses no packets.
@@ -34,16 +35,16 @@ pub struct QuotaArgs {
     pub relay_peers: NonZeroU16,
     /// Bytes per second that one allocation relays, both directions together. Rates can have the suffix k, M
     /// or G.
-    #[arg(long, env = "MEETPOINT_RELAY_RATE", value_name = "BYTES", default_value = "12.5M", value_parser = bytes)]
+    #[arg(long, env = "MEETPOINT_RELAY_RATE", value_name = "BYTES", default_value = "12.5M", value_parser = parse_rate)]
     pub relay_rate: NonZeroU64,
     /// Bytes per second of all allocations of one user.
-    #[arg(long, env = "MEETPOINT_RELAY_RATE_PER_USER", value_name = "BYTES", default_value = "25M", value_parser = bytes)]
+    #[arg(long, env = "MEETPOINT_RELAY_RATE_PER_USER", value_name = "BYTES", default_value = "25M", value_parser = parse_rate)]
     pub relay_rate_per_user: NonZeroU64,
     /// Bytes per second of all allocations of one source.
-    #[arg(long, env = "MEETPOINT_RELAY_RATE_PER_SOURCE", value_name = "BYTES", default_value = "62.5M", value_parser = bytes)]
+    #[arg(long, env = "MEETPOINT_RELAY_RATE_PER_SOURCE", value_name = "BYTES", default_value = "62.5M", value_parser = parse_rate)]
     pub relay_rate_per_source: NonZeroU64,
     /// Bytes per second of all allocations.
-    #[arg(long, env = "MEETPOINT_RELAY_RATE_TOTAL", value_name = "BYTES", default_value = "125M", value_parser = bytes)]
+    #[arg(long, env = "MEETPOINT_RELAY_RATE_TOTAL", value_name = "BYTES", default_value = "125M", value_parser = parse_rate)]
     pub relay_rate_total: NonZeroU64,
     /// How long an allocation can be refreshed after its time-limited credentials have expired, at most 168h.
     /// With 0s, a call ends soon after they expire.
@@ -100,38 +101,6 @@ fn grace(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "expected a time up to 168h, for example 24h or 0s".to_owned())
 }
 
-/// Parses a size in bytes, with an optional decimal suffix: `500k`, `12.5M`, `20G`.
-///
-/// # Errors
-/// A text that names the allowed values.
-pub fn parse_size(text: &str) -> Result<u64, String> {
-    bytes(text).map(NonZeroU64::get).map_err(|_| {
-        "expected bytes, at least 1, with no unit but k, M or G, for example 500M or 20G".to_owned()
-    })
-}
-
-/// A number of bytes with an optional decimal suffix: `500k`, `12.5M`.
-pub(crate) fn bytes(text: &str) -> Result<NonZeroU64, String> {
-    let units = [(['k', 'K'], 1_000), (['m', 'M'], 1_000_000), (['g', 'G'], 1_000_000_000)];
-    let with_unit = units.iter().find_map(|(letters, unit)| Some((text.strip_suffix(letters)?, *unit)));
-    let (number, unit) = with_unit.unwrap_or((text, 1));
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let is_number = |digits: &str| digits.bytes().all(|digit| digit.is_ascii_digit());
-    // The largest unit has nine digits: more behind the point would be fractions of a byte.
-    let is_good = !whole.is_empty() && is_number(whole) && is_number(fraction) && fraction.len() <= 9;
-    let value = is_good.then(|| {
-        let fraction: u64 = format!("{fraction:0<9}").parse().ok()?;
-        let whole: u64 = whole.parse().ok()?;
-        // `fraction * unit` is at most 10^18, so it can't overflow.
-        whole.checked_mul(unit)?.checked_add(fraction * unit / 1_000_000_000)
-    });
-    let value = value.flatten().and_then(NonZeroU64::new);
-    value.ok_or_else(|| {
-        "expected bytes per second, at least 1, with no unit but k, M or G, for example 500k, 12.5M or 1G"
-            .to_owned()
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use clap::Parser;
@@ -161,26 +130,6 @@ mod tests {
         check("0s", Some(0));
         check("168h", Some(604_800));
         for bad in ["169h", "", "h", "24", "-1h", "1d", "24 h", "99999999999h", "\u{e9}"] {
-            check(bad, None);
-        }
-    }
-
-    #[test]
-    fn byte_rates_are_parsed_with_suffixes() {
-        let check = |text: &str, expect: Option<u64>| {
-            assert_eq!(bytes(text).ok().map(NonZeroU64::get), expect, "{text:?}");
-        };
-        check("1", Some(1));
-        check("500k", Some(500_000));
-        check("500K", Some(500_000));
-        check("10m", Some(10_000_000));
-        check("12.5M", Some(12_500_000));
-        check("1G", Some(1_000_000_000));
-        check("1.000000001G", Some(1_000_000_001));
-        check("18446744073709551615", Some(u64::MAX));
-        for bad in
-            ["", "0", "0.4", ".5M", "-1", "+1", "1.2.3", "1 M", "M", "1b", "99999999999G", "1.0000000001G"]
-        {
             check(bad, None);
         }
     }

@@ -5,11 +5,11 @@
 
 use std::path::Path;
 
+use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::ClusterSecret;
 use subtle::ConstantTimeEq as _;
 
 use super::{ConfigError, GivenToken, MIN_SECRET_CHARS, RaftArgs, Secret};
-use crate::util::text_file::read_secret;
 
 /// The contents of `--secret-file`.
 #[derive(Debug, Clone)]

@@ -12,6 +12,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::addr;
 use meetpoint_relay::{RelayKeys, StunChannels, StunObservation};
 use meetpoint_turn::{Secrets, Users};
@@ -35,7 +36,6 @@ use crate::relay::seed_link::invitation::SeedInvitation;
 use crate::relay::{self, TurnServer, TurnSockets};
 use crate::run::server::{Listening, RunError, StartError};
 use crate::shell;
-use crate::util::text_file::read_secret;
 use crate::util::uplink::uplink_ips;
 use home::Home;
 use listener::Listener;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meetpoint::Node;
 use meetpoint_io::file::Mode;
-use meetpoint_server::read_text;
+use meetpoint_io::text_file::read_text;
 
 use crate::exit::Failure;
 

@@ -3,8 +3,10 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use meetpoint_io::date;
 use meetpoint_io::file::{AtomicFile, Mode, folder_of};
-use meetpoint_server::{date, give_to_owner_of, read_secret};
+use meetpoint_io::text_file::read_secret;
+use meetpoint_server::give_to_owner_of;
 use serde::Deserialize;
 use serde_json::json;
 

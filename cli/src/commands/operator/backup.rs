@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use meetpoint_io::date;
 use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_io::http::Method;
-use meetpoint_server::{BackupError, BackupInfo, date, is_of_server, restore, verify_backup};
+use meetpoint_server::{BackupError, BackupInfo, is_of_server, restore, verify_backup};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::io::AsyncReadExt as _;

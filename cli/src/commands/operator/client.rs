@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use meetpoint::{ServerStream, ServerUrl};
 use meetpoint_io::http::{self, Method, Request, Response, StatusCode, StreamedResponse};
+use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::shown::{secret_file, without_passwords};
 use meetpoint_proto::url::segment;
-use meetpoint_server::read_secret;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;

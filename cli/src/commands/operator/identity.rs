@@ -1,8 +1,9 @@
 //! `meetpoint secrets` and `meetpoint revocations`.
 
+use meetpoint_io::date;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::url::segment;
-use meetpoint_server::{Setting, date};
+use meetpoint_server::Setting;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use meetpoint_io::text_file::read_text;
 use meetpoint_proto::shown::secret_file;
 use meetpoint_proto::url::segment;
-use meetpoint_server::read_text;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! `meetpoint users`: the users who are locked out.
 
+use meetpoint_io::date;
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
 use serde::Deserialize;
 use serde_json::json;
 

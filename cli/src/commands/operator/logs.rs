@@ -12,9 +12,9 @@ mod socket;
 mod tables;
 
 use meetpoint::clock::millis;
+use meetpoint_io::date;
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

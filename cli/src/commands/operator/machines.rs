@@ -1,9 +1,9 @@
 //! `meetpoint nodes pending`, `approve`, `deny`, `replace`, `set` and `rename`.
 
+use meetpoint_io::date;
 use meetpoint_io::http::Method;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use meetpoint_io::date;
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

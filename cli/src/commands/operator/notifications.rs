@@ -1,7 +1,7 @@
 //! `meetpoint notifications`: lists the notifications to the operator, and tests their channels.
 
+use meetpoint_io::date;
 use meetpoint_io::http::Method;
-use meetpoint_server::date;
 use serde::Deserialize;
 
 use super::answer::parse;

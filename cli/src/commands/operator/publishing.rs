@@ -1,7 +1,7 @@
 //! `meetpoint publish`: the public addresses of a cluster, and who may have them.
 
+use meetpoint_io::date;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use meetpoint_io::date;
 use meetpoint_proto::url::segment;
-use meetpoint_server::{Setting, date};
+use meetpoint_server::Setting;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use meetpoint_io::text_file::read_text;
 use meetpoint_proto::access::{Document, Rules};
-use meetpoint_server::read_text;
 use serde_json::json;
 
 use super::client::{Access, Client};

@@ -1,7 +1,7 @@
 //! `meetpoint api-tokens`: the API tokens with scopes.
 
+use meetpoint_io::date;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! `meetpoint status`: the server's version, ports, clusters and warnings.
 
-use meetpoint_server::date;
+use meetpoint_io::date;
 use serde::Deserialize;
 
 use super::client::{Access, Client};

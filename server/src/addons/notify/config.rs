@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use meetpoint_io::text_file::read_text;
 use meetpoint_proto::{NamePattern, text};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use crate::config::{ConfigError, Secret};
-use crate::util::text_file::read_text;
 pub(crate) use channels::{Channel, ChannelKind, Email, HttpFormat, SmtpSecurity};
 
 /// Notifications to the operator.
@@ -158,5 +158,5 @@ fn roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
 }
 
 fn size(text: &str) -> Result<NonZeroU64, &'static str> {
-    crate::config::quotas::bytes(text).map_err(|_| "expected a number of bytes, for example 500M or 2G")
+    meetpoint_io::size::parse_rate(text).map_err(|_| "expected a number of bytes, for example 500M or 2G")
 }

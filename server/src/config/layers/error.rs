@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
+use meetpoint_io::text_file::is_wrong_path;
 use thiserror::Error;
-
-use crate::util::text_file::is_wrong_path;
 
 /// Flags, environment and file together are refused. Nothing was changed.
 #[derive(Debug, Error)]

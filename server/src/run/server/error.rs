@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use meetpoint_io::text_file::is_wrong_path;
 use meetpoint_raft_types::MoveAside;
 use meetpoint_relay::StunError;
 use thiserror::Error;
@@ -14,7 +15,6 @@ use crate::net::identity::IdentityError;
 use crate::relay::RelayError;
 use crate::service::ServiceError;
 use crate::store::OpenError;
-use crate::util::text_file::is_wrong_path;
 
 /// Why the server does not start.
 #[derive(Debug, Error)]

@@ -3,9 +3,8 @@
 //! The server neither shows nor logs secrets. This is a second line of defence, for logs of other programs and for
 //! mistakes.
 
+use meetpoint_io::text_file::read_text;
 use std::path::Path;
-
-use meetpoint_server::read_text;
 
 use crate::args::ServerArgs;
 use crate::commands::config;

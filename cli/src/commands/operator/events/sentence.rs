@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use meetpoint_io::date;
 use meetpoint_proto::url::segment;
-use meetpoint_server::date;
 use serde::Deserialize;
 
 use super::super::answer::parse;

@@ -1,10 +1,9 @@
 //! Logs, groups and mailboxes as text for people.
 
-use meetpoint_server::date;
-
 use super::answers::{DeadLetter, Group, Log, Mailbox, Settings};
 use crate::commands::operator::{or_dash, size};
 use crate::output::table::Table;
+use meetpoint_io::date;
 
 pub(super) fn logs(logs: Vec<Log>) -> String {
     let mut table = Table::new(&["NAME", "ENTRIES", "LAST", "SIZE", "GROUPS", "BEHIND", "DEAD LETTERS"]);

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use meetpoint_io::date::{rfc3339, span, utc};
 use meetpoint_proto::{ClusterName, NodeName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,7 +14,6 @@ use crate::service::DEFAULT_CLUSTER;
 use crate::store::pending::Candidate;
 use crate::types::warning::Trouble;
 use crate::util::clock::UnixMs;
-use crate::util::date::{rfc3339, span, utc};
 
 /// The subjects that `data` lists. Standard Webhooks recommends bodies below 20 KB.
 const MAX_LISTED: usize = 20;

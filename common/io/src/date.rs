@@ -11,7 +11,8 @@ pub fn utc(unix_ms: i64) -> String {
 }
 
 /// `2026-12-24T08:50:55Z`, for payloads whose format demands it.
-pub(crate) fn rfc3339(unix_ms: i64) -> String {
+#[must_use]
+pub fn rfc3339(unix_ms: i64) -> String {
     format!("{}Z", date_and_time(unix_ms, 'T'))
 }
 

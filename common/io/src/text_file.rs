@@ -3,8 +3,9 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use meetpoint_io::file::read_small;
 use meetpoint_proto::text;
+
+use crate::file::read_small;
 
 /// Reads a text file. Accepts UTF-16 and byte order marks.
 ///
@@ -28,7 +29,8 @@ pub fn read_secret(path: &Path) -> io::Result<String> {
 }
 
 /// True if a path can never be read: it is not just missing or unreadable at present.
-pub(crate) fn is_wrong_path(error: &io::Error) -> bool {
+#[must_use]
+pub fn is_wrong_path(error: &io::Error) -> bool {
     use ErrorKind::{FileTooLarge, InvalidFilename, InvalidInput, IsADirectory, NotADirectory};
     matches!(error.kind(), FileTooLarge | InvalidFilename | InvalidInput | IsADirectory | NotADirectory)
 }
