@@ -26,6 +26,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
+use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::id::TokenId;
 use meetpoint_proto::seed::Host;
 use prometheus_client::registry::Registry;
@@ -36,7 +37,7 @@ use crate::http::middleware::route_groups::Routes;
 use crate::http::state::raft_group::RaftGroup;
 use crate::net::identity::Identity;
 use crate::net::identity::overdue::{CertificateSource, OverdueCertificate};
-use crate::run::server::tasks::{Supervisor, Tasks};
+use crate::run::server::tasks::ServerTasks;
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::{Service, ServiceError};
 use crate::store::Tx;
@@ -58,7 +59,7 @@ pub(crate) struct Context<'a> {
     pub(crate) broker: &'a BrokerHandle,
     pub(crate) identity: &'a Arc<Identity>,
     pub(crate) raft_group: &'a RaftGroup,
-    pub(crate) tasks: &'a Tasks,
+    pub(crate) tasks: &'a ServerTasks,
 }
 
 /// The add-ons' sockets. They are bound before anything is stored, so a refused configuration leaves nothing behind.
@@ -176,7 +177,7 @@ pub(crate) fn routes() -> Vec<Routes> {
 }
 
 /// Starts the tasks that serve clients.
-pub(crate) fn spawn(app: &App, supervisor: &mut Supervisor) {
+pub(crate) fn spawn(app: &App, supervisor: &Tasks) {
     #[cfg(feature = "blocks")]
     blocks::spawn(app, supervisor);
     #[cfg(feature = "publish")]
@@ -186,7 +187,7 @@ pub(crate) fn spawn(app: &App, supervisor: &mut Supervisor) {
 }
 
 /// Starts the tasks that serve no client.
-pub(crate) fn spawn_background(app: &App, supervisor: &mut Supervisor) {
+pub(crate) fn spawn_background(app: &App, supervisor: &Tasks) {
     #[cfg(feature = "notify")]
     notify::spawn(app, supervisor);
 }

@@ -34,7 +34,7 @@ impl Ingress {
             return abort(wire);
         };
         let ingress = Arc::clone(self);
-        self.tasks.spawn(async move {
+        self.tasks.spawn("visitor", async move {
             let served = match entrypoint {
                 Entrypoint::Https => ingress.serve_tls(wire, ends).await,
                 Entrypoint::Http if source.is_none() => {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
+use meetpoint_io::tasks::Tasks;
 use meetpoint_relay::{ConnectionLimiter, ConnectionPermit, HandshakeQueue, LimitReached};
 use parking_lot::RwLock;
 use rustls::ServerConfig;
@@ -14,7 +15,6 @@ use crate::certificates::{ACME_PROTOCOL, Certificates};
 use crate::front::Front;
 use crate::protocol::Ends;
 use crate::route::{Full, Route, RoutePermit};
-use crate::tasks::Tasks;
 
 pub(crate) const HTTP2: &[u8] = b"h2";
 pub(crate) const HTTP1: &[u8] = b"http/1.1";

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use meetpoint_io::tasks::Tasks;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncWriteExt as _;
@@ -23,7 +24,6 @@ use crate::guard::AccessKeys;
 use crate::ingress::{HTTP1, HTTP2, Ingress};
 use crate::protocol::{Ends, Mode, Outcome, Publication, Visit};
 use crate::route::{NodeLimit, Origin, Route};
-use crate::tasks::Tasks;
 use crate::tunnel::{Stream, Tunnel};
 use crate::wire::{Wire, abort, boxed};
 
@@ -180,7 +180,9 @@ impl TunnelClient {
                 Some(service) if service.offered.publication.mode == Mode::Sealed => {
                     self.sealed.admit(Entrypoint::Https, boxed(stream), visit.ends);
                 }
-                Some(service) => self.sealed.tasks.spawn(async move { service.serve(stream, visit).await }),
+                Some(service) => self.sealed.tasks.spawn("visitor", async move {
+                    let _ = service.serve(stream, visit).await;
+                }),
                 None => debug!("the server asks for an offer that is not published"),
             }
         }

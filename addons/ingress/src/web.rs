@@ -26,6 +26,7 @@ use meetpoint_io::http::IDLE_TIMEOUT;
 use tokio::time::timeout;
 
 use crate::address::Address;
+use crate::executor::Executor;
 use crate::ingress::Ingress;
 use crate::protocol::Ends;
 use crate::wire::{ByteStream, Wire};
@@ -71,7 +72,7 @@ pub(crate) async fn serve_http2(
 ) -> io::Result<()> {
     let visitor = Visitor::new(ingress, Peer::Visitor(ends));
     let service = service_fn(|request| proxy::answer(Arc::clone(&visitor), request));
-    let mut builder = http2::Builder::new(ingress.tasks.clone());
+    let mut builder = http2::Builder::new(Executor(ingress.tasks.clone()));
     builder.max_concurrent_streams(MAX_HTTP2_STREAMS).max_header_list_size(MAX_HEAD_BYTES as u32);
     builder.initial_stream_window_size(HTTP2_STREAM_WINDOW_BYTES);
     // With a smaller connection window, stalled uploads would block the other requests. The limits on
@@ -92,7 +93,7 @@ where
         biased;
         served = &mut connection => return served.map_err(io::Error::other),
         () = visitor.idle_for(IDLE_TIMEOUT) => {}
-        () = visitor.ingress.tasks.stop.cancelled() => {}
+        () = visitor.ingress.tasks.stop().cancelled_owned() => {}
     }
     shut_down(connection.as_mut());
     tokio::select! {
@@ -138,8 +139,9 @@ mod tests {
     use crate::protocol::Visit;
     use crate::wire::boxed;
     use crate::{
-        CertificateSettings, Certificates, Front, Mode, NodeLimit, Origin, Publication, Route, Tasks, Vault,
+        CertificateSettings, Certificates, Front, Mode, NodeLimit, Origin, Publication, Route, Vault,
     };
+    use meetpoint_io::tasks::Tasks;
 
     struct NoVault;
 
@@ -170,7 +172,9 @@ mod tests {
         let addr = ([127, 0, 0, 1], 1).into();
         tokio::spawn(async move { serve_http2(&ingress, far, Ends::new(addr, addr)).await });
         let (mut sender, connection) =
-            hyper::client::conn::http2::handshake(Tasks::default(), TokioIo::new(near)).await.unwrap();
+            hyper::client::conn::http2::handshake(Executor(Tasks::default()), TokioIo::new(near))
+                .await
+                .unwrap();
         tokio::spawn(connection);
         let mut stalled = Vec::new();
         for _ in 0..4 {

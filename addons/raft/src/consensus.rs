@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use meetpoint_io::file::sync_folder;
+use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::ClusterSecret;
 use thiserror::Error;
 use tokio_rustls::TlsConnector;
@@ -24,7 +25,6 @@ use crate::restart::Restart;
 use crate::rpc::{Request, SiteAddresses};
 use crate::stale::SecondService;
 use crate::state_machine::{Draft, StateMachine};
-use crate::tasks::Tasks;
 use crate::types::Address;
 use crate::{ID, LOG_FILE, Replication, duplicate_id};
 

@@ -62,7 +62,6 @@ mod state_machine;
 mod store_machine;
 mod survey;
 mod takeover;
-mod tasks;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -86,7 +85,6 @@ pub use release::ALPN;
 pub use rpc::SiteAddresses;
 pub use rpc_server::Handler;
 pub use state_machine::Draft;
-pub use tasks::Tasks;
 pub use types::Address;
 
 /// The pause between two attempts to join, to reach the leader, and to lead.

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use meetpoint_io::tasks::Tasks;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-
-use crate::tasks::Tasks;
 
 /// The delay before a restart, in which the response to its request is sent.
 const RESTART_DELAY: Duration = Duration::from_millis(200);

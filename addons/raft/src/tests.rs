@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use meetpoint_io::tasks::Tasks;
 use openraft::entry::RaftEntry as _;
 use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::type_config::alias::{EntryOf, LeaderIdOf, VoteOf};
@@ -21,7 +22,7 @@ use crate::log::Log;
 use crate::rpc::{Appended, Request, Response};
 use crate::stale::SecondService;
 use crate::types::{Confirmed, LogId, Members, Membership, Types};
-use crate::{ALPN, Address, Channel, Consensus, ESTABLISHED, ID, LOG_FILE, Settings, Tasks, testing};
+use crate::{ALPN, Address, Channel, Consensus, ESTABLISHED, ID, LOG_FILE, Settings, testing};
 
 /// Longer than anything may take here.
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -79,7 +80,8 @@ fn settings(dir: &Path) -> Settings {
 /// Starts a server whose log has one entry: the membership of both.
 pub(crate) async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir)) {
     let dir = tempfile::tempdir().unwrap();
-    let (tasks, guard) = Tasks::new();
+    let tasks = Tasks::default();
+    let guard = tasks.abort_on_drop();
     let (tls, key) = (testing::acceptor(&[ALPN]), testing::credentials());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = |raft: SocketAddr| Address { raft: raft.to_string(), ..Address::default() };
@@ -182,7 +184,7 @@ async fn the_end_of_the_consensus_is_noticed_without_a_change_of_the_leader() {
 #[tokio::test]
 async fn only_a_new_service_stops_when_it_is_mistaken_for_another() {
     let dir = tempfile::tempdir().unwrap();
-    let (tasks, _guard) = Tasks::new();
+    let tasks = Tasks::default();
     let server = Consensus::start(settings(dir.path()), testing::registry(dir.path()), tasks).await.unwrap();
     server.join().await;
     server.leadership_gained().await;

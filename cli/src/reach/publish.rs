@@ -14,14 +14,15 @@ use std::time::{Duration, SystemTime};
 use futures_util::future::BoxFuture;
 use meetpoint::Node;
 use meetpoint_ingress::{
-    Address, CertificateSettings, Certificates, LETS_ENCRYPT, Outcome, Services, Tasks, Tunnel, TunnelClient,
-    Wire,
+    Address, CertificateSettings, Certificates, LETS_ENCRYPT, Outcome, Services, Tunnel, TunnelClient, Wire,
 };
+use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::name::is_same_name;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use super::answer::{self, Local};
 use super::offer_table::OfferTable;
@@ -94,7 +95,7 @@ impl Publisher {
             CertificateSettings { directory: directory.map(str::to_owned), ..CertificateSettings::default() };
         let certificates = Certificates::new(settings, vault.entries(), Box::new(vault.clone()));
         let stop = CancellationToken::new();
-        let tasks = Tasks { halt: stop.clone(), ..Tasks::default() };
+        let tasks = Tasks::new(TaskTracker::new(), CancellationToken::new(), stop.clone());
         let client = TunnelClient::new(table.clone(), certificates.clone(), tasks)
             .map_err(|error| error.to_string())?;
         let (flags, tunnel, state) = (

@@ -16,6 +16,8 @@ pub mod proxy;
 pub mod route;
 #[cfg(feature = "text")]
 pub mod size;
+#[cfg(feature = "tasks")]
+pub mod tasks;
 #[cfg(feature = "text")]
 pub mod text_file;
 pub mod tls;

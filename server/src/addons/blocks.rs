@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_directory::{Directory, Replica, Role};
+use meetpoint_io::tasks::Tasks;
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 use tracing::{info, warn};
 
 use super::Context;
 use crate::http::App;
-use crate::run::server::tasks::Supervisor;
 use crate::run::server::upkeep::RETURN_TIMEOUT;
 use crate::util::clock::UnixMs;
 pub(super) use http::routes;
@@ -50,9 +50,9 @@ pub(super) fn open(context: &Context<'_>) -> Addon {
     }
 }
 
-pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
+pub(super) fn spawn(app: &App, supervisor: &Tasks) {
     let feed = Arc::clone(app.blocks()).publish_changes(app.lifecycle.shutdown.clone());
-    supervisor.spawn("feed of block changes", feed);
+    supervisor.spawn_essential("feed of block changes", feed);
 }
 
 pub(super) async fn upkeep(app: &App) {

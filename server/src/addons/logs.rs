@@ -18,6 +18,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use meetpoint_io::tasks::Tasks;
 use meetpoint_logs::{ChangeError, Logs, Replica};
 use prometheus_client::registry::Registry;
 use tokio::time::sleep;
@@ -26,7 +27,6 @@ use tracing::warn;
 use super::Context;
 use crate::config::data_dir::files::LOGS_FOLDER;
 use crate::http::App;
-use crate::run::server::tasks::Supervisor;
 use crate::store::StoreError;
 pub(super) use http::routes;
 
@@ -55,7 +55,7 @@ pub(super) fn open(context: &Context<'_>) -> Addon {
 }
 
 /// Starts the leader of the logs. They are read-only while no server leads.
-pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
+pub(super) fn spawn(app: &App, supervisor: &Tasks) {
     if app.raft_group.leaderless_since.is_some() {
         app.logs().only_read(&StoreError::NoLeader.to_string());
         return;
@@ -63,7 +63,7 @@ pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
     let logs = app.logs().clone();
     let lead = async move { logs.lead().await };
     let halt = app.lifecycle.halt.clone();
-    supervisor.spawn("leader of the logs", halt.run_until_cancelled_owned(lead).map(drop));
+    supervisor.spawn_essential("leader of the logs", halt.run_until_cancelled_owned(lead).map(drop));
 }
 
 /// Closes the database, unless this is one of several servers and goes on as a follower.

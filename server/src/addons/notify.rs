@@ -12,10 +12,10 @@ use std::sync::Arc;
 use super::Context;
 use crate::config::ServeConfig;
 use crate::http::App;
-use crate::run::server::tasks::Supervisor;
 use crate::service::ServiceError;
 use crate::util::clock::UnixMs;
 pub(super) use http::routes;
+use meetpoint_io::tasks::Tasks;
 use notifier::{Notifier, Sources};
 
 /// The prefix of the add-on's flags, all of which can be reloaded.
@@ -43,7 +43,7 @@ pub(super) async fn open(context: &Context<'_>) -> Result<Addon, ServiceError> {
 }
 
 /// Starts the notifier, unless no server leads: each of them would send the same notifications.
-pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
+pub(super) fn spawn(app: &App, supervisor: &Tasks) {
     if app.raft_group.leaderless_since.is_some() {
         return;
     }
@@ -55,8 +55,10 @@ pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
         certificates: super::certificate_sources(app),
         is_draining: Box::new(move || drain.is_on()),
     };
-    supervisor
-        .spawn("notifications", Arc::clone(app.notifier()).run(sources, app.lifecycle.shutdown.clone()));
+    supervisor.spawn_essential(
+        "notifications",
+        Arc::clone(app.notifier()).run(sources, app.lifecycle.shutdown.clone()),
+    );
 }
 
 pub(super) fn reload(addon: &Addon, now: UnixMs, config: &ServeConfig) {

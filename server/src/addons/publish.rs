@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 use crate::http::App;
 use crate::net::identity::overdue::{CertificateSource, OverdueCertificate};
-use crate::run::server::tasks::Supervisor;
 use crate::util::clock::UnixMs;
 pub(super) use http::routes;
+use meetpoint_io::tasks::Tasks;
 use publishing::Publishing;
 pub(super) use service::pass_on_grant;
 pub(super) use start::IngressSockets;
@@ -37,9 +37,9 @@ impl App {
     }
 }
 
-pub(super) fn spawn(app: &App, supervisor: &mut Supervisor) {
+pub(super) fn spawn(app: &App, supervisor: &Tasks) {
     if let Some(publishing) = app.publishing().cloned() {
-        supervisor.spawn("ingress", publishing.run(Arc::clone(&app.access.gate.proxies)));
+        supervisor.spawn_essential("ingress", publishing.run(Arc::clone(&app.access.gate.proxies)));
     }
 }
 

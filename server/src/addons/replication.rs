@@ -41,8 +41,9 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use futures_util::FutureExt as _;
+use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::seed::Host;
-use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings, Tasks};
+use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings};
 use meetpoint_raft_types::MoveAside;
 use sqlx::Connection as _;
 use tokio::net::TcpListener;
@@ -123,7 +124,8 @@ impl RaftServer {
         let addresses = AddressWatch::start(&config).await?;
         let addr = listener.local_addr()?;
         let identity = prepare(&config.data, !settings.join.is_empty()).await?;
-        let (tasks, abort_tasks) = Tasks::new();
+        let tasks = Tasks::default();
+        let abort_tasks = tasks.abort_on_drop();
         let registry = Arc::new(RegistryFile::new(&config.data));
         let stores = Stores::new(&config.data);
         let settings = consensus_settings(&config, settings, addr, &stores)?;

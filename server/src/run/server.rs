@@ -66,7 +66,7 @@ use start::{
     check_data, decide, establish, note_start, open_service, own_seed, seed_identity, service_context,
     usable_join_token,
 };
-use tasks::{Supervisor, Tasks};
+use tasks::ServerTasks;
 
 /// How long connections and running requests may take to end by themselves.
 const GRACEFUL_STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,7 +86,7 @@ pub struct Server {
     broker: BrokerTask,
     listeners: Vec<Listener>,
     background: Background,
-    tasks: Tasks,
+    tasks: ServerTasks,
     data: Arc<DataDir>,
 }
 
@@ -119,7 +119,7 @@ impl Server {
 
         let host = own_seed(&config, &decision.verdict).map(|seed| &seed.host);
         let (data, identity) = open_data(&config, given_identity, host)?;
-        let tasks = Tasks::default();
+        let tasks = ServerTasks::default();
         let (store, writer_ended) = Store::open(&data.file(files::REGISTRY), &tasks.core, replicas).await?;
         let started = UnixMs::now();
         let cluster = establish(&store, started, &decision).await?;
@@ -234,28 +234,29 @@ impl Server {
     /// Runs the service until `stop` completes. A replicated server does so whenever it leads.
     pub(crate) async fn serve_until(self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
         let Self { app, store, writer_ended, turn, broker, listeners, background, tasks, data, .. } = self;
-        let Tasks { core, work, soft, hard } = tasks;
-        let mut supervisor = Supervisor::new(&core);
-        supervisor.watch(writer_ended.map(|_| "registry"));
-        supervisor.watch(app.service.publisher_ended().map(|()| "publisher of commits"));
+        let supervisor = tasks.supervisor();
+        let ServerTasks { core, work, soft, hard } = tasks;
+
+        supervisor.supervise(writer_ended.map(|_| "registry"));
+        supervisor.supervise(app.service.publisher_ended().map(|()| "publisher of commits"));
         let turn = core.spawn(relay::run(turn, work.clone(), soft.clone(), hard.clone()));
-        supervisor.watch(turn.map(|part| part.unwrap_or("STUN server")));
-        supervisor.spawn("broker", broker.run(soft.clone(), hard.clone()));
+        supervisor.supervise(turn.map(|part| part.unwrap_or("STUN server")));
+        supervisor.spawn_essential("broker", broker.run(soft.clone(), hard.clone()));
         for listener in listeners {
-            supervisor.spawn("listener", listener.run());
+            supervisor.spawn_essential("listener", listener.run());
         }
         #[cfg(feature = "replication")]
-        supervisor.spawn("control links", crate::http::control::link::accept(app.clone()));
-        addons::spawn(&app, &mut supervisor);
-        background.spawn(&mut supervisor, &soft);
-        addons::spawn_background(&app, &mut supervisor);
+        supervisor.spawn_essential("control links", crate::http::control::link::accept(app.clone()));
+        addons::spawn(&app, &supervisor);
+        background.spawn(&supervisor, &soft);
+        addons::spawn_background(&app, &supervisor);
         core.spawn(soft.clone().run_until_cancelled_owned(announce_drain(app.clone())));
 
         let reload_targets = reload_targets(&app, &data);
         app.controls.reloader().attach(&reload_targets).await;
         let outcome = tokio::select! {
             () = stop => Ok(()),
-            error = supervisor.first_end() => Err(error),
+            name = supervisor.ended() => Err(RunError::TaskEnded(name)),
         };
         drop(reload_targets);
 
@@ -300,7 +301,7 @@ fn broker(
     requests: BrokerEnd,
     stun: StunEnds,
     relay: RelayAccess,
-    tasks: &Tasks,
+    tasks: &ServerTasks,
 ) -> Result<BrokerTask, StartError> {
     let private_networks = config.private_networks.iter().map(|network| network.range()).collect();
     let mut limits = config.limits;

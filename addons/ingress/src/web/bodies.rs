@@ -12,12 +12,12 @@ use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
 use hyper::header::EXPECT;
 use hyper::http::request::Parts;
 use hyper::{Request, StatusCode, Version};
+use meetpoint_io::tasks::Tasks;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::upstream::Upstream;
 use super::visitor::Exchange;
-use crate::tasks::Tasks;
 
 /// How long a body waits for the service's `100 Continue`. Some services never send one.
 const CONTINUE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -104,10 +104,10 @@ impl Drop for RequestBody {
     fn drop(&mut self) {
         let rest = self.rest.take().filter(|rest| !rest.is_end_stream() && !self.is_held_back);
         if let Some((mut rest, tasks)) = rest.zip(self.discarder.as_ref()) {
-            tasks.spawn(timeout(
-                DISCARD_TIMEOUT,
-                async move { while let Some(Ok(_)) = rest.frame().await {} },
-            ));
+            let discard = async move { while let Some(Ok(_)) = rest.frame().await {} };
+            tasks.spawn("discarded body", async move {
+                let _ = timeout(DISCARD_TIMEOUT, discard).await;
+            });
         }
     }
 }

@@ -78,7 +78,10 @@ async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<R
         return Ok(Response::from_parts(head, ResponseBody::proxied(body, upstream, exchange)));
     }
     let (visitor_side, service_side) = upgrade.zip(head.extensions.remove()).ok_or(Page::ServiceFailed)?;
-    visitor.ingress.tasks.spawn(join_upgraded(visitor_side, service_side, upstream, exchange));
+    visitor
+        .ingress
+        .tasks
+        .spawn("upgraded connection", join_upgraded(visitor_side, service_side, upstream, exchange));
     Ok(Response::from_parts(head, ResponseBody::text(String::new())))
 }
 

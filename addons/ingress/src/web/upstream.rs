@@ -11,11 +11,12 @@ use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use meetpoint_io::tasks::Tasks;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::bodies::RequestBody;
 use super::{MAX_HEAD_BYTES, MAX_HEADERS};
-use crate::tasks::Tasks;
+use crate::executor::Executor;
 use crate::wire::Wire;
 
 pub(super) struct Upstream {
@@ -47,7 +48,7 @@ impl Upstream {
     }
 
     pub(super) async fn http2(wire: Wire, tasks: Tasks) -> hyper::Result<Self> {
-        let (sender, connection) = http2::handshake(tasks, TokioIo::new(wire)).await?;
+        let (sender, connection) = http2::handshake(Executor(tasks), TokioIo::new(wire)).await?;
         Ok(Self { sender: Sender::Http2(sender), connection: connection.map(drop).boxed().fuse() })
     }
 

@@ -16,8 +16,9 @@ use std::time::{Duration, SystemTime};
 
 use meetpoint_ingress::{
     Absent, Address, ByteStream, CertificateStatus, Certificates, Front, HostName, Ingress, Mode, Outcome,
-    Publication, Route, Tasks, Wire,
+    Publication, Route, Wire,
 };
+use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::NodeId;
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
@@ -120,7 +121,7 @@ impl Publishing {
     pub(crate) async fn run(self: Arc<Self>, proxies: Arc<TrustedProxies>) {
         let admit = |entrypoint, tcp, ends| self.ingress.admit(entrypoint, Wire::Left(tcp), ends);
         tokio::select! {
-            () = self.parts.visitors.stop.cancelled() => {}
+            () = self.parts.visitors.stop().cancelled_owned() => {}
             never = self.parts.sockets.accept(&proxies, admit) => match never {},
             never = self.certificates.run(), if self.parts.can_order => match never {},
             () = self.follow_changes() => {}
@@ -168,7 +169,7 @@ impl Publishing {
                     never = publishing.follow_registration(cluster, id) => match never {},
                 }
             };
-            if let Some(Err(error)) = publishing.parts.visitors.halt.run_until_cancelled(served).await {
+            if let Some(Err(error)) = publishing.parts.visitors.abort().run_until_cancelled(served).await {
                 debug!(node = %id, %error, "the connection of a tunnel has ended");
             }
         });

@@ -51,11 +51,11 @@ impl IngressSockets {
                 .chain(seeds.chain(&config.external_ip).filter_map(public_name))
                 .collect(),
             can_order: raft_group.leaderless_since.is_none(),
-            visitors: meetpoint_ingress::Tasks {
-                tracker: tasks.work.clone(),
-                stop: tasks.soft.clone(),
-                halt: tasks.hard.clone(),
-            },
+            visitors: meetpoint_io::tasks::Tasks::new(
+                tasks.work.clone(),
+                tasks.soft.clone(),
+                tasks.hard.clone(),
+            ),
             tunnels: tasks.core.clone(),
         };
         let publishing = Publishing::open(settings, parts.sockets.front(config), parts).await?;

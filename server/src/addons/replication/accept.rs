@@ -4,7 +4,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use meetpoint_raft::{Consensus, Handler, Tasks};
+use meetpoint_io::tasks::Tasks;
+use meetpoint_raft::{Consensus, Handler};
 use meetpoint_relay::ConnectionPermit;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses, Tasks};
+use meetpoint_io::tasks::Tasks;
+use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses};
 use tokio::time::timeout;
 
 use super::leader_proxy::{HEAD_TIMEOUT, mux_config, receive_client, site_of};

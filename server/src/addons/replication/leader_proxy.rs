@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_ingress::Ingress;
+use meetpoint_io::tasks::Tasks;
 use meetpoint_logs::Logs;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, SiteAddresses, Tasks};
+use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, SiteAddresses};
 use meetpoint_relay::{ConnectionPermit, STUN_REQUEST, StreamKind, TLS_HANDSHAKE};
 use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use meetpoint_raft::Tasks;
+use meetpoint_io::tasks::Tasks;
 use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;

@@ -9,7 +9,8 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join;
-use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, Tasks};
+use meetpoint_io::tasks::Tasks;
+use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL};
 use meetpoint_relay::{STUN_QUEUE, StunChannels, StunObservation, StunRequest};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;

@@ -5,7 +5,8 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use meetpoint_ingress::{Ends, Entrypoint, Ingress, Wire};
-use meetpoint_raft::{Channel, Tasks};
+use meetpoint_io::tasks::Tasks;
+use meetpoint_raft::Channel;
 use meetpoint_relay::ConnectionLimiter;
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::net::TcpStream;

@@ -50,7 +50,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "addons/raft/src",
         &[
-            "coalesce codec handover release tasks",
+            "coalesce codec handover release",
             "channel restart types",
             "history loss registry survey",
             "rpc",
@@ -75,7 +75,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "addons/ingress/src",
         &[
-            "address tasks wire",
+            "address executor wire",
             "certificates copy guard hello",
             "protocol",
             "tunnel",

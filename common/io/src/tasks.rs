@@ -1,64 +1,94 @@
-//! The owner of the tasks that one of several servers spawns.
+//! Supervises the tasks of a server, and shuts them down in two stages.
 
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
-/// How long tasks may continue after the stop, for example to finish a response. Connections forwarded between servers end at once.
+/// How long [`Tasks::shutdown`] lets tasks continue, for example to finish a response.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// A group of tasks that may outlive the code that spawned them, but not the server. Clones are the same group.
+/// A group of tasks that may outlive the code that spawned them. Clones refer to the same group.
 #[derive(Debug, Clone)]
 pub struct Tasks {
     tracker: TaskTracker,
-    /// Drops the tasks that still run.
-    abort: CancellationToken,
-    /// Asks the tasks to end. A child of `abort`.
     stop: CancellationToken,
-    /// The name of the first essential task that has ended by itself.
+    abort: CancellationToken,
+    /// The name of the first essential task that exited before `stop` was cancelled.
     ended: watch::Sender<Option<&'static str>>,
 }
 
-impl Tasks {
-    /// Makes an empty group. Dropping the guard aborts all of its tasks.
-    pub fn new() -> (Self, DropGuard) {
+impl Default for Tasks {
+    fn default() -> Self {
         let abort = CancellationToken::new();
-        let (stop, guard) = (abort.child_token(), abort.clone().drop_guard());
-        (Self { tracker: TaskTracker::new(), abort, stop, ended: watch::Sender::new(None) }, guard)
+        Self::new(TaskTracker::new(), abort.child_token(), abort)
+    }
+}
+
+impl Tasks {
+    /// Creates a group that spawns its tasks on `tracker`.
+    ///
+    /// Cancelling `stop` requests that the tasks exit, and cancelling `abort` drops them.
+    #[must_use]
+    pub fn new(tracker: TaskTracker, stop: CancellationToken, abort: CancellationToken) -> Self {
+        Self { tracker, stop, abort, ended: watch::Sender::new(None) }
     }
 
-    /// The token that is cancelled when the tasks are to end.
+    /// Returns the token that is cancelled when the tasks should exit.
     #[must_use]
     pub fn stop(&self) -> CancellationToken {
         self.stop.clone()
     }
 
-    /// Spawns a task that may end at any time, such as that of one connection. A panic is logged, and ends only this task.
-    pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        // Boxed, because each future that wraps it would hold another copy of its state.
-        self.tracker.spawn(run(name, self.abort.clone(), Box::pin(task)));
+    /// Returns the token that is cancelled when the remaining tasks are dropped.
+    #[must_use]
+    pub fn abort(&self) -> CancellationToken {
+        self.abort.clone()
     }
 
-    /// Spawns a task that has to run until the stop. If it panics or returns earlier, [`ended`](Self::ended) reports its name.
+    /// Returns a guard that aborts all tasks when it is dropped.
+    #[must_use]
+    pub fn abort_on_drop(&self) -> DropGuard {
+        self.abort().drop_guard()
+    }
+
+    /// Spawns a task that may exit at any time. A panic is logged, and only affects this task.
+    pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        // Without the box, each wrapping future would contain another copy of the task's state.
+        self.tracker.spawn(run(name, self.abort(), task.boxed()));
+    }
+
+    /// Spawns a task that must run until the stop. If it panics or returns earlier,
+    /// [`ended`](Self::ended) reports its name.
     pub fn spawn_essential(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        let task = run(name, self.abort.clone(), Box::pin(task));
-        let (stop, ended) = (self.stop.clone(), self.ended.clone());
+        let handle = self.tracker.spawn(run(name, self.abort(), task.boxed()));
+        self.supervise(handle.map(move |_| name));
+    }
+
+    /// Supervises an essential task that was spawned elsewhere. `exit` must resolve to the task's
+    /// name when the task exits.
+    pub fn supervise(&self, exit: impl Future<Output = &'static str> + Send + 'static) {
+        let stop = self.stop();
+        let ended = self.ended.clone();
+        let exit = exit.boxed();
+
         self.tracker.spawn(async move {
-            task.await;
-            if !stop.is_cancelled() {
+            if let Some(name) = stop.run_until_cancelled(exit).await
+                && !stop.is_cancelled()
+            {
                 error!(task = name, "a task of the server has ended unexpectedly");
                 ended.send_modify(|first| *first = first.or(Some(name)));
             }
         });
     }
 
-    /// Waits until an essential task has ended by itself, and returns its name.
+    /// Waits until an essential task exits unexpectedly, and returns its name.
     pub async fn ended(&self) -> &'static str {
         let mut ended = self.ended.subscribe();
         loop {
@@ -70,10 +100,11 @@ impl Tasks {
         }
     }
 
-    /// Asks all tasks to end, aborts those that still run after a short time, and waits for them.
+    /// Requests that all tasks exit, aborts those that still run shortly afterwards, and waits.
     pub async fn shutdown(&self) {
         self.stop.cancel();
         self.tracker.close();
+
         // A client may keep its connection open for much longer.
         let _ = timeout(SHUTDOWN_TIMEOUT, self.tracker.wait()).await;
         self.abort.cancel();
@@ -81,7 +112,7 @@ impl Tasks {
     }
 }
 
-async fn run(name: &'static str, abort: CancellationToken, task: impl Future<Output = ()>) {
+async fn run(name: &'static str, abort: CancellationToken, task: BoxFuture<'static, ()>) {
     if let Some(Err(_)) = abort.run_until_cancelled(AssertUnwindSafe(task).catch_unwind()).await {
         error!(task = name, "a task of the server has panicked");
     }
@@ -98,20 +129,24 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_the_end_of_an_essential_task_is_reported() {
-        let (tasks, _guard) = Tasks::new();
+        let tasks = Tasks::default();
         tasks.spawn("connection", async { panic!("a fault in one connection") });
         assert!(timeout(SHUTDOWN_TIMEOUT, tasks.ended()).await.is_err());
         tasks.spawn_essential("listener", async { panic!("a fault in the listener") });
         assert_eq!(tasks.ended().await, "listener");
 
-        let (tasks, _guard) = Tasks::new();
+        let tasks = Tasks::default();
         tasks.spawn_essential("router", async {});
         assert_eq!(tasks.ended().await, "router");
+
+        let tasks = Tasks::default();
+        tasks.supervise(async { "writer" });
+        assert_eq!(tasks.ended().await, "writer");
     }
 
     #[tokio::test(start_paused = true)]
     async fn shutdown_lets_a_response_finish_and_aborts_an_idle_connection() {
-        let (tasks, _guard) = Tasks::new();
+        let tasks = Tasks::default();
         let (written, mut response) = oneshot::channel();
         tasks.spawn("response", async move {
             sleep(SHUTDOWN_TIMEOUT / 2).await;
