@@ -22,8 +22,8 @@ use tokio::time::timeout;
 use crate::args::JoinArgs;
 use crate::args::typed_invitation::TypedInvitation;
 use crate::exit::Failure;
+use crate::framing;
 use crate::join;
-use crate::reach::wire;
 
 /// The protocol (ALPN) of these connections.
 pub(crate) const PROTOCOL: &str = "invitation/1";
@@ -136,7 +136,7 @@ pub(crate) async fn next_invitee(
 
 async fn greet(connection: Connection, pair: Pair, invitation: &JoinToken) -> io::Result<Invitee> {
     let (send, mut recv) = connection.accept_bi().await?;
-    let ask: Ask = wire::read(&mut recv).await?;
+    let ask: Ask = framing::read(&mut recv).await?;
     if !pair.is_proven(Side::Invitee, &invitation.public_key(), &ask.proof) {
         return Err(io::Error::other("its proof is wrong"));
     }
@@ -148,7 +148,7 @@ impl Invitee {
     /// Sends the machine its token, and waits for the confirmation: the end of its stream.
     pub(crate) async fn give(mut self, invitation: &JoinToken, join_token: &str) -> io::Result<()> {
         let proof = self.pair.prove(Side::Host, &invitation.signing_key());
-        wire::write(&mut self.send, &Answer { join_token: join_token.to_owned(), proof }).await?;
+        framing::write(&mut self.send, &Answer { join_token: join_token.to_owned(), proof }).await?;
         let confirmed = timeout(STEP_TIMEOUT, self.recv.read_to_end(0)).await?;
         confirmed.map(drop).map_err(io::Error::other)
     }
@@ -193,9 +193,9 @@ async fn ask(node: &Node, invitation: &JoinToken, name: &str) -> Result<String, 
     let asking = async {
         let (mut send, mut recv) = connection.open_bi().await?;
         let proof = pair.prove(Side::Invitee, &invitation.signing_key());
-        wire::write(&mut send, &Ask { machine: name.to_owned(), proof }).await?;
-        let answer: Answer = wire::read(&mut recv).await?;
-        wire::finish(&mut send).await;
+        framing::write(&mut send, &Ask { machine: name.to_owned(), proof }).await?;
+        let answer: Answer = framing::read(&mut recv).await?;
+        framing::finish(&mut send).await;
         // The other side closes after the confirmation. How it closes does not matter, because the token has arrived.
         let _ = recv.read_to_end(0).await;
         Ok::<_, io::Error>(answer)

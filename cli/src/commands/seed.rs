@@ -5,7 +5,7 @@ use meetpoint_server::{Seed, Setting};
 use super::lifecycle::{self, Started};
 use crate::args::SeedCommand;
 use crate::exit::Failure;
-use crate::reach::service;
+use crate::service;
 
 /// `settings` are the command's flags, which a service keeps.
 pub(crate) async fn run(args: SeedCommand, settings: &[Setting]) -> Result<(), Failure> {

@@ -18,9 +18,10 @@ use serde::Deserialize;
 use crate::args::UpgradeArgs;
 use crate::exit::Failure;
 use crate::join;
+use crate::join::stored_login::Login;
 use crate::os::program::Replacement;
 use crate::output;
-use crate::reach::{self, service};
+use crate::service;
 use download::Source;
 
 /// Parts of the paths at which package managers install, with the command that upgrades there.
@@ -41,8 +42,8 @@ struct Release {
     list: ProgramList,
 }
 
-/// Replaces the program, and restarts the service.
-pub(crate) async fn upgrade(args: UpgradeArgs) -> Result<(), Failure> {
+/// Replaces the binary. `restart` then restarts the service, and returns whether there is one.
+pub(crate) async fn upgrade(args: UpgradeArgs, restart: impl AsyncFn(&Login) -> bool) -> Result<(), Failure> {
     let (target, login) = (target()?, join::known(&args.join)?);
     let own = Version::parse(env!("CARGO_PKG_VERSION")).map_err(Failure::failed)?;
     let is_wanted = |version: &Version| args.force || *version > own;
@@ -82,7 +83,7 @@ pub(crate) async fn upgrade(args: UpgradeArgs) -> Result<(), Failure> {
     // Printed before the restart, which may cut the session that shows it.
     let printed =
         output::print(format_args!("{} is meetpoint {version} now; it was {own}", target.display()));
-    let restarts = reach::restart(&login).await;
+    let restarts = restart(&login).await;
     printed.and(output::print(if restarts {
         "the service restarts"
     } else {

@@ -12,10 +12,10 @@ use tokio::time::{sleep, timeout};
 
 use super::SESSION_TIMEOUT;
 use super::connections::Connections;
+use super::key::own_key;
 use super::local::{Client, StreamOutcome};
-use super::manage::{Machines, Question};
+use super::questions::{Machines, Question};
 use super::stream::Stream;
-use super::up::own_key;
 use crate::args::TemporaryNodeArgs;
 use crate::exit::Failure;
 use crate::join;

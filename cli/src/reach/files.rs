@@ -6,14 +6,13 @@
 //! their own.
 
 mod links;
-mod names;
+pub(super) mod names;
 mod prompt;
 mod receive;
-mod segments;
-mod send;
+pub(super) mod segments;
 #[cfg_attr(unix, path = "files/system/unix.rs")]
 #[cfg_attr(windows, path = "files/system/windows.rs")]
-mod system;
+pub(super) mod system;
 
 use std::io::{self, Read, Write};
 
@@ -22,12 +21,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 pub(super) use receive::{Inbox, Sender};
-pub(crate) use send::send;
 
 /// Longest list of files, in bytes.
-const MAX_LIST_LEN: u32 = 16 << 20;
-const BUFFER_LEN: usize = 256 << 10;
-type Hash = [u8; 32];
+pub(super) const MAX_LIST_LEN: u32 = 16 << 20;
+pub(super) const BUFFER_LEN: usize = 256 << 10;
+pub(super) type Hash = [u8; 32];
 
 /// Whether a failed file stops the transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +39,7 @@ pub(super) enum TransferMode {
 /// An entry of the list that has no content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Special {
+pub(super) enum Special {
     /// A folder that no other entry is in.
     Folder,
     /// A symbolic link with this target, whose names are separated by `/`.
@@ -50,27 +48,27 @@ enum Special {
 
 /// One file, as the sender has it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Entry {
+pub(super) struct Entry {
     /// The file's folders and its name. Bytes that are not UTF-8 are percent-encoded.
-    path: Vec<String>,
+    pub(super) path: Vec<String>,
     /// The raw bytes of the path, if it is not UTF-8.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    raw_path: Vec<Vec<u8>>,
-    len: u64,
-    executable: bool,
+    pub(super) raw_path: Vec<Vec<u8>>,
+    pub(super) len: u64,
+    pub(super) executable: bool,
     /// The modification time, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    modified_s: Option<u64>,
+    pub(super) modified_s: Option<u64>,
     /// The permissions of the folders and of the file, unless everybody may read them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    modes: Vec<u32>,
+    pub(super) modes: Vec<u32>,
     /// `None` for a regular file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    special: Option<Special>,
+    pub(super) special: Option<Special>,
 }
 
 impl Entry {
-    fn names(&self) -> Vec<&[u8]> {
+    pub(super) fn names(&self) -> Vec<&[u8]> {
         if self.raw_path.is_empty() {
             self.path.iter().map(String::as_bytes).collect()
         } else {
@@ -79,31 +77,31 @@ impl Entry {
     }
 
     /// The path, for people.
-    fn label(&self) -> String {
+    pub(super) fn label(&self) -> String {
         self.path.join("/")
     }
 
     /// The permissions of the file, or of the folder of this depth, on the sender's machine. The owner needs to write.
-    fn allowed(&self, depth: usize) -> u32 {
+    pub(super) fn allowed(&self, depth: usize) -> u32 {
         self.modes.get(depth).map_or(0o777, |mode| mode & 0o777 | 0o600)
     }
 }
 
 /// The part of a file that the receiver has.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct ExistingPart {
-    len: u64,
+pub(super) struct ExistingPart {
+    pub(super) len: u64,
     /// The SHA-256 of these bytes.
-    sha256: Hash,
+    pub(super) sha256: Hash,
     /// The reason why the receiver refuses the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    refused: Option<String>,
+    pub(super) refused: Option<String>,
 }
 
 /// The receiver's answers: to the list, and at the end.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Reply {
+pub(super) enum Reply {
     Known(Vec<ExistingPart>),
     Received,
     /// All files arrived except these: their indices in the list, with the reasons.
@@ -111,7 +109,7 @@ enum Reply {
     Refused(String),
 }
 
-fn write_json(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
+pub(super) fn write_json(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
     let text = serde_json::to_vec(value)?;
     let len = u32::try_from(text.len()).ok().filter(|len| *len <= MAX_LIST_LEN);
     let len = len.ok_or_else(|| io::Error::other("these are too many files for one attempt"))?;
@@ -120,7 +118,7 @@ fn write_json(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
     to.flush()
 }
 
-fn read_json<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+pub(super) fn read_json<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
     let mut len = [0; 4];
     from.read_exact(&mut len)?;
     let len = u32::from_be_bytes(len);
@@ -133,7 +131,7 @@ fn read_json<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
 }
 
 /// Copies an exact number of bytes, and hashes them.
-fn copy(
+pub(super) fn copy(
     from: &mut impl Read,
     to: &mut impl Write,
     len: u64,
@@ -159,7 +157,7 @@ fn copy(
 }
 
 /// The hasher after the first `len` bytes of a file.
-fn hash_start(file: &mut impl Read, len: u64) -> io::Result<Sha256> {
+pub(super) fn hash_start(file: &mut impl Read, len: u64) -> io::Result<Sha256> {
     let mut hasher = Sha256::new();
     copy(file, &mut io::sink(), len, &mut hasher, |_| ())?;
     Ok(hasher)

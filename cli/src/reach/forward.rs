@@ -3,12 +3,9 @@
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 
-use tokio::net::TcpStream;
-
-use super::answer::splice_tcp;
-use super::connections::{Connections, WaitFor};
-use super::listen::{Destination, Listener, listen, unavailable};
-use crate::args::{ForwardArgs, Target};
+use super::listen::listen;
+use super::port::{Destination, Listener, unavailable};
+use crate::args::ForwardArgs;
 use crate::exit::Failure;
 use crate::output;
 
@@ -39,28 +36,4 @@ async fn bind_ipv6_loopback(port: u16, is_udp: bool) -> Option<Listener> {
         ));
     }
     bound.ok()
-}
-
-/// Connects a local connection to an offer.
-pub(super) async fn lead(
-    connections: &Connections,
-    tcp: TcpStream,
-    target: &Target,
-    warn: impl Fn(String),
-) -> io::Result<()> {
-    let mut opened = connections.open(target, WaitFor::Known).await;
-    if let Err(error) = &opened
-        && error.kind() == io::ErrorKind::NotFound
-    {
-        warn(format!("a connection waits for {}: {error}", target.node));
-        opened = connections.open(target, WaitFor::Anybody).await;
-    }
-    match opened {
-        Ok(stream) => splice_tcp(tcp, stream).await,
-        Err(error) => {
-            // A reset makes the program see an error instead of an empty answer.
-            let _ = tcp.set_zero_linger();
-            Err(error)
-        }
-    }
 }

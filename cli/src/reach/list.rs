@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::access::Access;
 use super::connections::OFFERS_NOTHING;
-use super::manage::Machines;
+use super::questions::Machines;
 use super::wire::{self, Answer, Ask};
 use crate::args::{OffersArgs, TemporaryNodeArgs};
 use crate::exit::Failure;

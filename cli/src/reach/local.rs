@@ -6,10 +6,9 @@
 //! command.
 
 mod client;
-mod control_socket;
 #[cfg_attr(unix, path = "local/handover/unix.rs")]
 #[cfg_attr(windows, path = "local/handover/windows.rs")]
-mod handover;
+pub(super) mod handover;
 
 use std::path::PathBuf;
 
@@ -18,30 +17,29 @@ use meetpoint_proto::name::folded_name;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::listen::Destination;
-use super::manage::Question;
+use super::port::Destination;
+use super::questions::Question;
 use crate::join::stored_login::Login;
 use crate::os::config_dir;
 
 pub(super) use client::{Client, StreamOutcome};
-pub(super) use control_socket::ControlSocket;
 pub(super) use handover::LentListener;
 
 /// The node's first message to each command.
 #[derive(Debug, Serialize, Deserialize)]
-struct Greeting {
+pub(super) struct Greeting {
     /// The name by which the cluster knows the node.
-    name: String,
+    pub(super) name: String,
     /// The node's `--name`, which differs if the operator has renamed it.
     #[serde(default)]
-    started_as: Option<String>,
-    id: String,
+    pub(super) started_as: Option<String>,
+    pub(super) id: String,
 }
 
 /// A command's request. A socket comes with it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Request {
+pub(super) enum Request {
     /// Connect the socket to a stream to this node.
     Stream(String),
     /// Serve the listener's connections until the command has exited.
@@ -52,7 +50,7 @@ enum Request {
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Reply {
+pub(super) enum Reply {
     /// The stream is open, or the listener is served.
     Begun,
     /// A warning for the user, while a listener is served.
@@ -63,7 +61,7 @@ enum Reply {
 }
 
 /// The path of the control socket for this login; `None` if the user has no home. Each cluster has a socket of its own.
-fn socket(login: &Login) -> Option<PathBuf> {
+pub(super) fn socket(login: &Login) -> Option<PathBuf> {
     let mut hasher = Sha256::new();
     let cluster = login.cluster.as_deref().map(folded_name);
     for word in login.rendezvous.iter().chain(&cluster) {

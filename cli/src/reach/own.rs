@@ -8,8 +8,9 @@ use std::task::{Context, Poll};
 use meetpoint::Node;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, split};
 
-use super::answer::{Local, open};
+use super::answer::open;
 use super::internet::exit;
+use super::local_service::Local;
 use super::offer_table::{OfferTable, UseGuard};
 use super::offer_user::OfferUser;
 use super::stream::Stream;

@@ -24,7 +24,8 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::answer::{self, Local};
+use super::answer;
+use super::local_service::Local;
 use super::offer_table::OfferTable;
 use crate::args::{self, UpArgs};
 use crate::output;

@@ -1,25 +1,8 @@
 //! `meetpoint up --install`: a service that runs the same command from now on, also after a reboot.
-//!
-//! A unit of systemd has the flags itself. The other managers start `meetpoint --service FILE`, and the flags are in that file
-//! (`settings`): these managers can't change a loaded service without stopping it, and keep no log.
 
-#[cfg(unix)]
-mod launchd;
-#[cfg(unix)]
-mod openrc;
 pub(super) mod proxy;
-pub(crate) mod seed;
-mod settings;
-#[cfg(unix)]
-mod systemd;
-#[cfg(unix)]
-mod unix;
-#[cfg(windows)]
-mod windows;
 
-use std::ffi::OsString;
 use std::path::{Path, absolute};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use meetpoint_io::proxy::Variables;
@@ -30,46 +13,12 @@ use super::manage;
 use crate::args::UpArgs;
 use crate::exit::Failure;
 use crate::join;
-use crate::log::{self, LogFormat};
-use crate::os::config_dir;
 use crate::os::program;
 use crate::output;
-use settings::Settings;
-#[cfg(unix)]
-use unix as system;
-#[cfg(windows)]
-use windows as system;
+use crate::service::{POLL_INTERVAL, manager, remove};
 
-pub(crate) use system::own_copy;
-
-/// The name of the service.
-const NAME: &str = "meetpoint-up";
-const DESCRIPTION: &str = "What this machine offers to its Meetpoint cluster";
-/// The first argument of a process that a service manager starts with a file of settings.
-pub(crate) const FLAG: &str = "--service";
 /// Timeout for the service to join the cluster.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time between two checks of the service's state.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The program of a system that starts services. `words` are the arguments of `meetpoint`.
-trait Manager {
-    fn is_running(&self) -> bool;
-    /// Creates or replaces the service, and starts it anew.
-    fn install(&self, program: &Path, words: Vec<String>) -> Result<(), Failure>;
-    /// Whether the service is installed with these words.
-    fn has_words(&self, words: &[String]) -> bool;
-    /// Changes the words for the next start.
-    fn replace_words(&self, former: &[String], new: Vec<String>) -> Result<(), Failure>;
-    /// Stops and removes the service; `false` if there is none.
-    fn uninstall(&self) -> Result<bool, Failure>;
-    /// The command or the file that shows the service's log.
-    fn log(&self) -> String;
-}
-
-fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
-    system::manager(config_dir::folder().ok_or_else(config_dir::missing)?)
-}
 
 /// Installs and starts the service.
 pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure> {
@@ -89,7 +38,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     }
     let program = program::path()?;
     #[cfg(unix)]
-    unix::warn_of_owner(&program);
+    crate::service::warn_of_owner(&program);
     proxy::store(&Variables::of_process())?;
     manager.install(&program, words(args)?)?;
     let joined = async {
@@ -114,14 +63,6 @@ pub(super) fn uninstall() -> Result<(), Failure> {
     proxy::store(&Variables::default())
 }
 
-fn remove(manager: &dyn Manager) -> Result<(), Failure> {
-    if manager.uninstall()? {
-        output::print("the service is stopped and removed")
-    } else {
-        output::print("this user has installed no service. That of the system is removed by an administrator")
-    }
-}
-
 /// Whether the process with these flags is the service.
 pub(super) fn has_flags(args: &UpArgs) -> bool {
     args.keep_trying
@@ -134,18 +75,6 @@ pub(super) fn update(former: &UpArgs, args: &UpArgs) -> Result<bool, Failure> {
         return Ok(false);
     }
     manager()?.replace_words(&words(former)?, words(args)?).map(|()| true)
-}
-
-/// The process of the service: calls `run` with the command line in a file of settings.
-pub(crate) fn host(file: &Path, run: fn(Vec<OsString>) -> ExitCode) -> ExitCode {
-    let Settings { folder, log, words } = match Settings::read(file) {
-        Ok(settings) => settings,
-        Err(error) => return Failure::usage(config_dir::unusable(file, &error)).report(LogFormat::Text),
-    };
-    config_dir::set_folder(folder);
-    log::file::set(log);
-    let args = ["meetpoint".to_owned()].into_iter().chain(words).map(OsString::from).collect();
-    system::host(Box::new(move || run(args)))
 }
 
 /// Reconstructs the command's flags, whether they came from the command line or from the environment.

@@ -15,8 +15,10 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::connections::Connections;
-use super::local::{Client, ControlSocket};
-use super::manage::Manager;
+use super::control_socket::ControlSocket;
+use super::key::own_key;
+use super::local::Client;
+use super::manager::Manager;
 use super::offer_table::OfferTable;
 use super::own::OwnOffers;
 use super::publish::{Flags, Publisher};
@@ -199,23 +201,6 @@ fn remember(name: &str, key: Option<&Path>) {
     if let Some(Err(error)) = key.map(config_dir::give) {
         tracing::warn!(%error, "the key belongs to root, and not to whom its folder belongs");
     }
-}
-
-/// The default path of the machine's key, which keeps its id stable and its name reserved. `None` if the user has no writable home, as in
-/// many containers.
-pub(super) fn own_key(name: &str) -> Option<PathBuf> {
-    let folder = config_dir::folder()?;
-    // A failure shows in the check whether the folder is writable.
-    let _ = config_dir::create(&folder);
-    let own = folder.join(format!("{name}.key"));
-    // Names ignore case, so the key must not depend on it.
-    let is_same = |path: &PathBuf| {
-        path.extension() == Some("key".as_ref())
-            && path.file_stem().and_then(OsStr::to_str).is_some_and(|known| is_same_name(known, name))
-    };
-    let files = std::fs::read_dir(&folder).into_iter().flatten().flatten().map(|file| file.path());
-    let known = files.filter(is_same).max_by_key(|known| *known == own);
-    known.or_else(|| config_dir::takes_files(&folder).then_some(own))
 }
 
 /// The failure for a refused node. A renamed machine has a new key that the cluster does not know; the message names the former key.

@@ -6,9 +6,10 @@
 use std::io;
 
 use meetpoint::Offer;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::AsyncRead;
+
+pub(super) use crate::framing::{finish, read, write};
 
 /// The protocol (ALPN) of connections for offers.
 pub(super) const PROTOCOL: &str = "offers/2";
@@ -100,20 +101,6 @@ impl From<ExitError> for io::Error {
     }
 }
 
-pub(crate) async fn write(send: &mut (impl AsyncWrite + Unpin), value: &impl Serialize) -> io::Result<()> {
-    let text = serde_json::to_vec(value)?;
-    let len = u16::try_from(text.len()).map_err(|_| io::Error::other("too much to say"))?;
-    send.write_all(&[&len.to_be_bytes()[..], &text].concat()).await?;
-    send.flush().await
-}
-
-pub(crate) async fn read<T: DeserializeOwned>(recv: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
-    let len = recv.read_u16().await?;
-    let mut text = vec![0; len.into()];
-    recv.read_exact(&mut text).await?;
-    Ok(serde_json::from_slice(&text)?)
-}
-
 /// Reads the answer to [`Ask::Open`].
 ///
 /// # Errors
@@ -125,11 +112,6 @@ pub(crate) async fn opened(recv: &mut (impl AsyncRead + Unpin)) -> io::Result<()
         Answer::Failed(error) => Err(error.into()),
         Answer::Offers(_) => Err(io::ErrorKind::InvalidData.into()),
     }
-}
-
-/// Finishes a stream. Errors are ignored: they mean that the peer has stopped reading.
-pub(crate) async fn finish(send: &mut (impl AsyncWrite + Unpin)) {
-    let _ = send.shutdown().await;
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ const MAX_DEPTH: usize = 64;
 const MAX_PARTIAL_STEM_LEN: usize = 128;
 
 /// The path of a file below the inbox; `None` if the sender's path is not acceptable.
-pub(super) fn place(inbox: &Path, path: &[&[u8]]) -> Option<PathBuf> {
+pub(in crate::reach) fn place(inbox: &Path, path: &[&[u8]]) -> Option<PathBuf> {
     if path.is_empty() || path.len() > MAX_DEPTH {
         return None;
     }
@@ -43,7 +43,7 @@ fn clean(name: &[u8], is_top: bool) -> Option<OsString> {
 
 /// Changes a name that Windows refuses or misreads: as a path, a stream of another file, a device, or without its last characters.
 #[cfg(any(windows, test))]
-pub(super) fn for_windows(name: &str) -> String {
+pub(in crate::reach) fn for_windows(name: &str) -> String {
     const DEVICES: [&str; 6] = ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"];
     let mut name = name.replace(|c: char| c < ' ' || r#"<>:"/\|?*"#.contains(c), "_");
     if name.ends_with(['.', ' ']) {
@@ -56,7 +56,7 @@ pub(super) fn for_windows(name: &str) -> String {
 }
 
 /// Equal for all paths of one file: Windows and macOS ignore case.
-pub(super) fn folded(path: &Path) -> OsString {
+pub(in crate::reach) fn folded(path: &Path) -> OsString {
     if cfg!(any(windows, target_os = "macos")) {
         path.to_string_lossy().to_lowercase().into()
     } else {
@@ -65,7 +65,7 @@ pub(super) fn folded(path: &Path) -> OsString {
 }
 
 /// A name as text, with bytes that are not UTF-8 written as `%FC`.
-pub(super) fn spell(name: &[u8]) -> String {
+pub(in crate::reach) fn spell(name: &[u8]) -> String {
     let mut text = String::new();
     for chunk in name.utf8_chunks() {
         text.push_str(chunk.valid());
@@ -75,12 +75,12 @@ pub(super) fn spell(name: &[u8]) -> String {
 }
 
 /// A name without characters that would disturb a terminal.
-pub(super) fn printable(name: &str) -> String {
+pub(in crate::reach) fn printable(name: &str) -> String {
     name.chars().map(|c| if c.is_control() { '_' } else { c }).collect()
 }
 
 /// The path of a file until it is complete.
-pub(super) fn partial(place: &Path) -> PathBuf {
+pub(in crate::reach) fn partial(place: &Path) -> PathBuf {
     let name = place.file_name().unwrap_or_default();
     let kept = if name.len() > MAX_PARTIAL_STEM_LEN {
         HEXLOWER.encode(&Sha256::digest(name.as_encoded_bytes())).into()
@@ -94,7 +94,7 @@ pub(super) fn partial(place: &Path) -> PathBuf {
 }
 
 /// Whether [`partial`] could return this path, also where case is ignored.
-pub(super) fn is_partial(path: &Path) -> bool {
+pub(in crate::reach) fn is_partial(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes().to_ascii_lowercase();
     name.starts_with(b".") && name.ends_with(b".part")
 }

@@ -11,20 +11,20 @@ use super::TransferMode;
 const GIVEN_UP: u32 = u32::MAX;
 
 /// The writer of one file's content to the receiver.
-pub(super) struct ContentWriter<'a, W> {
+pub(in crate::reach) struct ContentWriter<'a, W> {
     to: &'a mut W,
     transfer_mode: TransferMode,
     /// Whether the connection has failed, as opposed to the file.
-    pub(super) is_broken: bool,
+    pub(in crate::reach) is_broken: bool,
 }
 
 impl<'a, W: Write> ContentWriter<'a, W> {
-    pub(super) fn new(to: &'a mut W, transfer_mode: TransferMode) -> Self {
+    pub(in crate::reach) fn new(to: &'a mut W, transfer_mode: TransferMode) -> Self {
         Self { to, transfer_mode, is_broken: false }
     }
 
     /// Ends the file, which may be incomplete.
-    pub(super) fn end(self, is_whole: bool) -> io::Result<()> {
+    pub(in crate::reach) fn end(self, is_whole: bool) -> io::Result<()> {
         match self.transfer_mode {
             TransferMode::Together => Ok(()),
             TransferMode::Each => self.to.write_all(&if is_whole { 0 } else { GIVEN_UP }.to_be_bytes()),
@@ -53,7 +53,7 @@ impl<W: Write> Write for ContentWriter<'_, W> {
 }
 
 /// The reader of one file's content from segments.
-pub(super) struct Segments<'a, R> {
+pub(in crate::reach) struct Segments<'a, R> {
     from: &'a mut R,
     /// Bytes of the segment that are still to come.
     left: u32,
@@ -62,12 +62,12 @@ pub(super) struct Segments<'a, R> {
 }
 
 impl<'a, R: Read> Segments<'a, R> {
-    pub(super) fn new(from: &'a mut R) -> Self {
+    pub(in crate::reach) fn new(from: &'a mut R) -> Self {
         Self { from, left: 0, is_whole: None }
     }
 
     /// Skips the unread rest. Returns whether the file was sent to its end.
-    pub(super) fn finish(mut self) -> io::Result<bool> {
+    pub(in crate::reach) fn finish(mut self) -> io::Result<bool> {
         loop {
             self.next_segment()?;
             match self.is_whole {

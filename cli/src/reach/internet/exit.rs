@@ -20,14 +20,14 @@ use tokio::time::timeout;
 use super::host_port::HostPort;
 use super::zone::{Prefix, Zone, zone};
 use crate::args::Network;
-use crate::reach::answer::{Local, splice_local};
+use crate::reach::local_service::{Local, splice_local};
 use crate::reach::offer_table::{OfferTable, UseGuard};
 use crate::reach::offer_user::OfferUser;
 use crate::reach::stream::Stream;
 use crate::reach::wire::{self, Answer, Cause, ExitError};
 
 /// Timeout for resolving a name and connecting to it.
-pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
+pub(in crate::reach) const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Most addresses of a name that are tried.
 const MAX_ATTEMPTS: usize = 8;
 /// Idle time before TCP probes a host. Without probes, a host that has vanished would keep its connection for ever.

@@ -9,10 +9,10 @@ const MAX_NAME_LEN: usize = 254;
 
 /// A host's name or address, and a TCP port.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct HostPort {
+pub(in crate::reach) struct HostPort {
     /// An IPv6 address has no brackets here.
-    pub(super) host: String,
-    pub(super) port: u16,
+    pub(in crate::reach) host: String,
+    pub(in crate::reach) port: u16,
 }
 
 impl FromStr for HostPort {

@@ -10,8 +10,6 @@ use meetpoint_proto::name::{is_same_name, means_node};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWrite};
 
-use super::super::listen::Destination;
-use super::super::manage::Question;
 use super::super::stream::Stream;
 use super::super::wire;
 use super::{Greeting, LentListener, Reply, Request, handover, socket};
@@ -19,6 +17,8 @@ use crate::args::TemporaryNodeArgs;
 use crate::exit::Failure;
 use crate::join;
 use crate::join::stored_login::Login;
+use crate::reach::port::Destination;
+use crate::reach::questions::Question;
 
 /// A client of the node of `meetpoint up`.
 pub(in crate::reach) struct Client {

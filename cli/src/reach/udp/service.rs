@@ -12,7 +12,7 @@ use tokio::net::{UdpSocket, lookup_host};
 use tokio::sync::{Mutex, watch};
 
 use super::{MAX_LEN, bind};
-use crate::reach::answer::split_address;
+use crate::reach::local_service::split_address;
 
 /// Most datagrams that are kept for the other address. Together they have at most [`MAX_LEN`] bytes.
 const MAX_KEPT: usize = 8;

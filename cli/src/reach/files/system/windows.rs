@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
-pub(super) use std::os::windows::fs::symlink_file as symlink;
+pub(in crate::reach) use std::os::windows::fs::symlink_file as symlink;
 use std::path::{Path, PathBuf};
 
 use meetpoint_io::file::{Mode, create_private_folder};
@@ -17,12 +17,12 @@ const READABLE_BY_OTHERS: u32 = 0o044;
 
 /// A received name, as this system can store it.
 #[expect(clippy::needless_pass_by_value, reason = "Unix keeps the bytes")]
-pub(super) fn name(bytes: Vec<u8>) -> OsString {
+pub(in crate::reach) fn name(bytes: Vec<u8>) -> OsString {
     for_windows(&spell(&bytes)).into()
 }
 
 /// Whether a name in a user's profile leads to settings: that of `AppData` or of a junction into it, or a short name such as `SSH~1`.
-pub(super) fn is_folder_of_settings(name: &[u8]) -> bool {
+pub(in crate::reach) fn is_folder_of_settings(name: &[u8]) -> bool {
     const FOLDERS: [&str; 6] =
         ["AppData", "Application Data", "Local Settings", "Start Menu", "SendTo", "Templates"];
     let is_short = name.len() <= "LONGNA~1.EXT".len()
@@ -31,7 +31,7 @@ pub(super) fn is_folder_of_settings(name: &[u8]) -> bool {
 }
 
 /// Refuses a path through a link or a junction. Any user may make a junction, and a service would follow it with the rights of the system.
-pub(super) fn check_links(inbox: &Path, place: &Path) -> io::Result<()> {
+pub(in crate::reach) fn check_links(inbox: &Path, place: &Path) -> io::Result<()> {
     match place.ancestors().take_while(|path| *path != inbox).find(|path| path.is_symlink()) {
         Some(_) => Err(io::Error::other("a folder on its path is a link")),
         None => Ok(()),
@@ -39,7 +39,7 @@ pub(super) fn check_links(inbox: &Path, place: &Path) -> io::Result<()> {
 }
 
 /// Refuses a received link: only privileged users can create one.
-pub(super) fn link_target(_bytes: &[u8]) -> io::Result<PathBuf> {
+pub(in crate::reach) fn link_target(_bytes: &[u8]) -> io::Result<PathBuf> {
     Err(io::Error::other("an inbox on Windows takes no links"))
 }
 
@@ -49,7 +49,7 @@ fn is_private(mode: u32) -> bool {
 }
 
 /// The files that a word of the command line stands for. No name has `*` or `?`, and the shells leave them to the program.
-pub(super) fn expand(path: &Path) -> Vec<PathBuf> {
+pub(in crate::reach) fn expand(path: &Path) -> Vec<PathBuf> {
     let options = glob::MatchOptions { case_sensitive: false, ..glob::MatchOptions::new() };
     let pattern = path.to_str().filter(|text| text.contains(['*', '?'])).map(|text| text.replace('[', "[[]"));
     let found = pattern.and_then(|pattern| glob::glob_with(&pattern, options).ok());
@@ -58,14 +58,14 @@ pub(super) fn expand(path: &Path) -> Vec<PathBuf> {
 }
 
 /// The mode that Unix gives a new file or folder.
-pub(super) fn mode(metadata: &Metadata) -> u32 {
+pub(in crate::reach) fn mode(metadata: &Metadata) -> u32 {
     if metadata.is_dir() { 0o755 } else { 0o644 }
 }
 
-pub(super) fn set_mode(_file: &File, _mode: u32) {}
+pub(in crate::reach) fn set_mode(_file: &File, _mode: u32) {}
 
 /// Opens a file for reading and writing. If there is none, it is created.
-pub(super) fn open_or_create(path: &Path, mode: u32) -> io::Result<File> {
+pub(in crate::reach) fn open_or_create(path: &Path, mode: u32) -> io::Result<File> {
     match if is_private(mode) { Mode::Private } else { Mode::Default }.create_new(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             File::options().read(true).write(true).open(path)
@@ -74,6 +74,6 @@ pub(super) fn open_or_create(path: &Path, mode: u32) -> io::Result<File> {
     }
 }
 
-pub(super) fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
+pub(in crate::reach) fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
     if is_private(mode) { create_private_folder(path) } else { fs::create_dir(path) }
 }

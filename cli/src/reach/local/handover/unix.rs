@@ -17,20 +17,20 @@ use tokio::io::Interest;
 use tokio::net::{TcpListener, UdpSocket};
 
 use super::Request;
-use crate::reach::listen::Listener;
+use crate::reach::port::Listener;
 
 /// Longest request: several times the names of a node and an offer. A message this short arrives in one piece.
 const MAX_LEN: usize = 4 << 10;
 
 /// Whether a command runs as root, as this process's user, or as the socket's owner: they differ if root runs `up` in another user's home.
-pub(super) fn is_own(command: &Stream, socket: &Path) -> bool {
+pub(in crate::reach) fn is_own(command: &Stream, socket: &Path) -> bool {
     let own = Uid::effective().as_raw();
     let owner = socket.metadata().map_or(own, |socket| socket.uid());
     command.peer_cred().is_ok_and(|peer| [0, owner, own].contains(&peer.uid()))
 }
 
 /// Sends a request with one end of a new connection, and returns the other end.
-pub(super) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
+pub(in crate::reach) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
     let (ours, theirs) = Stream::pair()?;
     send(control, &request, theirs.as_fd()).await?;
     // macOS may close a socket that is on its way and has no other descriptor. So this one stays until `up` has answered, or ended.
@@ -57,7 +57,7 @@ impl LentListener {
         Ok(Self(listener))
     }
 
-    pub(super) async fn send(&self, control: &mut Stream, request: Request) -> io::Result<()> {
+    pub(in crate::reach) async fn send(&self, control: &mut Stream, request: Request) -> io::Result<()> {
         let socket = match &self.0 {
             Listener::Tcp(listener) => listener.as_fd(),
             Listener::Udp(socket) => socket.as_fd(),
@@ -71,14 +71,14 @@ impl LentListener {
 }
 
 /// The socket that came with a request.
-pub(super) struct Attachment(OwnedFd);
+pub(in crate::reach) struct Attachment(OwnedFd);
 
 impl Attachment {
-    pub(super) async fn into_stream(self) -> io::Result<Stream> {
+    pub(in crate::reach) async fn into_stream(self) -> io::Result<Stream> {
         Stream::from_std(self.into_nonblocking()?.into())
     }
 
-    pub(super) async fn into_listener(self) -> io::Result<Listener> {
+    pub(in crate::reach) async fn into_listener(self) -> io::Result<Listener> {
         let socket = self.into_nonblocking()?;
         if socket.r#type()? == socket2::Type::DGRAM {
             UdpSocket::from_std(socket.into()).map(Listener::Udp)
@@ -106,7 +106,7 @@ async fn send(stream: &Stream, request: &Request, socket: BorrowedFd<'_>) -> io:
     if sent.await? == text.len() { Ok(()) } else { Err(io::ErrorKind::WriteZero.into()) }
 }
 
-pub(super) async fn receive(stream: &mut Stream) -> io::Result<(Request, Attachment)> {
+pub(in crate::reach) async fn receive(stream: &mut Stream) -> io::Result<(Request, Attachment)> {
     let received = stream.async_io(Interest::READABLE, || {
         let mut text = vec![0; MAX_LEN];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];

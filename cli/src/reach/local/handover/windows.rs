@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::Request;
-use crate::reach::listen::Listener;
+use crate::reach::port::Listener;
 use crate::reach::wire;
 
 /// How long the other process may take to close a port.
@@ -21,12 +21,12 @@ const PORT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A command has proven by the secret of the private file that it runs as this user.
-pub(super) fn is_own(_command: &Stream, _socket: &Path) -> bool {
+pub(in crate::reach) fn is_own(_command: &Stream, _socket: &Path) -> bool {
     true
 }
 
 /// Sends a request with the address for a new connection, and returns that connection.
-pub(super) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
+pub(in crate::reach) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
     let acceptor = Acceptor::new()?;
     wire::write(control, &(request, Attachment::Stream(acceptor.address().to_string()))).await?;
     let accepted = timeout(CONNECT_TIMEOUT, acceptor.accept()).await;
@@ -48,7 +48,7 @@ impl LentListener {
         })
     }
 
-    pub(super) async fn send(&self, control: &mut Stream, request: Request) -> io::Result<()> {
+    pub(in crate::reach) async fn send(&self, control: &mut Stream, request: Request) -> io::Result<()> {
         wire::write(control, &(request, Attachment::Listener(*self))).await
     }
 
@@ -69,23 +69,23 @@ impl LentListener {
 /// The address that came with a request.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Attachment {
+pub(in crate::reach) enum Attachment {
     Stream(String),
     Listener(LentListener),
 }
 
 impl Attachment {
-    pub(super) async fn into_stream(self) -> io::Result<Stream> {
+    pub(in crate::reach) async fn into_stream(self) -> io::Result<Stream> {
         let Self::Stream(address) = self else { return Err(io::ErrorKind::InvalidData.into()) };
         address.parse::<Address>()?.connect().await
     }
 
-    pub(super) async fn into_listener(self) -> io::Result<Listener> {
+    pub(in crate::reach) async fn into_listener(self) -> io::Result<Listener> {
         let Self::Listener(listener) = self else { return Err(io::ErrorKind::InvalidData.into()) };
         listener.take_back().await
     }
 }
 
-pub(super) async fn receive(control: &mut Stream) -> io::Result<(Request, Attachment)> {
+pub(in crate::reach) async fn receive(control: &mut Stream) -> io::Result<(Request, Attachment)> {
     wire::read(control).await
 }

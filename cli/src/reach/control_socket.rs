@@ -12,12 +12,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::super::connections::Connections;
-use super::super::listen::{Destination, Listener};
-use super::super::manage::Manager;
-use super::super::splice::{Ended, Side, splice};
-use super::super::{ACCEPT_RETRY_DELAY, wire};
-use super::{Greeting, Reply, Request, handover, socket};
+use super::connections::Connections;
+use super::local::{Greeting, Reply, Request, handover, socket};
+use super::manager::Manager;
+use super::port::{Destination, Listener};
+use super::splice::{Ended, Side, splice};
+use super::{ACCEPT_RETRY_DELAY, wire};
 use crate::join::stored_login::Login;
 use crate::os::config_dir;
 

@@ -10,16 +10,16 @@ use std::time::{Instant, UNIX_EPOCH};
 use sha2::{Digest as _, Sha256};
 use tokio_util::io::SyncIoBridge;
 
-use super::super::access::Access;
-use super::super::local::StreamOutcome;
-use super::super::stream::Stream;
-use super::super::wire::{self, Ask};
-use super::names::spell;
-use super::segments::ContentWriter;
-use super::{
+use super::access::Access;
+use super::files::names::spell;
+use super::files::segments::ContentWriter;
+use super::files::{
     BUFFER_LEN, Entry, ExistingPart, Hash, MAX_LIST_LEN, Reply, Special, TransferMode, copy, hash_start,
     read_json, system, write_json,
 };
+use super::local::StreamOutcome;
+use super::stream::Stream;
+use super::wire::{self, Ask};
 use crate::args::SendFilesArgs;
 use crate::exit::Failure;
 use crate::os::signals::Stop;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::exit::DIAL_TIMEOUT;
-use super::host_port::HostPort;
 use crate::reach::connections::Connections;
+use crate::reach::internet::exit::DIAL_TIMEOUT;
+use crate::reach::internet::host_port::HostPort;
 use crate::reach::stream::Stream;
 use crate::reach::wire::{self, Answer, Ask, EXIT_PREFIX};
 

@@ -7,8 +7,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::answer::splice_tcp;
-use super::proxy::{REQUEST_TIMEOUT, Routes, close};
+use super::{REQUEST_TIMEOUT, Routes, close};
+use crate::reach::local_service::splice_tcp;
 
 pub(super) const VERSION: u8 = 5;
 /// SOCKS4, which has neither host names nor specific error codes.

@@ -20,8 +20,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, join};
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::proxy::{Routes, close};
-use super::stream::Sending;
+use super::{Routes, close};
+use crate::reach::stream::Sending;
 
 const HTTP_PORT: u16 = 80;
 /// hyper's own limit of 100 is too low for some applications. All headers together may have some 400 KiB.

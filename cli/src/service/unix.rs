@@ -50,7 +50,7 @@ fn is_installed(name: &str) -> bool {
 }
 
 /// Warns if root is to run a program that another user can replace.
-pub(super) fn warn_of_owner(program: &Path) {
+pub(crate) fn warn_of_owner(program: &Path) {
     let is_foreign = |path: &&Path| path.metadata().is_ok_and(|found| found.uid() != 0);
     if let Some(path) = program.ancestors().find(is_foreign).filter(|_| Uid::effective().is_root()) {
         output::warn(format_args!(
