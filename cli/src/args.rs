@@ -2,6 +2,8 @@
 
 use clap::{Parser, Subcommand};
 
+#[cfg(not(feature = "reach"))]
+mod absent;
 mod access;
 mod attributes;
 mod backup;
@@ -11,13 +13,17 @@ mod config;
 mod duration;
 mod identity;
 mod invite;
+mod join;
 mod leases;
 mod local;
 mod logs;
 mod node;
 mod notifications;
+mod offer;
 mod operator;
+#[cfg(feature = "reach")]
 mod publish;
+#[cfg(feature = "reach")]
 mod reach;
 mod relay;
 mod scoped_tokens;
@@ -29,6 +35,8 @@ mod upgrade;
 mod watch;
 
 use crate::log::LogFormat;
+#[cfg(not(feature = "reach"))]
+pub(crate) use absent::*;
 pub(crate) use access::{
     IssuersArgs, IssuersCommand, LockoutsArgs, LockoutsCommand, RulesArgs, RulesCommand,
 };
@@ -48,6 +56,7 @@ pub(crate) use identity::{
     TokensArgs, TokensCommand,
 };
 pub(crate) use invite::InviteArgs;
+pub(crate) use join::{CredentialArgs, JoinArgs, LoginArgs};
 pub(crate) use leases::{LeasesArgs, LeasesCommand};
 pub(crate) use local::{DemoArgs, NetcheckArgs};
 pub(crate) use logs::{
@@ -56,15 +65,18 @@ pub(crate) use logs::{
 };
 pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
 pub(crate) use notifications::{NotificationsArgs, NotificationsCommand};
+pub(crate) use offer::{Address, Network, Offer};
 pub(crate) use operator::{
     AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, NodesCommand, ServerArgs, StatusArgs,
 };
+#[cfg(feature = "reach")]
 pub(crate) use publish::{
     LinkArgs, PublishOption, Published, PublishedWith, PublishingArgs, PublishingCommand,
 };
+#[cfg(feature = "reach")]
 pub(crate) use reach::{
-    Address, Allowed, CredentialArgs, ForwardArgs, JoinArgs, LoginArgs, Network, Offer, OfferArgs,
-    OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, TemporaryNodeArgs, UpArgs,
+    Allowed, ForwardArgs, OfferArgs, OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG,
+    Target, TemporaryNodeArgs, UpArgs,
 };
 pub(crate) use relay::{
     QuotasCommand, RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand,

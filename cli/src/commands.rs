@@ -1,8 +1,6 @@
-//! The commands, one module each. `operator` has those that call a server's REST interface. Commands about offers are in `reach`.
+//! The commands, one module each. `operator` has those that call a server's REST interface. The add-ons' commands are in `addons`.
 
 pub(crate) mod ca;
-#[cfg(feature = "cluster")]
-pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod demo;
 mod lifecycle;

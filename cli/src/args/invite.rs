@@ -5,10 +5,10 @@ use std::time::Duration;
 use clap::Args;
 use meetpoint_server::invitation::Shell;
 
+use super::Offer;
 use super::attributes::AttributeArgs;
 use super::duration;
 use super::operator::ClusterArgs;
-use super::reach::Offer;
 
 /// `meetpoint invite`.
 #[derive(Debug, Args)]

@@ -9,8 +9,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use meetpoint_ingress::{Address, AddressPattern};
 
+use super::JoinArgs;
 use super::operator::ClusterArgs;
-use super::reach::JoinArgs;
 use crate::os::config_dir::home;
 
 /// `meetpoint link`.

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint up`, `offer` and the commands that reach other machines, and those by which temporary nodes join.
+//! Flags of `meetpoint up`, `offer` and the commands that reach other machines.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,91 +7,10 @@ use std::str::FromStr;
 
 use clap::Args;
 use meetpoint_ingress::AcmeDirectory;
-use meetpoint_proto::name::{NodeName, is_same_name};
+use meetpoint_proto::name::NodeName;
 use serde::{Deserialize, Serialize};
 
-use super::typed_invitation::TypedInvitation;
-use super::{Published, PublishedWith};
-use crate::os::config_dir::home;
-
-/// The server that a command joins at, with the credentials.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct JoinArgs {
-    /// Rendezvous server of the cluster: http://HOST:PORT or https://HOST:PORT. May be repeated. Default: that of
-    /// `meetpoint login`, or else http://127.0.0.1:8080.
-    #[arg(
-        long,
-        env = "MEETPOINT_RENDEZVOUS",
-        value_name = "URL",
-        value_delimiter = ',',
-        value_parser = super::node::url
-    )]
-    pub(crate) rendezvous: Vec<String>,
-    #[command(flatten)]
-    pub(crate) right: CredentialArgs,
-}
-
-/// The cluster to join, and the credentials for it.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct CredentialArgs {
-    /// Join token of the cluster. Default: that of `meetpoint login`, or the one in --join-token-file, if that file
-    /// exists.
-    #[arg(long, env = "MEETPOINT_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
-    pub(crate) join_token: Option<String>,
-    /// File that holds the join token.
-    #[arg(
-        long,
-        env = "MEETPOINT_JOIN_TOKEN_FILE",
-        value_name = "FILE",
-        default_value = "./meetpoint-data/join-token"
-    )]
-    pub(crate) join_token_file: PathBuf,
-    /// Fingerprint of a server's certificate, if no join token contains it.
-    #[arg(
-        long = "fingerprint",
-        env = "MEETPOINT_FINGERPRINT",
-        value_name = "FINGERPRINT",
-        value_delimiter = ','
-    )]
-    pub(crate) fingerprints: Vec<meetpoint_proto::id::Fingerprint>,
-    /// Allow plain HTTP to servers on other machines.
-    #[arg(long, env = "MEETPOINT_INSECURE_HTTP")]
-    pub(crate) insecure_http: bool,
-    /// Cluster to join. Default: that of `meetpoint login`, or else `default`.
-    #[arg(long, env = "MEETPOINT_CLUSTER", value_parser = super::node::name)]
-    pub(crate) cluster: Option<String>,
-}
-
-/// `meetpoint login`.
-#[derive(Debug, Args)]
-pub(crate) struct LoginArgs {
-    #[command(flatten)]
-    pub(crate) right: CredentialArgs,
-    /// Rendezvous server of the cluster: http://HOST:PORT or https://HOST:PORT.
-    #[arg(value_name = "URL", value_parser = typed_url)]
-    pub(crate) server: String,
-    /// The invitation that `meetpoint invite` has printed, instead of a join token.
-    #[arg(value_name = "INVITATION")]
-    pub(crate) invitation: Option<TypedInvitation>,
-    /// The invitation, given as a flag.
-    #[arg(
-        long = "invitation",
-        id = "flag",
-        hide_env_values = true,
-        value_name = "INVITATION",
-        conflicts_with = "invitation"
-    )]
-    pub(crate) flag: Option<TypedInvitation>,
-    /// Name of this machine, for `up` and `send`. Default: its host name.
-    #[arg(long, env = "MEETPOINT_NAME", value_parser = super::node::name)]
-    pub(crate) name: Option<String>,
-}
-
-/// Parses the URL of a server. The scheme is optional: HOST:PORT.
-fn typed_url(text: &str) -> Result<String, String> {
-    let text = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
-    super::node::url(&text)
-}
+use super::{JoinArgs, Offer, Published, PublishedWith};
 
 /// Flags with which commands such as `pipe` and `forward` join.
 #[derive(Debug, Args)]
@@ -314,97 +233,6 @@ pub(crate) struct OffersArgs {
     pub(crate) json: bool,
 }
 
-/// A service that a machine offers under a name.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Offer {
-    pub(crate) name: String,
-    pub(crate) address: Address,
-}
-
-/// The address at which this machine reaches an offered service.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Address {
-    /// A TCP port, as HOST:PORT.
-    Tcp(String),
-    /// A UDP port, as HOST:PORT.
-    Udp(String),
-    Unix(PathBuf),
-    /// Any host of a network, which the user of the offer names.
-    Network(Network),
-}
-
-/// A network that a machine offers as an exit. The offer has the network's name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Network {
-    Internet,
-    /// The machine's private networks, for nodes that may use its internet too.
-    Lan,
-}
-
-impl Network {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Internet => "internet",
-            Self::Lan => "lan",
-        }
-    }
-}
-
-impl FromStr for Offer {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let is_meant = |network: &Network| is_same_name(network.name(), text.trim());
-        if let Some(network) = [Network::Internet, Network::Lan].into_iter().find(is_meant) {
-            return Ok(Self { name: network.name().to_owned(), address: Address::Network(network) });
-        }
-        let (name, address) = text
-            .split_once('=')
-            .ok_or("expected NAME=ADDRESS, for example ssh=22, or `internet` or `lan`")?;
-        let name = super::node::name(name.trim()).map_err(|error| format!("NAME: {error}"))?;
-        let address = address.trim();
-        let found = match address.split_once(':') {
-            Some(("unix", _)) if cfg!(windows) => {
-                return Err("ADDRESS: Windows can offer ports only, and no socket files".to_owned());
-            }
-            Some(("unix", path)) => whole_path(path).map(Address::Unix),
-            Some(("udp", address)) => host_and_port(address).map(Address::Udp),
-            _ => host_and_port(address).map(Address::Tcp),
-        };
-        let unknown = || format!("ADDRESS: {address:?} is no port, HOST:PORT, udp:PORT or unix:PATH");
-        Ok(Self { name, address: found.ok_or_else(unknown)? })
-    }
-}
-
-/// Parses HOST:PORT, or a port of this machine. A URL copied from a browser is accepted too: `http://localhost:8080/`.
-fn host_and_port(text: &str) -> Option<String> {
-    let page = ["http://", "https://"].into_iter().find_map(|scheme| text.strip_prefix(scheme));
-    let text = page.map_or(text, |page| page.strip_suffix('/').unwrap_or(page));
-    let (host, port) = text.rsplit_once(':').unwrap_or(("localhost", text));
-    let is_port = port.parse::<u16>().is_ok_and(|port| port > 0);
-    let is_host = !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || "-._:[]%".contains(c));
-    (is_port && is_host).then(|| format!("{host}:{port}"))
-}
-
-/// Makes a path absolute, because a service has another working directory. Expands `~`, which the shell leaves unchanged here.
-fn whole_path(path: &str) -> Option<PathBuf> {
-    match path.strip_prefix("~/") {
-        Some(path) => Some(home()?.join(path)),
-        None => std::path::absolute(path).ok(),
-    }
-}
-
-impl fmt::Display for Offer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.address {
-            Address::Tcp(address) => write!(f, "{}={address}", self.name),
-            Address::Udp(address) => write!(f, "{}=udp:{address}", self.name),
-            Address::Unix(path) => write!(f, "{}=unix:{}", self.name, path.display()),
-            Address::Network(network) => f.write_str(network.name()),
-        }
-    }
-}
-
 /// A rule that allows a node to use an offer.
 #[derive(Debug, Clone)]
 pub(crate) struct Allowed {
@@ -498,35 +326,6 @@ impl ForwardArgs {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn offers_are_ports_addresses_or_sockets() {
-        let tcp = |address: &str| Some(Address::Tcp(address.to_owned()));
-        for (text, address) in [
-            ("ssh=22", tcp("localhost:22")),
-            ("web = nas.local:8080", tcp("nas.local:8080")),
-            ("web=[::1]:8080", tcp("[::1]:8080")),
-            ("web=http://localhost:8080/", tcp("localhost:8080")),
-            ("web=*:8080", None),
-            ("web=http://localhost/a:80", None),
-            ("db=unix:/run/db.sock", Some(Address::Unix("/run/db.sock".into()))),
-            ("dns=udp:53", Some(Address::Udp("localhost:53".to_owned()))),
-            ("dns=udp:[::1]:53", Some(Address::Udp("[::1]:53".to_owned()))),
-            ("dns=udp:", None),
-            (" Internet", Some(Address::Network(Network::Internet))),
-            ("lan", Some(Address::Network(Network::Lan))),
-            ("internet=3128", tcp("localhost:3128")),
-            ("ssh", None),
-            ("ssh=", None),
-            ("ssh=0", None),
-            ("ssh=70000", None),
-            ("ssh=host", None),
-            ("=22", None),
-            ("db=unix:", None),
-        ] {
-            assert_eq!(text.parse::<Offer>().ok().map(|offer| offer.address), address, "{text}");
-        }
-    }
 
     #[test]
     fn recipients_may_be_written_as_for_scp() {

@@ -4,7 +4,7 @@ use clap::Args;
 use data_encoding::HEXLOWER_PERMISSIVE;
 use ed25519_dalek::VerifyingKey;
 
-use super::reach::JoinArgs;
+use super::JoinArgs;
 
 /// `meetpoint upgrade`.
 #[derive(Debug, Args)]

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::JoinArgs;
 use super::duration;
 use super::operator::ServerArgs;
-use super::reach::JoinArgs;
 
 /// `meetpoint events`.
 #[derive(Debug, Args)]

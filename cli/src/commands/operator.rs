@@ -10,7 +10,7 @@ use crate::args::{ClusterArgs, ServerArgs};
 use crate::exit::Failure;
 use crate::output;
 
-mod answer;
+pub(crate) mod answer;
 mod api_tokens;
 mod audit;
 pub(crate) mod backup;
@@ -24,14 +24,11 @@ pub(crate) mod invite;
 pub(crate) mod issuers;
 pub(crate) mod leases;
 pub(crate) mod lockouts;
-pub(crate) mod logs;
 mod machines;
 mod new_secret;
 mod node;
 mod nodes;
-pub(crate) mod notifications;
-mod problem;
-pub(crate) mod publishing;
+pub(crate) mod problem;
 mod relay;
 pub(crate) mod rules;
 pub(crate) mod scoped_tokens;
@@ -48,7 +45,7 @@ pub(crate) use status::status;
 pub(crate) use tokens::tokens;
 
 /// Largest page the server gives.
-const PAGE_SIZE: usize = 200;
+pub(crate) const PAGE_SIZE: usize = 200;
 
 /// The path of one of a cluster's resources.
 fn cluster_path(at: &ClusterArgs, what: &str) -> String {
@@ -56,7 +53,7 @@ fn cluster_path(at: &ClusterArgs, what: &str) -> String {
 }
 
 /// Prints the server's whole answer as JSON, or the text that is made of its typed fields.
-fn show_answer<T: DeserializeOwned>(
+pub(crate) fn show_answer<T: DeserializeOwned>(
     server: &ServerArgs,
     answer: &Value,
     text: impl FnOnce(T) -> String,
@@ -65,7 +62,7 @@ fn show_answer<T: DeserializeOwned>(
 }
 
 /// Prints a command's result as JSON, or as text.
-fn show(server: &ServerArgs, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
+pub(crate) fn show(server: &ServerArgs, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
     print(server.json, value, text)
 }
 
@@ -75,12 +72,12 @@ fn print(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> Result<
 }
 
 /// An optional field for people.
-fn or_dash(field: Option<impl Display>) -> String {
+pub(crate) fn or_dash(field: Option<impl Display>) -> String {
     field.map_or_else(|| "-".to_owned(), |field| field.to_string())
 }
 
 /// A number of bytes for people.
-fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     match bytes {
         ..1_000 => format!("{bytes} B"),
         1_000..1_000_000 => format!("{} kB", bytes.div_ceil(1_000)),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::exit::Failure;
 
 /// Reads an answer. A missing field or a wrong type is an error.
-pub(super) fn parse<'a, T: Deserialize<'a>>(answer: &'a Value) -> Result<T, Failure> {
+pub(crate) fn parse<'a, T: Deserialize<'a>>(answer: &'a Value) -> Result<T, Failure> {
     T::deserialize(answer)
         .map_err(|error| Failure::failed(format!("the server's response is malformed: {error}")))
 }

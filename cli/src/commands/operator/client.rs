@@ -40,7 +40,7 @@ pub(crate) enum Access {
 
 /// A server's address, with the token for calls to it.
 pub(crate) struct Client {
-    pub(super) server: ServerUrl,
+    pub(crate) server: ServerUrl,
     fingerprint: Option<Fingerprint>,
     insecure_http: bool,
     token: Option<Token>,
@@ -262,7 +262,7 @@ impl Client {
 }
 
 /// The items of an answer that is a list, as an array.
-pub(super) fn items_of(answer: &Value) -> Result<Value, Failure> {
+pub(crate) fn items_of(answer: &Value) -> Result<Value, Failure> {
     Ok(parse::<Page>(answer)?.items.into())
 }
 
@@ -277,7 +277,7 @@ fn own_fingerprint(server: &ServerUrl, admin_token_file: &Path) -> Option<Finger
 }
 
 /// Whether the URL names this machine: `localhost` or a loopback address.
-pub(super) fn is_here(server: &ServerUrl) -> bool {
+pub(crate) fn is_here(server: &ServerUrl) -> bool {
     server.authority().starts_with("localhost:") || ip_of(server).is_some_and(|ip| ip.is_loopback())
 }
 

@@ -10,11 +10,11 @@ use crate::exit::Failure;
 /// All fields are optional, because a proxy may answer in the server's place.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Problem {
+pub(crate) struct Problem {
     #[serde(deserialize_with = "lenient")]
-    pub(super) status: Option<u16>,
+    pub(crate) status: Option<u16>,
     #[serde(deserialize_with = "lenient")]
-    pub(super) code: Option<String>,
+    pub(crate) code: Option<String>,
     #[serde(deserialize_with = "lenient")]
     title: Option<String>,
     #[serde(deserialize_with = "lenient")]
@@ -25,7 +25,7 @@ pub(super) struct Problem {
 
 impl Problem {
     /// The failure of a request that was answered with this status.
-    pub(super) fn into_failure(self, status: StatusCode) -> Failure {
+    pub(crate) fn into_failure(self, status: StatusCode) -> Failure {
         let detail = self.detail.filter(|detail| !detail.is_empty());
         let detail = detail.unwrap_or_else(|| format!("{status} {}", self.title.unwrap_or_default()));
         let code = self.code.map(|code| format!(" [{code}]")).unwrap_or_default();

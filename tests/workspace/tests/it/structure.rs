@@ -17,15 +17,15 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "cli/src",
         &[
-            "terminal",
+            "framing terminal",
             "log",
             "exit",
             "input os output",
-            "args",
+            "args service",
             "help join traces",
-            "reach",
             "invitation",
-            "commands main",
+            "commands",
+            "addons main",
         ],
     ),
     (
