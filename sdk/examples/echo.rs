@@ -1,7 +1,7 @@
 //! Two nodes in one program: one echoes, the other asks.
 //!
 //! Start a server (`meetpoint serve`), then:
-//! `cargo run -p meetpoint --example echo -- http://127.0.0.1:8080 "$(cat meetpoint-data/join-token)"`
+//! `cargo run --example echo -- http://127.0.0.1:8080 "$(cat meetpoint-data/join-token)"`
 
 use std::error::Error;
 

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! export MEETPOINT_URL=https://203.0.113.10:8080 MEETPOINT_JOIN_TOKEN=mpj1...
-//! cargo run -p meetpoint --example file -- receive bob
-//! cargo run -p meetpoint --example file -- send bob report.pdf
+//! cargo run --example file -- receive bob
+//! cargo run --example file -- send bob report.pdf
 //! ```
 //!
 //! Received files are stored in the working directory, under the sender's key: a name that the other side chooses is never used as a path.

@@ -3,8 +3,8 @@
 //! With `MEETPOINT_URL` and `MEETPOINT_JOIN_TOKEN` set, on two machines:
 //!
 //! ```text
-//! cargo run -p meetpoint --features axum,tower --example http -- bob
-//! cargo run -p meetpoint --features axum,tower --example http -- alice http://bob/
+//! cargo run --example http -- bob
+//! cargo run --example http -- alice http://bob/
 //! ```
 
 use std::env;

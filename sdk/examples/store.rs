@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! export MEETPOINT_URL=https://203.0.113.10:8080 MEETPOINT_JOIN_TOKEN=mpj1...
-//! cargo run -p meetpoint --example store -- alice films
-//! cargo run -p meetpoint --example store -- bob copies holiday.mp4
-//! cargo run -p meetpoint --example store -- --keep-copies carol backup
+//! cargo run --example store -- alice films
+//! cargo run --example store -- bob copies holiday.mp4
+//! cargo run --example store -- --keep-copies carol backup
 //! ```
 //!
 //! The second node gets `holiday.mp4` into the folder `copies`, and from then on others get it from either. The third one gets a copy of

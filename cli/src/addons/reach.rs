@@ -1,14 +1,16 @@
-//! Access to services on other machines, without writing a program: `meetpoint up` offers TCP ports and Unix sockets under names; `pipe`
-//! and `forward` use them, over the nodes' own paths.
+//! Access to services on other machines without writing a program.
 //!
-//! * `wire`: the messages between nodes. `stream`: the framing of data. `splice`: copies between a stream and a local socket.
-//! * `in_order`: serves many connections in one task.
-//! * `up`: the offering side. `offer_table`: offers and access rules. `answer`: serves other nodes, `own`: serves its own machine.
-//! * `publish`: public addresses for offers. `service`: `up` as a service. `manage`: requests of local commands to `up`. `ssh_config`: entries for OpenSSH.
-//! * `pipe`, `forward`, `proxy`, `list`: the commands that use offers. `socks`, `requests`: the protocols of the proxy.
-//! * `files`: file transfer to an inbox. `udp`: UDP ports. `listen`: ports for local programs.
-//! * `internet`: connections to any host, by way of a machine that offers that.
-//! * `access`, `connections`: how commands reach other nodes, through a temporary node or that of `up` (`local`).
+//! `meetpoint up` offers ports and Unix sockets under names, and other commands connect to them
+//! over the paths between the nodes. The modules form these groups, from the bottom up:
+//!
+//! * The protocol: `wire` contains the messages, `stream` frames the data, and `splice` copies it.
+//! * The offering side: `offer_table` contains the offers and their access rules, and `answer`
+//!   serves other nodes. `files`, `udp`, `internet` and `publish` add further kinds of offers.
+//! * The connecting side: `connections` opens streams, `serve_port` forwards a local port, and
+//!   `proxy_server` implements SOCKS5 and HTTP proxying.
+//! * Sharing one node: `local` is the client of the `control_socket` that `meetpoint up` opens, and
+//!   `manager` handles the `questions` that it receives there.
+//! * The commands: `up`, `manage`, `pipe`, `forward`, `proxy`, `send`, `list` and `ssh_config`.
 
 mod access;
 mod answer;

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! export CLUSTER_SECRET=$(openssl rand -hex 32)
-//! NODE_NAME=ada cargo run -p meetpoint-cluster --features seed --example chat
-//! NODE_NAME=bea CLUSTER_SEEDS=ada@192.168.1.10:4369 cargo run -p meetpoint-cluster --example chat
+//! NODE_NAME=ada cargo run --example chat
+//! NODE_NAME=bea CLUSTER_SEEDS=ada@192.168.1.10:4369 cargo run --example chat
 //! ```
 
 use meetpoint_cluster::Builder;

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! export CLUSTER_SECRET=$(openssl rand -hex 32)
-//! NODE_NAME=ada cargo run -p meetpoint-cluster --features seed --example config -- version=2.1
-//! NODE_NAME=bea CLUSTER_SEEDS=ada@192.168.1.10:4369 cargo run -p meetpoint-cluster --example config
+//! NODE_NAME=ada cargo run --example config -- version=2.1
+//! NODE_NAME=bea CLUSTER_SEEDS=ada@192.168.1.10:4369 cargo run --example config
 //! ```
 
 use meetpoint_cluster::Builder;

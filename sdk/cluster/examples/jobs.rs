@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! export CLUSTER_SECRET=$(openssl rand -hex 32)
-//! NODE_NAME=worker1 cargo run -p meetpoint-cluster --features seed --example jobs
-//! NODE_NAME=boss CLUSTER_SEEDS=worker1@192.168.1.10:4369 cargo run -p meetpoint-cluster --example jobs -- worker1 "a text"
+//! NODE_NAME=worker1 cargo run --example jobs
+//! NODE_NAME=boss CLUSTER_SEEDS=worker1@192.168.1.10:4369 cargo run --example jobs -- worker1 "a text"
 //! ```
 
 use std::time::Duration;

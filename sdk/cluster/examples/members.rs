@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! export CLUSTER_SECRET=$(openssl rand -hex 32)
-//! NODE_NAME=seed1 cargo run -p meetpoint-cluster --features seed --example members
-//! NODE_NAME=worker1 CLUSTER_SEEDS=seed1@192.168.1.10:4369 cargo run -p meetpoint-cluster --example members
+//! NODE_NAME=seed1 cargo run --example members
+//! NODE_NAME=worker1 CLUSTER_SEEDS=seed1@192.168.1.10:4369 cargo run --example members
 //! ```
 
 use meetpoint_cluster::Builder;

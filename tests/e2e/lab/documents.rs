@@ -32,7 +32,7 @@ const PLACEHOLDERS: [(&str, &str); 8] = [
     ("docker compose --file docker/compose.yaml up --detach", "meetpoint serve"),
     ("docker cp meetpoint:/data/", "tar -cf - "),
     ("-token - |", "-token |"),
-    ("cargo run -p meetpoint --example ", "examples/"),
+    ("cargo run --example ", "examples/"),
     ("203.0.113.", "20.0.0."),
     ("mpj1...", "$(cat meetpoint-data/join-token)"),
     ("--fingerprint ...", "--fingerprint $(sed -n 's/^fingerprint //p' said-* | tail -n 1)"),

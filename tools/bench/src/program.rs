@@ -6,9 +6,9 @@ use std::sync::Once;
 use super::HarnessError;
 
 /// The Cargo profile of released programs: see `Cargo.toml`.
-const PROFILE: &str = "release";
+const PROFILE: &str = "dist";
 
-/// The given program, or the `meetpoint` beside this one. Warns on standard error if it is not a release build.
+/// The given program, or the `meetpoint` beside this one. Warns on standard error if it was built with another profile.
 pub fn program(given: Option<&Path>) -> Result<PathBuf, HarnessError> {
     let program = match given {
         Some(program) => program.to_owned(),
@@ -21,7 +21,7 @@ pub fn program(given: Option<&Path>) -> Result<PathBuf, HarnessError> {
         NOTED.call_once(|| {
             eprintln!(
                 "note: {} was built by the profile `{profile}`, which is slower than what is handed out: \
-             cargo build --{PROFILE} --features jemalloc -p meetpoint-cli -p meetpoint-bench",
+             cargo build --profile {PROFILE} --features jemalloc -p meetpoint-cli -p meetpoint-bench",
                 program.display()
             );
         });
@@ -45,7 +45,7 @@ mod tests {
     fn a_quick_build_is_recognised() {
         let target = tempfile::tempdir().expect("a directory");
         for (folder, lock, expected) in
-            [("debug", true, Some("debug")), ("release", true, None), ("bin", false, None)]
+            [("debug", true, Some("debug")), ("dist", true, None), ("bin", false, None)]
         {
             let folder = target.path().join(folder);
             std::fs::create_dir(&folder).expect("a folder");

@@ -44,7 +44,7 @@ def clippy(system: System) -> None:
     """Lints the program and all of our crates below it. This links nothing, so it needs no SDK of Apple's."""
     command = ["cargo", "clippy"] if system.os == "windows" else ["cargo-zigbuild", "clippy"]
     env = toolchain(system, system.target)
-    run(*command, "--locked", "--profile=test", "--package", "meetpoint-cli", "--target", system.target, "--", "-D", "warnings", env=env)
+    run(*command, "--locked", "--package", "meetpoint-cli", "--target", system.target, "--", "-D", "warnings", env=env)
 
 
 @functools.cache
@@ -58,18 +58,16 @@ def build(release: Release, system: System, target: str, selection: list[str], d
     triple = target.split(".")[0]
     env = toolchain(system, triple)
     command = ["cargo", "build" if system.os == "windows" else "zigbuild", "--locked", *selection, "--target", target]
-    if release.is_dev:
-        command += ["--profile", "test"]
-    else:
+    if not release.is_dev:
         flags = [f"--remap-path-prefix={path}={name}" for path, name in build_paths().items()]
         flags += ["-Clink-arg=-Wl,--no-insert-timestamp"] if system.os == "windows" else []
-        command += ["--release", "--config", f"target.{triple}.rustflags={json.dumps(flags, ensure_ascii=False)}"]
+        command += ["--profile", "dist", "--config", f"target.{triple}.rustflags={json.dumps(flags, ensure_ascii=False)}"]
         env = {name: value for name, value in env.items() if not name.startswith(FOREIGN_SETTINGS)} | system.release_env
         env["CFLAGS"] = " ".join(f"-ffile-prefix-map={path}={name}" for path, name in build_paths().items())
         env["SOURCE_DATE_EPOCH"] = str(release.time)
     run(*command, env=env)
 
-    built = Path(workspace()["target_directory"]) / triple / ("debug" if release.is_dev else "release") / destination.name
+    built = Path(workspace()["target_directory"]) / triple / ("debug" if release.is_dev else "dist") / destination.name
     destination.parent.mkdir(parents=True, exist_ok=True)
     destination.unlink(missing_ok=True)
     if release.is_dev:

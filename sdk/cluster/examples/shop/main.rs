@@ -1,7 +1,7 @@
 //! A shop that goes on selling while its members and servers are killed.
 //!
 //! ```text
-//! cargo run -p meetpoint-cluster --features seed --example shop
+//! cargo run --example shop
 //! ```
 //!
 //! starts three servers and five members on this machine, kills one of them every few seconds, and starts it again. Customers put goods

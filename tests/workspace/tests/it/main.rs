@@ -1,5 +1,6 @@
 //! Checks the structure of the workspace: its layers, its features and the size of the SDK's graph.
 
+mod features;
 mod sdk_dependencies;
 mod structure;
 

@@ -167,6 +167,24 @@ const CRATES: [(&str, &[&str]); 10] = [
     ),
 ];
 
+/// The layers of `cli/src/addons/reach`.
+const REACH: [&str; 14] = [
+    "chunks files in_order key offer_user questions wire",
+    "offer_table stream",
+    "splice",
+    "local_service",
+    "internet",
+    "answer",
+    "own publish udp",
+    "connections port",
+    "local proxy_server",
+    "access manage serve_port",
+    "list listen pipe send service",
+    "forward manager proxy ssh_config",
+    "control_socket",
+    "up",
+];
+
 /// The server's add-ons: the folder in `server/src/addons`, and the crate that only this add-on uses.
 const ADDONS: [(&str, &str); 4] = [
     ("blocks", "meetpoint_directory"),
@@ -264,6 +282,19 @@ fn modules_import_only_from_lower_layers() {
                 faults(layers, path.strip_prefix(&folder).unwrap(), &fs::read_to_string(path).unwrap());
             all.extend(found.iter().map(|fault| format!("{name}/{fault}")));
         }
+    }
+    assert!(all.is_empty(), "\n{}", all.join("\n"));
+}
+
+#[test]
+fn the_modules_of_reach_import_only_from_lower_layers() {
+    let folder = repository().join("cli/src/addons/reach");
+    let mut all = Vec::new();
+    for path in sources(&folder) {
+        // Treat the add-on as a crate of its own, and the rest of the CLI as a dependency.
+        let source = fs::read_to_string(&path).unwrap().replace("crate::", "cli::");
+        let source = source.replace("cli::addons::reach::", "crate::").replace("super::super::", "crate::");
+        all.extend(faults(&REACH, path.strip_prefix(&folder).unwrap(), &source));
     }
     assert!(all.is_empty(), "\n{}", all.join("\n"));
 }
