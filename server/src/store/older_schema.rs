@@ -144,7 +144,7 @@ fn with_columns(part: &TableChanges, is_known: impl Fn(&str) -> bool) -> TableCh
     }
 }
 
-async fn columns(conn: &mut SqliteConnection) -> sqlx::Result<BTreeMap<String, BTreeSet<String>>> {
+pub(super) async fn columns(conn: &mut SqliteConnection) -> sqlx::Result<BTreeMap<String, BTreeSet<String>>> {
     let all: Vec<(String, String)> = sqlx::query_as(
         "SELECT s.name, c.name FROM main.sqlite_schema AS s, pragma_table_info(s.name) AS c
          WHERE s.type = 'table' AND s.name NOT LIKE 'sqlite_%'",

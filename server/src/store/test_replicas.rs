@@ -8,11 +8,11 @@ use futures_util::future::BoxFuture;
 use meetpoint_raft_types::{Agreed, FIRST_SCHEMA};
 use sqlx::SqliteConnection;
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{ConnectOptions, Connection};
+use sqlx::{AssertSqlSafe, ConnectOptions, Connection};
 use tokio::sync::{Mutex, oneshot};
 
 use super::changeset::{Apply, Changeset, everything};
-use super::older_schema::OlderSchema;
+use super::older_schema::{OlderSchema, columns};
 use super::{Replicas, StoreError, replica};
 
 pub(crate) struct CheckedReplicas(Mutex<All>);
@@ -22,6 +22,33 @@ struct All {
     second: Follower,
     older: Follower,
     schema: OlderSchema,
+    all_columns: Dump,
+    older_columns: Dump,
+}
+
+/// A query that returns each replicated table as one string.
+///
+/// It runs for each write of each test, so it leaves the work for each row to SQLite.
+struct Dump(String);
+
+impl Dump {
+    /// Covers the tables and columns that exist in this registry.
+    async fn of(conn: &mut SqliteConnection) -> Self {
+        let replicated = everything(conn).await;
+        let mut tables = columns(conn).await.expect("the schema");
+        tables.retain(|table, _| replicated.contains_key(table));
+
+        let selects = tables.iter().map(|(table, columns)| {
+            let quoted: Vec<_> = columns.iter().map(|column| format!("quote(\"{column}\")")).collect();
+            let rows = format!("SELECT concat_ws(',', {}) AS row FROM \"{table}\"", quoted.join(", "));
+            format!("SELECT '{table}', group_concat(row, char(10) ORDER BY row) FROM ({rows})")
+        });
+        Self(selects.collect::<Vec<_>>().join(" UNION ALL "))
+    }
+
+    async fn read(&self, conn: &mut SqliteConnection) -> Vec<(String, Option<String>)> {
+        sqlx::query_as(AssertSqlSafe(self.0.as_str())).fetch_all(conn).await.expect("the rows")
+    }
 }
 
 /// A registry that applies the changesets of another.
@@ -60,10 +87,13 @@ impl CheckedReplicas {
         schema.copy(&copy, &older).await.expect("an older copy");
         // Connect directly, so that this release's migrations are not applied.
         let older = SqliteConnectOptions::new().filename(&older).foreign_keys(false).connect().await;
-        let older = Follower::new(older.expect("the older copy")).await;
+        let mut older = Follower::new(older.expect("the older copy")).await;
         let first = SqliteConnectOptions::new().filename(registry).read_only(true).connect().await;
-        let first = first.expect("the registry");
-        Arc::new(Self(Mutex::new(All { first, second, older, schema })))
+        let mut first = first.expect("the registry");
+
+        let all_columns = Dump::of(&mut first).await;
+        let older_columns = Dump::of(&mut older.conn).await;
+        Arc::new(Self(Mutex::new(All { first, second, older, schema, all_columns, older_columns })))
     }
 }
 
@@ -74,16 +104,11 @@ impl Replicas for CheckedReplicas {
 
     fn agree(&self, changeset: Changeset) -> BoxFuture<'_, Result<Agreed, StoreError>> {
         Box::pin(async move {
-            let All { first, second, older, schema } = &mut *self.0.lock().await;
+            let All { first, second, older, schema, all_columns, older_columns } = &mut *self.0.lock().await;
             // This connection does not see the effects of the open transaction.
-            let rows = everything(first).await;
-            assert_eq!(rows, everything(&mut second.conn).await);
-            for (table, known) in everything(&mut older.conn).await {
-                // New columns are the last ones.
-                let width = known.first().map_or(0, Vec::len);
-                let expected: Vec<_> = rows[&table].iter().map(|row| row[..width].to_vec()).collect();
-                assert_eq!(known, expected, "{table}");
-            }
+            assert_eq!(all_columns.read(first).await, all_columns.read(&mut second.conn).await);
+            assert_eq!(older_columns.read(first).await, older_columns.read(&mut older.conn).await);
+
             second.apply(&changeset).await?;
             older.apply(&schema.fit(&changeset)).await?;
             Ok(Agreed { position: Vec::new(), committed: oneshot::channel().0 })
