@@ -35,10 +35,10 @@ use crate::relay::seed_link::homes::{Homes, guest_secret};
 use crate::relay::seed_link::invitation::SeedInvitation;
 use crate::relay::{self, TurnServer, TurnSockets};
 use crate::run::server::{Listening, RunError, StartError};
-use crate::shell;
 use crate::util::uplink::uplink_ips;
 use home::Home;
 use listener::Listener;
+use meetpoint_proto::shell;
 
 /// The file of the data directory that has the invitation.
 const INVITATION_FILE: &str = "seed-invitation";

@@ -6,7 +6,7 @@ use meetpoint_proto::JoinToken;
 use meetpoint_proto::id::Fingerprint;
 use qrcode::{Color, EcLevel, QrCode};
 
-use crate::shell::{powershell_word, word};
+use meetpoint_proto::shell::{powershell_word, word};
 
 /// The cluster that a line need not name.
 const DEFAULT_CLUSTER: &str = "default";

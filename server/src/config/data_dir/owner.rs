@@ -118,10 +118,10 @@ pub(super) fn remedy(path: &Path, error: &io::Error) -> String {
     let Some((seen, meta)) = obstacle(path, error) else { return String::new() };
     let (uid, gid) = (Uid::effective(), Gid::effective());
     let how = if meta.uid() == uid.as_raw() {
-        format!("chmod u+rwX {}", crate::shell::path(seen))
+        format!("chmod u+rwX {}", meetpoint_proto::shell::path(seen))
     } else {
         let folder = if meta.is_dir() { seen } else { seen.parent().unwrap_or(seen) };
-        format!("run it as that user, or chown -R {uid}:{gid} {}", crate::shell::path(folder))
+        format!("run it as that user, or chown -R {uid}:{gid} {}", meetpoint_proto::shell::path(folder))
     };
     format!("{}: {how}", details_of(path, error))
 }

@@ -61,7 +61,7 @@ fn unknown_quotes(page: &Document, sources: &str) -> Vec<String> {
 #[test]
 fn quoted_messages_exist() {
     let mut text = String::new();
-    for folder in ["cli", "sdk", "server"] {
+    for folder in ["addons", "cli", "common", "sdk", "server"] {
         sources(&root().join(folder), &mut text);
     }
     let unknown = unknown_quotes(&page(), &text);

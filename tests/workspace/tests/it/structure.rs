@@ -259,14 +259,16 @@ fn names_after<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a s
 
 /// The add-ons that a source of the server must not name, and names by module, field or crate. `path` begins below `server/src`.
 fn forbidden_addons(path: &Path, source: &str) -> Vec<&'static str> {
-    if path == Path::new("addons.rs") || path.starts_with("addons/replication") {
+    if path == Path::new("addons.rs") || path.with_extension("").starts_with("addons/replication") {
         return Vec::new();
     }
     let words = code_lines(source).flat_map(|(line, _)| line.split_whitespace());
     let code: String = words.map(|word| if word == "as" { "," } else { word }).collect();
     let prefixes = ["addons::", "addons.", "super::"];
     let names: Vec<_> = prefixes.into_iter().flat_map(|prefix| names_after(&code, prefix)).collect();
-    let others = ADDONS.into_iter().filter(|(addon, _)| !path.starts_with(Path::new("addons").join(addon)));
+    let others = ADDONS
+        .into_iter()
+        .filter(|(addon, _)| !path.with_extension("").starts_with(Path::new("addons").join(addon)));
     let named =
         others.filter(|(addon, library)| names.contains(addon) || code.contains(&format!("{library}::")));
     named.map(|(addon, _)| addon).collect()
