@@ -4,7 +4,7 @@
 //! `docs/conformance.md`. This command rewrites the sections and prints every outcome as it comes:
 //!
 //! ```text
-//! MEETPOINT_UPDATE=1 cargo test --test privileged clients:: -- --nocapture
+//! MEETPOINT_UPDATE=1 cargo test --features privileged-tests --test privileged clients:: -- --nocapture
 //! ```
 
 mod browser;

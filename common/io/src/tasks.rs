@@ -68,15 +68,14 @@ impl Tasks {
     /// [`ended`](Self::ended) reports its name.
     pub fn spawn_essential(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let handle = self.tracker.spawn(run(name, self.abort(), task.boxed()));
-        self.supervise(handle.map(move |_| name));
+        self.supervise(handle.map(move |_| name).boxed());
     }
 
     /// Supervises an essential task that was spawned elsewhere. `exit` must resolve to the task's
     /// name when the task exits.
-    pub fn supervise(&self, exit: impl Future<Output = &'static str> + Send + 'static) {
+    pub fn supervise(&self, exit: BoxFuture<'static, &'static str>) {
         let stop = self.stop();
         let ended = self.ended.clone();
-        let exit = exit.boxed();
 
         self.tracker.spawn(async move {
             if let Some(name) = stop.run_until_cancelled(exit).await
@@ -140,7 +139,7 @@ mod tests {
         assert_eq!(tasks.ended().await, "router");
 
         let tasks = Tasks::default();
-        tasks.supervise(async { "writer" });
+        tasks.supervise(async { "writer" }.boxed());
         assert_eq!(tasks.ended().await, "writer");
     }
 

@@ -237,10 +237,10 @@ impl Server {
         let supervisor = tasks.supervisor();
         let ServerTasks { core, work, soft, hard } = tasks;
 
-        supervisor.supervise(writer_ended.map(|_| "registry"));
-        supervisor.supervise(app.service.publisher_ended().map(|()| "publisher of commits"));
+        supervisor.supervise(writer_ended.map(|_| "registry").boxed());
+        supervisor.supervise(app.service.publisher_ended().map(|()| "publisher of commits").boxed());
         let turn = core.spawn(relay::run(turn, work.clone(), soft.clone(), hard.clone()));
-        supervisor.supervise(turn.map(|part| part.unwrap_or("STUN server")));
+        supervisor.supervise(turn.map(|part| part.unwrap_or("STUN server")).boxed());
         supervisor.spawn_essential("broker", broker.run(soft.clone(), hard.clone()));
         for listener in listeners {
             supervisor.spawn_essential("listener", listener.run());

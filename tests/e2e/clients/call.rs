@@ -8,7 +8,7 @@
 //! and without the proxy, here for eleven minutes:
 //!
 //! ```text
-//! MEETPOINT_CALL_S=660 cargo test --test privileged clients::call -- --nocapture
+//! MEETPOINT_CALL_S=660 cargo test --features privileged-tests --test privileged clients::call -- --nocapture
 //! ```
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};

@@ -84,7 +84,7 @@ impl Table {
         assert!(
             document[start..end] == section,
             "the section \"{}\" of docs/conformance.md is not what was measured:\n{}\n{}\nif that is right:\n    \
-             {UPDATE_VARIABLE}=1 cargo test --test privileged clients::",
+             {UPDATE_VARIABLE}=1 cargo test --features privileged-tests --test privileged clients::",
             self.title,
             self.text,
             self.failures.join("\n")
