@@ -41,7 +41,7 @@
 //
 // * `stream`: byte streams like those of TCP, and their adapters for tower and axum.
 // * `node`: the node, how it starts, and why a peer is reached as it is.
-// * `directory`: which node has which block, and getting blocks from each other. `logs`: entries in one order, at the servers.
+// * `addons`: the clients of the block directory and of logs.
 // * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers
 //   while no server can be reached.
 // * `api`: the types that the application holds and reads: connections, protocols, leases, events. The state and the commands that it
@@ -58,16 +58,15 @@
 //
 // Deliberately absent: decisions. The agent decides whom to send to, when, and by which path.
 
+mod addons;
 mod api;
 #[doc(hidden)]
 pub mod clock;
-pub mod directory;
 mod driver;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 mod key;
-pub mod logs;
 mod network;
 mod node;
 #[cfg_attr(not(feature = "portmap"), path = "portmap/none.rs")]
@@ -82,6 +81,8 @@ pub mod tasks;
 #[doc(hidden)]
 pub mod trace;
 
+pub use addons::directory::Directory;
+pub use addons::{directory, logs};
 pub use api::connection::{Connection, ConnectionStats};
 pub use api::event::{Classification, Event, Events, Peer};
 pub use api::lease::{Lease, LeaseError};
@@ -92,7 +93,6 @@ pub use api::undelivered::Undelivered;
 #[cfg(feature = "webrtc")]
 pub use api::webrtc;
 pub use bytes::Bytes;
-pub use directory::Directory;
 pub use key::{KeyError, NodeKey};
 pub use meetpoint_proto::access::Action;
 pub use meetpoint_proto::id::Fingerprint;

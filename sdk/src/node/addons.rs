@@ -3,9 +3,9 @@
 use std::sync::OnceLock;
 
 use super::Node;
+use crate::addons::directory::{Directory, DirectoryError, Settings};
+use crate::addons::logs::Logs;
 use crate::api::context::NodeContext;
-use crate::directory::{Directory, DirectoryError, Settings};
-use crate::logs::Logs;
 
 /// A directory client that starts with its node, because its settings may be invalid and its file may hold unsent updates.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 //!
 //! # An append
 //!
-//! 1. `log.append` adds a request (`sdk/src/logs/requests.rs`), which stays until it is answered, and is repeated in each new session with
+//! 1. `log.append` adds a request (`sdk/src/addons/logs/requests.rs`), which stays until it is answered, and is repeated in each new session with
 //!    the same id.
 //! 2. `http/session.rs` passes it to `meetpoint-logs`, which queues it. The leader (`leader.rs` of that crate) makes one batch of all
 //!    waiting requests, and proposes it to the logs' Raft group (`addons/raft/src/group`).

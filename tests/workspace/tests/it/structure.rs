@@ -120,7 +120,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "server socket",
             "portmap quic sources",
             "api",
-            "directory driver logs",
+            "addons driver",
             "node",
             "fuzzing stream",
         ],

@@ -7,11 +7,11 @@ use meetpoint_proto::directory::{BlockId, Heat, Update};
 
 /// The maximum length of a batch, as text within JSON. The server's limit is 64 KiB for a request, of which the signature and sums of uses
 /// take a part.
-pub(in crate::directory) const MAX_BATCH_LEN: usize = 56 << 10;
+pub(in crate::addons::directory) const MAX_BATCH_LEN: usize = 56 << 10;
 /// The bytes by which an update may grow when further uses are added to its count.
 const SUM_GROWTH_LEN: usize = 16;
 /// The most that one update may report.
-pub(in crate::directory) const MAX_HEAT: f64 = 1e9;
+pub(in crate::addons::directory) const MAX_HEAT: f64 = 1e9;
 
 /// The batch that is being collected.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl Open {
 }
 
 /// Bytes that an update takes in a request: a batch is text within JSON, so quotes and backslashes take two.
-pub(in crate::directory) fn len_in_batch(update: &Update) -> usize {
+pub(in crate::addons::directory) fn len_in_batch(update: &Update) -> usize {
     let json = serde_json::to_string(update).unwrap_or_default();
     json.len() + json.bytes().filter(|byte| matches!(byte, b'"' | b'\\')).count() + SUM_GROWTH_LEN
 }
