@@ -164,11 +164,9 @@ fn a_node_is_classified_by_what_its_nat_does() {
         let host = lab.node(kind).expect("a host");
         let mut node = Node::start(host.command(meetpoint()), &url, "subject", Some(&token), &[]);
         if let Some((class, evidence)) = expect {
-            let mut found = node.event("classified");
             // Until the mapped port has been tried, there is no evidence that the node is reachable.
-            if matches!(kind, NatKind::UpnpRouter | NatKind::PcpRouter) && found["class"] == "Private" {
-                found = node.event("classified");
-            }
+            let is_mapped = matches!(kind, NatKind::UpnpRouter | NatKind::PcpRouter);
+            let found = node.event_where("classified", |event| !is_mapped || event["class"] != "Private");
             let found = (found["class"].as_str(), found["evidence"].as_str());
             assert_eq!(found, (Some(class), Some(evidence)), "{kind}");
             assert_eq!(node.process.terminate().expect("a clean end").code(), Some(0));
