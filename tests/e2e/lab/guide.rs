@@ -33,7 +33,7 @@ impl Machine {
 }
 
 fn example(host: &Host, url: &str, server: &Server, name: &str) -> Command {
-    let mut command = host.command(meetpoint().with_file_name("examples").join(name));
+    let mut command = host.command(meetpoint_test_support::binary::example(name));
     command.env("MEETPOINT_URL", url).env("MEETPOINT_JOIN_TOKEN", server.join_token());
     command.env("JOIN_TOKEN", server.join_token());
     command
