@@ -6,14 +6,14 @@ mod sites;
 #[cfg(unix)]
 mod troubles;
 
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use meetpoint_proto::ClusterSecret;
 use meetpoint_server::{RaftServer, RaftSettings, SeedTiming};
+use meetpoint_test_support::address::free_address;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep};
@@ -36,8 +36,7 @@ struct Member {
 impl Member {
     /// With free ports on an address of its own. At a shared one, another test could take them before the server starts.
     fn new(dir: &Path) -> Self {
-        static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
-        let ip = IpAddr::from([127, 0, 77, NEXT_HOST.fetch_add(1, Ordering::Relaxed)]);
+        let ip = free_address();
         let ports = [0; 3].map(|port| TcpListener::bind((ip, port)).unwrap());
         let [http, raft, metrics] = ports.map(|port| port.local_addr().unwrap());
         Self { data: dir.join(ip.to_string()), http, raft, metrics, stop: CancellationToken::new() }

@@ -1,15 +1,11 @@
 //! `docs/conformance.md`: its sections are printed from the measurements, its introduction is written by hand.
 
 use std::fmt;
+use std::fs::File;
 use std::path::Path;
-
-use parking_lot::Mutex;
 
 /// Set to write what was measured instead of comparing it.
 const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
-
-/// The tests of this program run side by side and write to one file.
-static WRITING: Mutex<()> = Mutex::new(());
 
 /// The result of one measurement with a client.
 #[derive(Debug, Clone)]
@@ -71,7 +67,10 @@ impl Table {
     /// If they differ.
     pub(crate) fn hold(&self) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/conformance.md");
-        let _alone = WRITING.lock();
+        // Tests in several processes may update the file concurrently.
+        let lock = File::open(&path).expect("docs/conformance.md");
+        lock.lock().expect("a lock");
+
         let document = std::fs::read_to_string(&path).expect("docs/conformance.md");
         let heading = format!("\n## {}\n", self.title);
         let section = format!("\n{}", self.text);

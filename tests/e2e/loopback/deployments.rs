@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use meetpoint_lab::Process;
+use meetpoint_test_support::address::free_address;
 use meetpoint_test_support::binary::{STEP_TIMEOUT, meetpoint};
 use meetpoint_test_support::command::succeeds;
 use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
@@ -60,21 +60,19 @@ fn hosts(env: &Environment) -> Vec<String> {
 /// Three servers with folders and addresses of their own.
 struct Deployment {
     folder: tempfile::TempDir,
-    /// `127.x.y.`: each server has all ports of an address, as on a machine of its own.
-    network: String,
+    /// Each server can use all ports of its address, as on a machine of its own.
+    ips: [String; 3],
     running: Vec<Option<Process>>,
 }
 
 impl Deployment {
     /// Files that a deployment expects are in `etc`.
     fn new() -> Self {
-        static NEXT: AtomicU8 = AtomicU8::new(1);
         super::turns::wait_for_turn();
 
-        let process = std::process::id() % 250 + 1;
-        let network = format!("127.{process}.{}.", NEXT.fetch_add(1, Ordering::Relaxed));
+        let ips = std::array::from_fn(|_| free_address().to_string());
         let folder = tempfile::tempdir().expect("a directory");
-        let site = Self { folder, network, running: Vec::new() };
+        let site = Self { folder, ips, running: Vec::new() };
         std::fs::create_dir(site.etc()).expect("a directory");
         std::fs::write(site.etc().join("servers-secret"), "a phrase that all servers share").expect("a file");
         site
@@ -85,7 +83,7 @@ impl Deployment {
     }
 
     fn ip(&self, number: usize) -> String {
-        format!("{}{}", self.network, number + 1)
+        self.ips[number].clone()
     }
 
     /// Starts all servers, kills the leader, and checks that no change is lost.

@@ -3,8 +3,8 @@
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::atomic::{AtomicU8, Ordering};
 
+use meetpoint_test_support::address::free_address;
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint, request};
 use meetpoint_test_support::poll::{POLL_INTERVAL, poll, wait_until};
 use serde_json::Value;
@@ -30,9 +30,6 @@ mod secret;
 mod stale;
 mod stalls;
 
-/// Numbers the fixtures, to give each its own loopback address.
-static COUNT: AtomicU8 = AtomicU8::new(1);
-
 /// A group of replicated servers, each with its own data directory.
 struct Servers {
     folder: tempfile::TempDir,
@@ -53,7 +50,7 @@ impl Servers {
 
         let folder = tempfile::tempdir().expect("a directory");
         std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
-        let ip = format!("127.0.2.{}", COUNT.fetch_add(1, Ordering::Relaxed));
+        let ip = free_address().to_string();
         let flags = flags.iter().map(ToString::to_string).collect();
         Self { folder, ip, running: Vec::new(), raft: Vec::new(), http: Vec::new(), flags }
     }

@@ -1,9 +1,8 @@
 //! A machine with Windows: a Wine prefix of its own, on a host of the lab.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
 
 use meetpoint_lab::Host;
 use meetpoint_test_support::command::succeeds;
@@ -92,23 +91,27 @@ fn quiet(command: &mut Command) -> bool {
         .is_ok_and(|status| status.success())
 }
 
-/// A prefix that is made once, because that takes ten seconds.
-fn template(host: &Host) -> &'static Path {
-    static TEMPLATE: OnceLock<PathBuf> = OnceLock::new();
-    TEMPLATE.get_or_init(|| {
-        let prefix = built().join("wine");
-        assert!(
-            quiet(tool(host, &prefix, "wine").args(["wineboot", "--init"]))
-                && quiet(tool(host, &prefix, "wineserver").arg("--wait"))
-        );
-        let (source, library) =
-            (prefix.join("shim.c"), prefix.join("drive_c/windows/system32/bcryptprimitives.dll"));
-        if !library.exists() {
-            fs::write(&source, BCRYPT_PRIMITIVES).expect("a file");
-            succeeds(
-                Command::new("x86_64-w64-mingw32-gcc").arg("-shared").arg("-o").arg(library).arg(source),
-            );
-        }
-        prefix
-    })
+/// Returns a prefix that all tests copy, because creating one takes ten seconds.
+fn template(host: &Host) -> PathBuf {
+    // The tests may run in separate processes.
+    let lock = File::create(built().join("wine.lock")).expect("a file");
+    lock.lock().expect("a lock");
+
+    let prefix = built().join("wine");
+    let library = prefix.join("drive_c/windows/system32/bcryptprimitives.dll");
+    let marker = built().join("wine.ready");
+    if marker.exists() {
+        return prefix;
+    }
+
+    assert!(quiet(tool(host, &prefix, "wine").args(["wineboot", "--init"])));
+    assert!(quiet(tool(host, &prefix, "wineserver").arg("--wait")));
+    if !library.exists() {
+        let source = prefix.join("shim.c");
+        fs::write(&source, BCRYPT_PRIMITIVES).expect("a file");
+        succeeds(Command::new("x86_64-w64-mingw32-gcc").arg("-shared").arg("-o").arg(library).arg(source));
+    }
+
+    File::create(marker).expect("a file");
+    prefix
 }

@@ -4,6 +4,7 @@
     reason = "an item whose name says it all needs no sentence: nobody outside builds on this crate"
 )]
 
+pub mod address;
 #[cfg(target_os = "linux")]
 pub mod binary;
 pub mod browser;

@@ -3,6 +3,7 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use meetpoint_test_support::address::free_address;
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint};
 use serde_json::Value;
 
@@ -35,7 +36,8 @@ fn all_servers_may_move_at_once() {
     for mut server in servers.running.drain(..) {
         server.process.terminate().expect("a clean end");
     }
-    let moved = |addr: &String| addr.replace("127.0.2.", "127.0.3.");
+    let new_ip = free_address().to_string();
+    let moved = |addr: &String| addr.replace(&servers.ip, &new_ip);
     servers.raft = servers.raft.iter().map(moved).collect();
     let join = servers.raft.join(",");
     for number in 0..3 {
@@ -116,8 +118,7 @@ fn a_new_server_that_reaches_no_other_one_waits() {
             &["--raft-addr", addr, "--secret-file", secret, "--join", join],
         )
     };
-    // An address at which no other test listens.
-    let own = format!("127.{}.251.1:8081", std::process::id() % 250 + 1);
+    let own = format!("{}:8081", free_address());
     let alone = Server::on_loopback(&servers.data(9), &[]);
     let http = alone.http.to_string();
     let table = [
