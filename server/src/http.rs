@@ -32,12 +32,12 @@ use tower_http::set_header::SetResponseHeaderLayer;
 use tower_http::timeout::TimeoutLayer;
 use tower_http::trace::TraceLayer;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::api::access::rules;
 use self::api::status::metrics;
 use self::api::{backup, relay, servers};
 use self::control::{polling_sessions, seed_links, turn_socket};
+use self::middleware::boxed_handler::routes;
 use self::middleware::route_groups::{BulkRoutes, Routes};
 use self::middleware::{forwarded, limit, problem};
 pub(crate) use self::state::App;

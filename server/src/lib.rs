@@ -5,7 +5,8 @@
 //! the registry in `service/admit.rs`. Packets are relayed in the crate `meetpoint-relay`.
 //!
 //! [`ServeArgs`] are the flags, [`ServeArgs::validate`] makes a [`ServeConfig`] of them,
-//! [`Server::bind`] takes the sockets and the data directory, [`Server::run`] serves.
+//! [`Server::bind`] takes the sockets and the data directory, [`Server::run`] serves. Both return
+//! boxed futures, because each crate that calls an `async fn` would compile its body again.
 //!
 //! # Features
 //!

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use meetpoint_io::file::sync_folder;
 use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::ClusterSecret;
@@ -110,7 +111,16 @@ impl Consensus {
     ///
     /// # Errors
     /// [`StartError`]
-    pub async fn start(
+    pub fn start(
+        settings: Settings,
+        registry: Arc<dyn Registry>,
+        tasks: Tasks,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        // Without the box, openraft's generic code would be compiled in the caller's crate.
+        Box::pin(Self::start_unboxed(settings, registry, tasks))
+    }
+
+    async fn start_unboxed(
         settings: Settings,
         registry: Arc<dyn Registry>,
         tasks: Tasks,

@@ -41,6 +41,7 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::seed::Host;
 use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings};
@@ -113,7 +114,14 @@ impl RaftServer {
     ///
     /// # Errors
     /// [`StartError`], as of [`Server::bind`](crate::Server::bind).
-    pub async fn start(mut config: ServeConfig, settings: RaftSettings) -> Result<Self, StartError> {
+    pub fn start(
+        config: ServeConfig,
+        settings: RaftSettings,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_unboxed(config, settings).boxed()
+    }
+
+    async fn start_unboxed(mut config: ServeConfig, settings: RaftSettings) -> Result<Self, StartError> {
         let addr = settings.addr;
         let (http, missing) = bind_http_of(&config)?;
         config.http = http.local_addr()?;
@@ -223,7 +231,11 @@ impl RaftServer {
     ///
     /// # Errors
     /// [`RunError`] if a part of the server ended by itself.
-    pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
+    pub fn run(self, shutdown: CancellationToken) -> LocalBoxFuture<'static, Result<(), RunError>> {
+        self.run_unboxed(shutdown).boxed_local()
+    }
+
+    async fn run_unboxed(self, shutdown: CancellationToken) -> Result<(), RunError> {
         let linker = ControlLinker {
             held: self.held.clone(),
             consensus: self.consensus.clone(),

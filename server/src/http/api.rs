@@ -16,9 +16,9 @@ pub(crate) mod servers;
 pub(crate) mod status;
 
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::App;
+use super::middleware::boxed_handler::routes;
 use super::web::docs;
 use access::{issuers, lockouts, rules};
 use join_tokens::{invitations, logins, tokens};

@@ -1,5 +1,6 @@
 //! Extractors, limits, authorization and error responses that apply to many routes.
 
+pub(crate) mod boxed_handler;
 pub(crate) mod extract;
 pub(crate) mod forwarded;
 pub(crate) mod gzip;

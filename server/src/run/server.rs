@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use meetpoint_broker::{Input, RelayAccess};
 use meetpoint_proto::seed::Host;
 use serde_json::json;
@@ -75,6 +76,9 @@ const NOTE_STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the tasks may take to end after that, the registry's last commit included.
 const HALT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Creates the listeners for the socket of `--http` and the optional one of `--metrics`.
+type Listen = fn(&App, TcpListener, Option<TcpListener>, &AccessLimits) -> Result<Vec<Listener>, StartError>;
+
 /// A server that has its sockets and its data directory, and does not serve yet.
 pub struct Server {
     info: Info,
@@ -96,9 +100,17 @@ impl Server {
     ///
     /// # Errors
     /// [`StartError`]; its exit code is [`StartError::exit_code`].
-    pub async fn bind(config: ServeConfig) -> Result<Self, StartError> {
-        check_data(&config.data).await?;
-        Self::bind_as(config, None).await
+    pub fn bind(config: ServeConfig) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            check_data(&config.data).await?;
+            Self::bind_as(config, None, listeners).await
+        })
+    }
+
+    /// Like [`Self::bind`], but without HTTP, so that unit tests need not compile all the routes.
+    #[cfg(all(test, feature = "replication"))]
+    pub(crate) async fn bind_without_listeners(config: ServeConfig) -> Result<Self, StartError> {
+        Self::bind_as(config, None, |_, _, _, _| Ok(Vec::new())).await
     }
 
     /// Like [`Self::bind`], for one of several servers, whose sockets are open already.
@@ -106,10 +118,14 @@ impl Server {
         config: ServeConfig,
         leader_context: LeaderContext,
     ) -> Result<Self, StartError> {
-        Self::bind_as(config, Some(leader_context)).await
+        Self::bind_as(config, Some(leader_context), listeners).await
     }
 
-    async fn bind_as(config: ServeConfig, leader_context: Option<LeaderContext>) -> Result<Self, StartError> {
+    async fn bind_as(
+        config: ServeConfig,
+        leader_context: Option<LeaderContext>,
+        listen: Listen,
+    ) -> Result<Self, StartError> {
         let sockets = Sockets::open(&config, leader_context.as_ref()).await?;
         let controls = leader_context.as_ref().map(|context| context.controls.clone());
         let (replicas, raft_group) =
@@ -173,7 +189,7 @@ impl Server {
             raft_group,
             keys,
         });
-        let listeners = listeners(&app, http, metrics_socket, &config.access_limits)?;
+        let listeners = listen(&app, http, metrics_socket, &config.access_limits)?;
         let background = Background::new(&config, &app, &decision.verdict, listen_addrs, started);
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         missing_relay::log(&app);
@@ -226,9 +242,9 @@ impl Server {
     ///
     /// # Errors
     /// [`RunError`] if a part of the server ended by itself or did not end when told.
-    pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
+    pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), RunError>> {
         let controls = self.controls().clone();
-        Box::pin(self.serve_until(controls.run(&shutdown, || 0))).await
+        Box::pin(async move { self.serve_until(controls.run(&shutdown, || 0)).await })
     }
 
     /// Runs the service until `stop` completes. A replicated server does so whenever it leads.

@@ -27,7 +27,6 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub(super) use self::messages::UnsubscribedPermits;
 use self::path_alias::{BlockPath, ClusterPath, with_alias, with_alias_at};
@@ -35,6 +34,7 @@ pub(super) use self::signed::SignatureCache;
 use self::signed::{Caller, SignedBody, read, with_body};
 use super::service::{BlocksError, Found};
 use crate::http::App;
+use crate::http::middleware::boxed_handler::routes;
 use crate::http::middleware::extract::{Body, Path};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::http::middleware::route_groups::{BulkRoutes, Routes};

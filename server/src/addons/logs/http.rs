@@ -21,13 +21,13 @@ use axum::{Json, Router, routing};
 use meetpoint_logs::ChangeError;
 use meetpoint_proto::logs::{Change, Limit, Refusal, session_path};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::audit::Audited;
 pub(super) use self::session::NodeSessions;
 use self::views::{LogPage, LogSettings, LogView};
 use crate::http::App;
 use crate::http::control::polling_sessions;
+use crate::http::middleware::boxed_handler::routes;
 use crate::http::middleware::extract::{Admin, Body, PageQuery, Path, Query, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::http::middleware::route_groups::{BulkRoutes, Routes};

@@ -8,11 +8,11 @@ use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::config::{Channel, ChannelKind};
 use super::notifier::{Delivery, DeliveryState};
 use crate::http::App;
+use crate::http::middleware::boxed_handler::routes;
 use crate::http::middleware::extract::Admin;
 use crate::http::middleware::problem::Problem;
 use crate::http::middleware::route_groups::Routes;

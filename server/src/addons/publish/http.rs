@@ -9,11 +9,11 @@ use meetpoint_ingress::{AccessKeys, Ingress, MAX_PUBLICATIONS, tunnel_path};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::publishing::{Published, unix_ms};
 use super::store::{Grant, PublisherRow};
 use crate::http::App;
+use crate::http::middleware::boxed_handler::routes;
 use crate::http::middleware::extract::{Admin, Body, Path, Reader, whole};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::http::middleware::route_groups::Routes;

@@ -4,7 +4,7 @@ mod complete;
 mod path_parameters;
 mod share;
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use axum::Router;
 use axum::http::HeaderValue;
@@ -36,7 +36,7 @@ const UI_POLICY: &str =
     "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'";
 
 /// Generated at the first request, because a server that takes over from another one has no time for it at its start.
-static CONTRACT: LazyLock<String> = LazyLock::new(crate::http::contract);
+static CONTRACT: OnceLock<String> = OnceLock::new();
 
 /// The user interface shows the tags in this order: the core first.
 #[derive(OpenApi)]
@@ -115,6 +115,7 @@ pub(crate) fn yaml(contract: &utoipa::openapi::OpenApi) -> String {
 /// `/openapi.yaml`, `/asyncapi.yaml` and `/docs`.
 pub(crate) fn routes() -> Router<App> {
     let media_type = [(CONTENT_TYPE, HeaderValue::from_static("application/yaml"))];
+    let contract = || CONTRACT.get_or_init(crate::http::contract).as_str();
     let events = (media_type.clone(), EVENTS_CONTRACT);
     let config = Config::new([CONTRACT_FROM_UI])
         .validator_url("none")
@@ -129,7 +130,7 @@ pub(crate) fn routes() -> Router<App> {
         .layer(from_fn(decompress_unless_accepted))
         .layer(map_response(make_redirect_relative))
         .layer(SetResponseHeaderLayer::if_not_present(CONTENT_SECURITY_POLICY, policy))
-        .route(CONTRACT_PATH, get(move || std::future::ready((media_type, CONTRACT.as_str()))))
+        .route(CONTRACT_PATH, get(move || std::future::ready((media_type, contract()))))
         .route("/asyncapi.yaml", get(move || std::future::ready(events)))
 }
 

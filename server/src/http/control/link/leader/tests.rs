@@ -27,7 +27,7 @@ async fn with_link(data: &Path, test: impl AsyncFnOnce(&App, &mut Channel<Duplex
     let line =
         "serve --http 127.0.0.1:0 --stun 127.0.0.1:0 --stun-alt-port 0 --open-join --drain-timeout 0s --data";
     let flags = Flags::parse_from(line.split(' ').chain(data.to_str()));
-    let server = Server::bind(flags.serve.validate().unwrap()).await.unwrap();
+    let server = Server::bind_without_listeners(flags.serve.validate().unwrap()).await.unwrap();
     let (app, stop, (near, far)) = (server.app().clone(), CancellationToken::new(), duplex(1 << 16));
     let link = serve(
         app.clone(),
