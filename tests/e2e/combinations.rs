@@ -79,7 +79,7 @@ fn pace() -> Pace {
 }
 
 #[test]
-#[ignore = "would starve the other tests, so tests/run starts it after them"]
+#[ignore = "would starve the other tests, so tests/run starts it before them"]
 fn subset() {
     let cases = SUBSET.map(parse);
     Runner::new("combinations::subset", SUBSET_ALLOWANCE, Pace::Fixed(SUBSET.len())).run(cases.into());
