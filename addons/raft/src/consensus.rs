@@ -9,11 +9,12 @@ use meetpoint_io::file::sync_folder;
 use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::ClusterSecret;
 use thiserror::Error;
+use tokio::time::sleep;
 use tokio_rustls::TlsConnector;
 use tracing::error;
 
 use crate::channel::{Channel, Credentials};
-use crate::codec::failed;
+use crate::codec::{failed, to_bytes};
 use crate::group::{Group, StoreSettings};
 use crate::handle::{Raft, state};
 use crate::log::Log;
@@ -27,12 +28,12 @@ use crate::rpc::{Request, SiteAddresses};
 use crate::stale::SecondService;
 use crate::state_machine::{Draft, StateMachine};
 use crate::types::Address;
-use crate::{ID, LOG_FILE, Replication, duplicate_id};
+use crate::{ID, LOG_FILE, REJOIN_AT, RETRY_INTERVAL, Replication, duplicate_id};
 
 /// The interval of the leader's heartbeats, which do not wait for any disk.
 const HEARTBEAT_INTERVAL_MS: u64 = 100;
 /// The minimum and the maximum time without a heartbeat before an election.
-const ELECTION_TIMEOUT_MS: (u64, u64) = (400, 800);
+pub(crate) const ELECTION_TIMEOUT_MS: (u64, u64) = (400, 800);
 /// The number of entries between two snapshots, and of those kept behind a snapshot for servers that were away briefly.
 const ENTRIES_PER_SNAPSHOT: u64 = 20_000;
 const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 5_000;
@@ -128,9 +129,10 @@ impl Consensus {
         let credentials = Credentials::new(&settings.secret, registry.schema())?;
         let (id, machine, network) =
             open(&settings, credentials, registry).await.map_err(StartError::Data)?;
+        let enable_elect = !machine.log.is_rejoining().await?;
+        let config = openraft::Config { enable_elect, ..raft_config() };
         let registry =
-            Participant::start(id, raft_config(), network.clone(), Machine::Registry(machine.clone()))
-                .await?;
+            Participant::start(id, config, network.clone(), Machine::Registry(machine.clone())).await?;
         let registry = Arc::new(registry);
         let Settings { folder, diverged, stores, address, advertise, join, started_ms, .. } = settings;
         let group = |store| Arc::new(Group::new(store, registry.clone(), &folder, diverged.clone()));
@@ -182,6 +184,7 @@ impl Consensus {
         let reason = tokio::select! {
             error = self.registry.failure() => error,
             Err(error) = confirm => error,
+            Err(error) = self.enable_elections() => error,
             Err(error) = self.registry.establish() => error,
             Some(Err(panic)) = groups.join_next() => failed(panic),
             never = self.correct_entry() => match never {},
@@ -192,6 +195,20 @@ impl Consensus {
         };
         error!(%reason, "the consensus has ended");
         Ended::Failed
+    }
+
+    /// Lets this server campaign once it has rejoined.
+    ///
+    /// A rejoining server receives the history of the service from its beginning. If it founded the
+    /// service, it is the only voter in the first membership, and could elect itself without asking
+    /// any other server.
+    async fn enable_elections(&self) -> io::Result<()> {
+        while self.machine.log.is_rejoining().await? {
+            sleep(RETRY_INTERVAL).await;
+        }
+
+        self.raft.runtime_config().elect(true);
+        Ok(())
     }
 
     /// Ends the consensus and closes the registry. A [`RegistryLock`] has to be dropped first.
@@ -215,7 +232,9 @@ impl Consensus {
         self.machine.registry.snapshot(&copy).await?;
         std::fs::File::options().write(true).open(copy)?.sync_all()?;
         sync_folder(&folder)?;
-        self.machine.log.forget(loss.leader_applied, Vec::new()).await
+
+        let rejoin_at = (REJOIN_AT, to_bytes(&loss.leader_applied)?);
+        self.machine.log.forget(loss.leader_applied, vec![rejoin_at]).await
     }
 
     /// The group of the store with this name in [`Settings::stores`].

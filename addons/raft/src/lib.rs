@@ -94,6 +94,9 @@ pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const ID: &str = "id";
 /// The key in the log's file for the newest confirmation of this server, stored while it lacks entries that it had confirmed.
 const HAD: &str = "had";
+/// The key in the log's file for the entry that a server must receive before it may campaign, after
+/// it has given up its registry.
+const REJOIN_AT: &str = "rejoin_at";
 /// The key in the log's file for the ids of the servers that a recovery has left behind.
 const ABANDONED: &str = "abandoned";
 /// The key in the log's file that is set once the service is no longer new.

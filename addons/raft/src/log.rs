@@ -28,7 +28,7 @@ use crate::codec::{failed, from_bytes, to_bytes};
 use crate::confirmations::Confirmations;
 use crate::history::History;
 use crate::types::{Confirmed, LogId, Types, size};
-use crate::{ABANDONED, HAD, ID};
+use crate::{ABANDONED, HAD, ID, REJOIN_AT};
 use queue::{Queue, Write};
 
 /// The size of the pool: the replication to each other server reads, and the consensus writes.
@@ -167,6 +167,12 @@ impl Log {
     /// What this server had confirmed, if it has ever lacked that.
     pub(crate) async fn had(&self) -> io::Result<Confirmed> {
         Ok(self.note(HAD).await?.unwrap_or_default())
+    }
+
+    /// Whether this server has given up its registry, and still lacks entries of the one that replaces it.
+    pub(crate) async fn is_rejoining(&self) -> io::Result<bool> {
+        let needed = self.note::<Option<LogId>>(REJOIN_AT).await?.flatten();
+        Ok(self.newest().await? < needed)
     }
 
     pub(crate) async fn close(&self) {

@@ -15,10 +15,13 @@ use openraft::type_config::alias::{EntryOf, LeaderIdOf, VoteOf};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::DropGuard;
 
+use crate::consensus::ELECTION_TIMEOUT_MS;
+use crate::handle::state;
 use crate::log::Log;
+use crate::loss::Loss;
 use crate::rpc::{Appended, Request, Response};
 use crate::stale::SecondService;
 use crate::types::{Confirmed, LogId, Members, Membership, Types};
@@ -126,6 +129,43 @@ async fn confirmation_is_requested_again_after_a_closed_connection() {
         known = timeout(TEST_TIMEOUT, async { while confirmations.ready().await.is_err() {} }) => known.unwrap(),
     }
     assert!(!confirmations.is_met_by(None) && confirmations.is_met_by(last), "what it had confirmed");
+}
+
+/// The founder is the only voter in the first entry, and the leader may be slow to send the rest.
+#[tokio::test]
+async fn a_rejoining_founder_does_not_elect_itself_before_it_has_caught_up() {
+    let log_id = |term, node_id, index| LogId::new(LeaderIdOf::<Types> { term, node_id }, index);
+    let first = log_id(0, 0, 0);
+    let applied_by_leader = log_id(3, OTHER, 1);
+
+    let (diverged, (_guard, dir)) = beside(Arc::default()).await;
+    diverged.registry.loss.set(Loss::new(first, Some(applied_by_leader))).unwrap();
+    diverged.shutdown().await;
+    diverged.give_up_registry("copy.db").await.unwrap();
+    drop(diverged);
+
+    let tasks = Tasks::default();
+    let _abort = tasks.abort_on_drop();
+    let server = Consensus::start(settings(dir.path()), testing::registry(dir.path()), tasks).await.unwrap();
+    let append = async |prev_log_id, entry| {
+        let vote = VoteOf::<Types>::new_committed(3, OTHER);
+        let rpc = AppendEntriesRequest { vote, prev_log_id, entries: vec![entry], leader_commit: None };
+        server.registry.answer(Request::Append(Box::new(rpc))).await.unwrap();
+    };
+
+    let rejoin = async {
+        let alone = Members::from(BTreeMap::from([(OWN, Address::default())]));
+        append(None, EntryOf::<Types>::new_membership(first, alone)).await;
+        sleep(Duration::from_millis(4 * ELECTION_TIMEOUT_MS.1)).await;
+        assert_eq!(state(&server.raft).current_leader, Some(OTHER));
+
+        append(Some(first), EntryOf::<Types>::new_blank(applied_by_leader)).await;
+        server.leadership_gained().await;
+    };
+    tokio::select! {
+        ended = server.run() => panic!("{ended:?}"),
+        done = timeout(TEST_TIMEOUT, rejoin) => done.unwrap(),
+    }
 }
 
 /// Clients wait for the first change of a new leading server, so they must not do so without a limit.
