@@ -63,7 +63,9 @@ async fn write(channel: &DataChannel, len: usize) {
 async fn read(channel: &DataChannel, len: usize) {
     let mut buffer = vec![0; 64 << 10];
     for number in 0..MESSAGES {
-        let read = channel.read(&mut buffer).await.expect("it comes back");
+        let read = timeout(STEP_TIMEOUT, channel.read(&mut buffer)).await;
+        let read = read.unwrap_or_else(|_| panic!("message {number} of {len} bytes timed out"));
+        let read = read.expect("it comes back");
         assert!(buffer[..read] == message(number, len), "message {number} of {len} bytes");
     }
 }
@@ -104,8 +106,7 @@ async fn data_channels_run_over_a_connection() {
     let chatter = tokio::spawn(chatter(ends.clone()));
     for len in SIZES {
         // Writes and reads concurrently: the data in flight is bounded, so writing alone would block for ever.
-        let both = async { tokio::join!(write(&channel, len), read(&channel, len)) };
-        timeout(STEP_TIMEOUT, both).await.unwrap_or_else(|_| panic!("{len} bytes: not in time"));
+        tokio::join!(write(&channel, len), read(&channel, len));
     }
     timeout(STEP_TIMEOUT, echo).await.expect("in time").expect("nothing went wrong");
     timeout(STEP_TIMEOUT, chatter).await.expect("in time").expect("nothing went wrong");

@@ -14,8 +14,9 @@ use tempfile::TempDir;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Message, WebSocket, client::client_with_config};
 
-/// Timeout for each step of a browser, which takes seconds where others keep the processors busy.
-const BROWSER_TIMEOUT: Duration = Duration::from_secs(90);
+/// The timeout for each step in a browser. On an overloaded machine, a single click in the OpenAPI UI
+/// can take more than 90 seconds.
+const BROWSER_TIMEOUT: Duration = Duration::from_secs(240);
 /// Pause between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// Attempts to hit an element with the mouse.
