@@ -95,7 +95,8 @@ const ID: &str = "id";
 /// The key in the log's file for the newest confirmation of this server, stored while it lacks entries that it had confirmed.
 const HAD: &str = "had";
 /// The key in the log's file for the entry that a server must receive before it may campaign, after
-/// it has given up its registry.
+/// it has given up its registry. Unlike [`HAD`], it is never set on a server that is really alone,
+/// which must still elect itself.
 const REJOIN_AT: &str = "rejoin_at";
 /// The key in the log's file for the ids of the servers that a recovery has left behind.
 const ABANDONED: &str = "abandoned";

@@ -34,7 +34,7 @@ pub(crate) use routes;
 
 type ResponseFuture = BoxFuture<'static, Response>;
 
-/// A handler whose type is erased.
+/// A type-erased handler.
 #[derive(Clone)]
 pub(crate) struct BoxedHandler(Arc<dyn Fn(Request, App) -> ResponseFuture + Send + Sync>);
 
