@@ -91,7 +91,8 @@ impl Listener {
         tls: Arc<rustls::ServerConfig>,
         limits: &AccessLimits,
     ) -> Self {
-        let (router, handoff) = (crate::http::router(app.clone()), app.raft_group.handoff.clone());
+        let router = crate::http::router(app.clone());
+        let handoff = app.raft_group.handoff.clone();
         Self {
             app: app.clone(),
             socket,
@@ -111,7 +112,8 @@ impl Listener {
         tls: Arc<rustls::ServerConfig>,
         limits: &AccessLimits,
     ) -> Self {
-        let (router, handoff) = (crate::http::metrics_router(app.clone()), Handoff::default());
+        let router = crate::http::metrics_router(app.clone());
+        let handoff = Handoff::default();
         Self {
             app: app.clone(),
             socket,
