@@ -44,10 +44,9 @@ pub const FORMER_SECRET_FILE: &str = "MEETPOINT_SECRET_FILE";
 /// The command line and the environment of this process.
 #[derive(Debug, Clone)]
 pub struct Invocation {
-    /// The command for the help, which names the variables.
+    /// The command for the help, which names the variables. It is never built as a whole, because
+    /// that is much slower than letting clap build only the called subcommand.
     command: Command,
-    /// A copy of the command whose parser expands `~` and does not read the environment.
-    parser: Command,
     argv: Vec<OsString>,
     /// The variables of all flags that are set and not empty.
     variables: BTreeMap<OsString, OsString>,
@@ -111,21 +110,17 @@ impl Invocation {
     }
 
     fn with_environment(
-        mut command: Command,
+        command: Command,
         argv: impl IntoIterator<Item = OsString>,
         variable: impl Fn(&OsStr) -> Option<OsString>,
     ) -> Self {
-        let mut parser = parser_of(command.clone());
-        // This copies global flags to the subcommands.
-        command.build();
-        parser.build();
         let mut names = vec![OsStr::new(FORMER_SECRET_FILE)];
         variables_of(&command, &mut names);
         let set = names.into_iter().filter_map(|name| Some((name.to_owned(), unquoted(variable(name)?))));
         let is_setting = |value: &OsString| !value.is_empty() && !value.to_str().is_some_and(is_service_link);
         let variables = set.filter(|(_, value)| is_setting(value)).collect();
         let argv = argv::normalize(&command, argv);
-        Self { parser, argv, variables, command }
+        Self { command, argv, variables }
     }
 
     /// A warning for each variable of this process that begins with `MEETPOINT_` and that no command knows.
@@ -143,27 +138,32 @@ impl Invocation {
     /// # Errors
     /// [`LayerError`] names the flag, the variable or the file and its key, the value and what is allowed.
     pub fn read(&self) -> Result<Layered, LayerError> {
-        // Errors are ignored here: a flag may require another one that only a variable or the file sets.
-        let first = self.parser.clone().ignore_errors(true).try_get_matches_from(&self.argv);
+        let mut parser = parser_of(self.command.clone());
+
+        // Errors are ignored at first: a flag may require another that only a variable or the file sets.
+        let first = parser.try_get_matches_from_mut(&self.argv).or_else(|_| {
+            parser_of(self.command.clone()).ignore_errors(true).try_get_matches_from(&self.argv)
+        });
         let additions = match &first {
             Ok(given) => self.additions(given)?,
             Err(_) => Vec::new(),
         };
+
         let matches = self
-            .parse(&additions)
+            .parse(parser, &additions)
             .map_err(|error| attribute_error(hide::secrets(error, &self.command, &self.argv), &additions))?;
-        let (command, given) = self.called(&matches);
-        let settings = flags(command).map(|(arg, long)| setting(arg, long, given, &additions)).collect();
+        let (flags, given) = self.called(&matches);
+        let settings = flags.iter().map(|(arg, long)| setting(arg, long, given, &additions)).collect();
         Ok(Layered { settings, matches })
     }
 
-    fn parse(&self, additions: &[Addition]) -> Result<ArgMatches, clap::Error> {
+    fn parse(&self, parser: Command, additions: &[Addition]) -> Result<ArgMatches, clap::Error> {
         // Arguments after `--` are not flags, so the additions go before it.
         let end = self.argv.iter().position(|word| word == "--").unwrap_or(self.argv.len());
         let (before, behind) = self.argv.split_at(end);
         let added = additions.iter().flat_map(|addition| &addition.args);
         let argv = before.iter().chain(added).chain(behind);
-        self.parser.clone().try_get_matches_from(argv).map_err(|error| match error.kind() {
+        parser.try_get_matches_from(argv).map_err(|error| match error.kind() {
             ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
                 self.command.clone().try_get_matches_from(&self.argv).err().unwrap_or(error)
             }
@@ -171,24 +171,32 @@ impl Invocation {
         })
     }
 
-    /// The called subcommand, and its matches.
-    fn called<'a>(&'a self, matches: &'a ArgMatches) -> (&'a Command, &'a ArgMatches) {
-        let (mut command, mut matches) = (&self.command, matches);
+    /// Returns the flags and the matches of the called subcommand. Its own flags come first,
+    /// followed by the global flags that it inherits.
+    fn called<'a>(&'a self, mut matches: &'a ArgMatches) -> (Vec<(&'a Arg, &'a str)>, &'a ArgMatches) {
+        let mut command = &self.command;
+        let mut flags: Vec<_> = flags_of(command).collect();
+
         while let Some((name, inner)) = matches.subcommand() {
             let Some(found) = command.find_subcommand(name) else { break };
-            (command, matches) = (found, inner);
+            let is_replaced = |arg: &Arg| found.get_arguments().any(|own| own.get_id() == arg.get_id());
+            flags.retain(|(arg, _)| arg.is_global_set() && !is_replaced(arg));
+            flags.splice(..0, flags_of(found));
+            command = found;
+            matches = inner;
         }
-        (command, matches)
+
+        (flags, matches)
     }
 
     /// The values of variables and of the file that no flag sets.
     fn additions(&self, matches: &ArgMatches) -> Result<Vec<Addition>, LayerError> {
-        let (command, given) = self.called(matches);
+        let (flags, given) = self.called(matches);
         let is_given =
             |arg: &Arg| given.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
         let mut additions = Vec::new();
         let mut config = given.try_get_one::<PathBuf>(CONFIG_FLAG).ok().flatten().cloned();
-        for (arg, long) in flags(command).filter(|(arg, _)| !is_given(arg)) {
+        for (arg, long) in flags.iter().copied().filter(|(arg, _)| !is_given(arg)) {
             let former = (long == "secret-file").then_some(OsStr::new(FORMER_SECRET_FILE));
             let mut names = arg.get_env().into_iter().chain(former);
             let Some((name, value)) = names.find_map(|name| self.variables.get_key_value(name)) else {
@@ -202,7 +210,7 @@ impl Invocation {
         let Some(path) = config else { return Ok(additions) };
         for (key, value) in file::read(&path)? {
             // A configuration file can't name another one.
-            let flags = || flags(command).filter(|(_, long)| *long != CONFIG_FLAG);
+            let flags = || flags.iter().copied().filter(|(_, long)| *long != CONFIG_FLAG);
             let Some((arg, _)) = flags().find(|(_, long)| *long == key) else {
                 let nearest = nearest(&key, flags().map(|(_, long)| long)).map(str::to_owned);
                 // The file may have nothing but a secret.
@@ -230,6 +238,7 @@ fn unquoted(value: OsString) -> OsString {
     text.unwrap_or(value)
 }
 
+/// Makes a command expand `~` and ignore the environment.
 fn parser_of(command: Command) -> Command {
     command.mut_args(|arg| paths::expanding(arg.env(Resettable::Reset))).mut_subcommands(parser_of)
 }
@@ -240,7 +249,7 @@ fn variables_of<'a>(command: &'a Command, names: &mut Vec<&'a OsStr>) {
 }
 
 /// The flags that set something, with their long names.
-fn flags(command: &Command) -> impl Iterator<Item = (&Arg, &str)> {
+fn flags_of(command: &Command) -> impl Iterator<Item = (&Arg, &str)> {
     let named = command.get_arguments().filter_map(|arg| Some((arg, arg.get_long()?)));
     named.filter(|(_, long)| !HELP_FLAGS.contains(long))
 }
