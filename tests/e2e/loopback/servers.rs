@@ -6,7 +6,7 @@ use std::process::Command;
 
 use meetpoint_test_support::address::free_address;
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint, request};
-use meetpoint_test_support::poll::{POLL_INTERVAL, poll, wait_until};
+use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 use serde_json::Value;
 
 mod blocks;
@@ -121,7 +121,18 @@ impl Servers {
             .arg(self.data(0).join("admin-token"))
             .output()
             .expect("the binary runs");
+
+        eprint!("{}", String::from_utf8_lossy(&output.stderr));
         output.status.success().then(|| serde_json::from_slice(&output.stdout).expect("JSON"))
+    }
+
+    /// Waits until the service accepts a command that is not the subject of the test. On a busy
+    /// machine, a late heartbeat can start an election at any time.
+    fn must_operate(&self, args: &[&str]) -> Value {
+        poll(STEP_TIMEOUT, POLL_INTERVAL, || {
+            let output = self.running.iter().find_map(|server| self.operate(server, args));
+            output.ok_or_else(|| format!("no server accepts {args:?}:{}", self.logs()))
+        })
     }
 
     fn create(&self, label: &str) -> Option<Value> {
@@ -163,7 +174,7 @@ impl Servers {
 
     /// Repeats [`Self::create`] until a server acknowledges it, as is needed during an election.
     fn create_eventually(&self, label: &str) {
-        wait_until(|| self.create(label).is_some(), || format!("no server takes a change:{}", self.logs()));
+        self.must_operate(&["tokens", "create", "--label", label]);
     }
 
     fn admin_token(&self) -> String {
@@ -176,7 +187,7 @@ impl Servers {
     }
 
     fn labels(&self) -> Vec<String> {
-        let list = self.operate(&self.running[0], &["tokens", "list"]).expect("a list");
+        let list = self.must_operate(&["tokens", "list"]);
         let labels = list.as_array().expect("a list").iter().filter_map(|token| token["label"].as_str());
         labels.map(str::to_owned).collect()
     }

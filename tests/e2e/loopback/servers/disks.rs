@@ -67,7 +67,7 @@ fn a_backup_of_several_servers_begins_a_new_service() {
     let file = servers.folder.path().join("backup");
     let file = file.to_str().expect("a path");
     servers.operate(&servers.running[1], &["backup", file]).expect("a backup by a server that does not lead");
-    servers.create("after the backup").expect("a change");
+    servers.create_eventually("after the backup");
     servers.running.clear();
     let mut restore = Command::new(meetpoint());
     let restored = restore.args(["restore", "--force", file, "--data"]).arg(servers.data(0)).output();
@@ -99,6 +99,6 @@ async fn a_server_that_lost_its_disk_comes_back() {
         // The test's own commands need the token before the server has it again.
         std::fs::write(servers.data(0).join("admin-token"), token).expect("a file");
         servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));
-        servers.create("after").expect("a change");
+        servers.create_eventually("after");
     }
 }

@@ -25,7 +25,7 @@ fn three() -> Servers {
 /// A node that trusts its server by the join token at the first follower, and one that trusts it by the cluster secret at the second.
 async fn two_nodes(servers: &Servers) -> [(Node, Events); 2] {
     let [leader, first, second] = &servers.running[..] else { panic!("three servers") };
-    let secret = servers.operate(leader, &["secrets", "create"]).expect("a secret");
+    let secret = servers.must_operate(&["secrets", "create"]);
     let (alice, bob) = tokio::join!(
         Node::builder(first.url()).name("alice").join_token(leader.join_token()).start(),
         Node::builder(second.url())

@@ -38,10 +38,10 @@ async fn nodes_poll_through_a_follower_and_outlive_the_server_that_they_were_giv
     servers.join(2);
     let first = &servers.running[0];
     for (number, http) in servers.http.iter().enumerate().skip(1) {
-        servers.operate(first, &["seeds", "put", &format!("server{number}@{http}")]).expect("a seed");
+        servers.must_operate(&["seeds", "put", &format!("server{number}@{http}")]);
     }
     let token = first.join_token();
-    let secret = servers.operate(first, &["secrets", "create"]).expect("a secret");
+    let secret = servers.must_operate(&["secrets", "create"]);
     let follower = servers.running[1].http;
     let (pinned, proven) = tokio::join!(
         Node::builder(stalling_proxy(follower)).name("pinned").join_token(&token).start(),
@@ -78,7 +78,7 @@ fn up_without_a_login_restarts_while_the_server_in_its_flags_is_down() {
     servers.join(1);
     servers.join(2);
     let first = &servers.running[0];
-    servers.operate(first, &["seeds", "put", &format!("second@{}", servers.http[1])]).expect("a seed");
+    servers.must_operate(&["seeds", "put", &format!("second@{}", servers.http[1])]);
 
     let home = servers.folder.path().join("home");
     let mut up = Command::new(meetpoint());

@@ -90,7 +90,7 @@ fn an_edge_server_does_not_vote() {
     servers.until(|servers| servers.len() == 2 && servers[0]["behind"] == 0 && servers[1]["behind"] == 0);
     servers.until(|servers| servers.iter().filter(|server| server["role"] == "edge").count() == 1);
     servers.running.remove(1).process.kill().expect("SIGKILL");
-    servers.create("without it").expect("the other one is a majority");
+    servers.create_eventually("without it");
 }
 
 #[test]
