@@ -131,7 +131,7 @@ impl Servers {
     fn must_operate(&self, args: &[&str]) -> Value {
         poll(STEP_TIMEOUT, POLL_INTERVAL, || {
             let output = self.running.iter().find_map(|server| self.operate(server, args));
-            output.ok_or_else(|| format!("no server accepts {args:?}:{}", self.logs()))
+            output.ok_or_else(|| format!("no server accepts {args:?}"))
         })
     }
 
@@ -190,5 +190,13 @@ impl Servers {
         let list = self.must_operate(&["tokens", "list"]);
         let labels = list.as_array().expect("a list").iter().filter_map(|token| token["label"].as_str());
         labels.map(str::to_owned).collect()
+    }
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("the logs of the running servers:{}", self.logs());
+        }
     }
 }
