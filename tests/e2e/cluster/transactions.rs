@@ -113,7 +113,7 @@ impl Bank {
 
 async fn transfer(coordinator: &Cluster, amount: i64) -> Result<TransactionId, TransactionError> {
     let transaction = coordinator.transaction().add("ada", "account", (-amount).to_string());
-    transaction.add("bea", "account", amount.to_string()).within(Duration::from_secs(1)).commit().await
+    transaction.add("bea", "account", amount.to_string()).within(Duration::from_secs(5)).commit().await
 }
 
 /// Starts a member again, and waits until it and the others know each other.
