@@ -463,12 +463,12 @@ components:
         $ref: '#/components/schemas/SignedDescribe'
     compare:
       name: block:sync
-      summary: The sender's blocks in a range of hashes. docs/protocol.md describes hashes and sketches.
+      summary: The sender's blocks in a range of hashes. docs/reference/protocol.md describes hashes and sketches.
       payload:
         $ref: '#/components/schemas/SignedCompare'
     follow:
       name: metadata:sync
-      summary: What the sender has of the metadata. docs/protocol.md shows how to keep a copy.
+      summary: What the sender has of the metadata. docs/reference/protocol.md shows how to keep a copy.
       payload:
         $ref: '#/components/schemas/SignedFollow'
     announce:
@@ -809,7 +809,7 @@ components:
                 description: The node's public address, as IP:PORT, if one is known.
                 type: [string, 'null']
               rule:
-                description: The row of docs/rules.md that decided.
+                description: The row of docs/reference/rules.md that decided.
                 type: string
     PathChange:
       allOf:

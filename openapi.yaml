@@ -598,7 +598,7 @@ paths:
       summary: Announces a node.
       description: |-
         This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
-        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md
+        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/reference/protocol.md
         describes. With the admin token no voucher is needed.
       operationId: announce_peer_in_default
       requestBody:
@@ -836,7 +836,7 @@ paths:
         HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
       operationId: sync_blocks_in_default
       requestBody:
-        description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/protocol.md has them. At most 256 KiB
+        description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/reference/protocol.md has them. At most 256 KiB
         content:
           application/octet-stream:
             schema:
@@ -5613,7 +5613,7 @@ paths:
       summary: Announces a node.
       description: |-
         This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
-        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md
+        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/reference/protocol.md
         describes. With the admin token no voucher is needed.
       operationId: announce_peer
       parameters:
@@ -7989,7 +7989,7 @@ paths:
           type: string
         example: default
       requestBody:
-        description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/protocol.md has them. At most 256 KiB
+        description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/reference/protocol.md has them. At most 256 KiB
         content:
           application/octet-stream:
             schema:

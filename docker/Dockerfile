@@ -3,7 +3,7 @@
 #   docker build --file docker/Dockerfile --tag meetpoint .
 #   docker run --rm meetpoint demo --loopback --once
 #
-# docker/compose.yaml and docs/deployment.md explain ports, volumes and networks. The build does not need BuildKit.
+# docker/compose.yaml and docs/guides/deployment.md explain ports, volumes and networks. The build does not need BuildKit.
 #
 # tools/packages/build makes the image of a release without an engine, and reads its settings from the last stage of this file.
 
@@ -45,7 +45,7 @@ ARG REVISION=unknown
 LABEL org.opencontainers.image.title="Meetpoint" \
       org.opencontainers.image.description="Lets nodes that cannot reach each other meet: the rendezvous server, a node, and the operator's tools" \
       org.opencontainers.image.source="https://github.com/meetpoint/meetpoint" \
-      org.opencontainers.image.documentation="https://github.com/meetpoint/meetpoint/blob/main/docs/deployment.md" \
+      org.opencontainers.image.documentation="https://github.com/meetpoint/meetpoint/blob/main/docs/guides/deployment.md" \
       org.opencontainers.image.licenses="MIT OR Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"

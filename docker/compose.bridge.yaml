@@ -26,7 +26,7 @@ services:
       MEETPOINT_DRAIN_TIMEOUT: ${MEETPOINT_DRAIN_TIMEOUT:-20s}
       # The image's own value, which a name without a value would remove.
       MEETPOINT_PROGRAMS: ${MEETPOINT_PROGRAMS:-/usr/share/meetpoint/programs}
-      # All other settings of docs/configuration.md, from the environment of compose or from a file `.env` beside this one. Paths are
+      # All other settings of docs/reference/configuration.md, from the environment of compose or from a file `.env` beside this one. Paths are
       # those in the container. MEETPOINT_SERVER is the URL for the health check, if the server does not listen on 127.0.0.1:8080.
       <<: {
         MEETPOINT_ACME_DIRECTORY, MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE, MEETPOINT_ADMIT_RELAYED, MEETPOINT_ANNOUNCE,

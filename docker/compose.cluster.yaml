@@ -1,4 +1,4 @@
-# Three servers that are one service, on one machine: to see what happens when one of them is lost. docs/high-availability.md shows three
+# Three servers that are one service, on one machine: to see what happens when one of them is lost. docs/addons/high-availability.md shows three
 # machines.
 #
 #   openssl rand -hex 32 >docker/servers-secret && chown 65532 docker/servers-secret

@@ -1,4 +1,4 @@
-//! The command line. Its help texts are the reference, from which `docs/configuration.md` is generated.
+//! The command line. Its help texts are the reference, from which `docs/reference/configuration.md` is generated.
 
 use clap::{Parser, Subcommand};
 

@@ -1,4 +1,4 @@
-/* Meetpoint for programs in C: join a cluster, and talk to its members directly. docs/c.md is the tutorial.
+/* Meetpoint for programs in C: join a cluster, and talk to its members directly. docs/guides/c.md is the tutorial.
  *
  * Errors. A function that can fail returns a `meetpoint_status`: MEETPOINT_OK, or what went wrong. Then meetpoint_error_text()
  * says what is wrong and what to do, and no result was written. A null pointer where one is not allowed, and text that is not

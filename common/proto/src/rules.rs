@@ -1,7 +1,7 @@
 //! Which nodes may join and which class they get: the rules, as tables.
 //!
 //! Each table is a list of rows, read from the top; the first row that matches decides. Server, node and simulator decide
-//! by these rows alone, and `docs/rules.md` is printed from them. A row's name is stable: events, tests and documents
+//! by these rows alone, and `docs/reference/rules.md` is printed from them. A row's name is stable: events, tests and documents
 //! contain it.
 //!
 //! * [`CLUSTER`]: a cluster's effective network, by its type and its seeds.

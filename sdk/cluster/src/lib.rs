@@ -95,15 +95,15 @@ pub use transactions::{
 
 /// The guide's examples compile.
 #[cfg(all(doctest, feature = "seed"))]
-#[doc = include_str!("../../../docs/cluster.md")]
+#[doc = include_str!("../../../docs/addons/cluster.md")]
 struct Guide;
 
 /// The examples of the guide to logs compile.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/logs.md")]
+#[doc = include_str!("../../../docs/addons/logs.md")]
 struct LogsGuide;
 
 /// The examples of the reference page compile.
 #[cfg(all(doctest, feature = "seed"))]
-#[doc = include_str!("../../../docs/cluster-reference.md")]
+#[doc = include_str!("../../../docs/addons/cluster-reference.md")]
 struct Reference;

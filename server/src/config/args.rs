@@ -1,4 +1,4 @@
-//! The flags of `meetpoint serve`: one struct per subsystem. `docs/configuration.md` is generated from their help
+//! The flags of `meetpoint serve`: one struct per subsystem. `docs/reference/configuration.md` is generated from their help
 //! texts.
 //!
 //! Parsers here check one value at a time; [`ServeArgs::validate`] checks how values fit together.

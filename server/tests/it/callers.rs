@@ -1,4 +1,4 @@
-//! Holds every operation to the table of callers in `docs/security.md`, and to its scopes in the contract.
+//! Holds every operation to the table of callers in `docs/concepts/security.md`, and to its scopes in the contract.
 
 use std::path::Path;
 use std::time::UNIX_EPOCH;

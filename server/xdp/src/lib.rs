@@ -42,6 +42,6 @@ pub enum StartError {
     #[error("loading a program needs the capabilities CAP_BPF and CAP_NET_ADMIN, and the system call bpf")]
     NotPermitted,
     /// Anything else, with the kernel's reason.
-    #[error("the program was not loaded (docs/operations.md names the tested kernels): {0}")]
+    #[error("the program was not loaded (docs/guides/operations.md names the tested kernels): {0}")]
     Refused(String),
 }

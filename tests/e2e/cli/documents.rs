@@ -1,4 +1,4 @@
-//! Tests of the documentation: `docs/configuration.md` is generated from the flags (`MEETPOINT_UPDATE=1` writes it),
+//! Tests of the documentation: `docs/reference/configuration.md` is generated from the flags (`MEETPOINT_UPDATE=1` writes it),
 //! every command line in a document parses, every link has a target, and quoted messages exist.
 
 mod codes;

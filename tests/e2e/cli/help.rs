@@ -48,7 +48,7 @@ fn completions_and_manual_pages_know_every_command() {
 /// The documentation lists every exit code.
 #[test]
 fn the_reference_has_every_exit_code() {
-    let page = include_str!("../../../docs/cli.md");
+    let page = include_str!("../../../docs/reference/cli.md");
     for code in ["| 0 |", "| 1 |", "| 2 |", "| 3 |", "| 4 |"] {
         assert!(page.contains(code), "{code}");
     }

@@ -1,4 +1,4 @@
-//! `docs/conformance.md`: its sections are printed from the measurements, its introduction is written by hand.
+//! `docs/reference/conformance.md`: its sections are printed from the measurements, its introduction is written by hand.
 
 use std::fmt;
 use std::fs::File;
@@ -68,21 +68,21 @@ impl Table {
     pub(crate) fn hold(&self) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/conformance.md");
         // Tests in several processes may update the file concurrently.
-        let lock = File::open(&path).expect("docs/conformance.md");
+        let lock = File::open(&path).expect("docs/reference/conformance.md");
         lock.lock().expect("a lock");
 
-        let document = std::fs::read_to_string(&path).expect("docs/conformance.md");
+        let document = std::fs::read_to_string(&path).expect("docs/reference/conformance.md");
         let heading = format!("\n## {}\n", self.title);
         let section = format!("\n{}", self.text);
         let start = document.find(&heading).expect("a section of this name") + heading.len();
         let end = document[start..].find("\n## ").map_or(document.len(), |at| start + at);
         if std::env::var_os(UPDATE_VARIABLE).is_some() {
             let written = format!("{}{}{}", &document[..start], section, &document[end..]);
-            return std::fs::write(&path, written).expect("docs/conformance.md is written");
+            return std::fs::write(&path, written).expect("docs/reference/conformance.md is written");
         }
         assert!(
             document[start..end] == section,
-            "the section \"{}\" of docs/conformance.md is not what was measured:\n{}\n{}\nif that is right:\n    \
+            "the section \"{}\" of docs/reference/conformance.md is not what was measured:\n{}\n{}\nif that is right:\n    \
              {UPDATE_VARIABLE}=1 cargo test --features privileged-tests --test privileged clients::",
             self.title,
             self.text,

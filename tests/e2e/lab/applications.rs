@@ -1,4 +1,4 @@
-//! The example of `docs/applications.md` behind NATs, and the lock-out of a relayed user.
+//! The example of `docs/guides/applications.md` behind NATs, and the lock-out of a relayed user.
 
 use std::net::{IpAddr, TcpStream};
 use std::path::Path;
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::common::nodes::{DENIAL_TIMEOUT, connect, expect_event, user};
 
-const GUIDE: &str = include_str!("../../../docs/applications.md");
+const GUIDE: &str = include_str!("../../../docs/guides/applications.md");
 /// The Python that sees the system's packages.
 const PYTHON: &str = "/usr/bin/python3";
 const BACKEND_PORT: u16 = 8000;

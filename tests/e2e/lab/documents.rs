@@ -274,34 +274,34 @@ fn the_demo_upgrades_a_private_cluster() {
 
 #[test]
 fn the_guide_to_seeds_runs() {
-    check("docs/seeds.md");
+    check("docs/start/seeds.md");
 }
 
 #[test]
 fn the_quick_start_runs() {
-    check("docs/quick-start.md");
+    check("docs/start/quick-start.md");
 }
 
 #[test]
 fn the_guide_to_clusters_runs() {
-    check("docs/cluster.md");
+    check("docs/addons/cluster.md");
 }
 
 #[test]
 #[ignore = "`tests/run --only languages` builds what it needs"]
 fn the_guide_to_python_runs() {
-    check("docs/python.md");
+    check("docs/guides/python.md");
 }
 
 #[test]
 #[ignore = "`tests/run --only languages` builds what it needs"]
 fn the_guide_to_c_runs() {
-    check("docs/c.md");
+    check("docs/guides/c.md");
 }
 
 #[test]
 fn few_blocks_are_not_run_and_each_has_a_reason() {
-    let all = [source("README.md"), source("docs/quick-start.md")].map(|document| blocks(&document));
+    let all = [source("README.md"), source("docs/start/quick-start.md")].map(|document| blocks(&document));
     let all: Vec<&Block> = all.iter().flatten().collect();
     let left: Vec<_> = all.iter().filter(|block| matches!(&block.mark, Mark::NotRun(_))).collect();
     assert!(all.len() > 10, "that can't be all: {all:#?}");

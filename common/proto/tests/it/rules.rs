@@ -1,4 +1,4 @@
-//! `docs/rules.md` is printed from the tables, and says what they say.
+//! `docs/reference/rules.md` is printed from the tables, and says what they say.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeSet;
@@ -215,7 +215,7 @@ fn rules_page_matches_the_tables() {
         std::fs::write(&path, page()).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == page(), "docs/rules.md is out of date: run this test with {UPDATE}=1");
+    assert!(committed == page(), "docs/reference/rules.md is out of date: run this test with {UPDATE}=1");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! `docs/vectors.md` has the values that another implementation has to produce too. Each message is put together here from the
-//! words of `docs/protocol.md` and not by the library, which then has to make or take the same: so page, test and library agree,
+//! `docs/reference/vectors.md` has the values that another implementation has to produce too. Each message is put together here from the
+//! words of `docs/reference/protocol.md` and not by the library, which then has to make or take the same: so page, test and library agree,
 //! and no change of the wire goes unnoticed.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -358,7 +358,7 @@ fn the_vectors_hold() {
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == page(),
-        "the wire is another one than docs/vectors.md says: that is no compatible change. If it is meant, run this test \
+        "the wire is another one than docs/reference/vectors.md says: that is no compatible change. If it is meant, run this test \
          with {UPDATE}=1"
     );
 }

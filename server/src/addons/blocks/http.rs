@@ -230,7 +230,7 @@ async fn report(
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/request", tag = "blocks", operation_id = "sync_blocks",
     request_body(content = String, content_type = "application/octet-stream",
-        description = "The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/protocol.md has them. At most 256 KiB"),
+        description = "The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/reference/protocol.md has them. At most 256 KiB"),
     responses(
         (status = OK, body = SyncView, description = "The differences, or how many there are")
     )

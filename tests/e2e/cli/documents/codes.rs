@@ -1,4 +1,4 @@
-//! `docs/troubleshooting.md` explains every reason code, and the messages that it quotes exist in the sources.
+//! `docs/guides/troubleshooting.md` explains every reason code, and the messages that it quotes exist in the sources.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -15,7 +15,7 @@ const EXTERNAL_MESSAGES: [&str; 3] =
     ["Connection refused", "Address already in use", "Cannot assign requested address"];
 
 fn page() -> Document {
-    Document::read(root().join("docs/troubleshooting.md"))
+    Document::read(root().join("docs/guides/troubleshooting.md"))
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn every_reason_code_is_explained() {
     let rows = page.lines.iter().filter(|line| line.text.starts_with("| `"));
     let named = rows.flat_map(|row| row.spans().0).collect::<Vec<_>>();
     let missing = Code::ALL.iter().filter(|code| !named.contains(&code.as_str())).collect::<Vec<_>>();
-    assert!(missing.is_empty(), "docs/troubleshooting.md does not explain {missing:?}");
+    assert!(missing.is_empty(), "docs/guides/troubleshooting.md does not explain {missing:?}");
 }
 
 /// Collects the text of the sources. Strings that continue in the next line are joined.

@@ -1,4 +1,4 @@
-//! Generates `docs/configuration.md` from the flags, and compares it with the committed file.
+//! Generates `docs/reference/configuration.md` from the flags, and compares it with the committed file.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -242,13 +242,13 @@ fn page() -> String {
 
 #[test]
 fn the_configuration_reference_is_generated_from_the_flags() {
-    let (path, page) = (root().join("docs/configuration.md"), page());
+    let (path, page) = (root().join("docs/reference/configuration.md"), page());
     if std::env::var_os(UPDATE_VARIABLE).is_some() {
         fs::write(&path, &page).expect("the document is written");
     }
     let written = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == page,
-        "docs/configuration.md differs from the flags: {UPDATE_VARIABLE}=1 cargo test --test e2e configuration"
+        "docs/reference/configuration.md differs from the flags: {UPDATE_VARIABLE}=1 cargo test --test e2e configuration"
     );
 }

@@ -127,7 +127,7 @@ impl VerifiedMessage {
 /// Announces a node.
 ///
 /// This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
-/// unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md
+/// unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/reference/protocol.md
 /// describes. With the admin token no voucher is needed.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/announce", tag = "blocks", operation_id = "announce_peer", security((), ("admin" = [])),

@@ -77,7 +77,7 @@ fn refusal(format: &HttpFormat, status: StatusCode, retry_after: Duration) -> Fa
     let (remedy, retry) = match status.as_u16() {
         300..400 => ("; give the URL that it redirects to", Retry::After(retry_after)),
         401 if matches!(format, HttpFormat::Matrix { .. }) => (
-            "; a token that is copied from a client expires, so get one by a login: see docs/notifications.md",
+            "; a token that is copied from a client expires, so get one by a login: see docs/addons/notifications.md",
             Retry::After(retry_after),
         ),
         401 | 403 => ("; check the token or password, and its rights", Retry::After(retry_after)),
