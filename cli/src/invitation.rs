@@ -65,7 +65,7 @@ struct Ask {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Answer {
+struct TokenResponse {
     join_token: String,
     proof: Signature,
 }
@@ -148,7 +148,7 @@ impl Invitee {
     /// Sends the machine its token, and waits for the confirmation: the end of its stream.
     pub(crate) async fn give(mut self, invitation: &JoinToken, join_token: &str) -> io::Result<()> {
         let proof = self.pair.prove(Side::Host, &invitation.signing_key());
-        framing::write(&mut self.send, &Answer { join_token: join_token.to_owned(), proof }).await?;
+        framing::write(&mut self.send, &TokenResponse { join_token: join_token.to_owned(), proof }).await?;
         let confirmed = timeout(STEP_TIMEOUT, self.recv.read_to_end(0)).await?;
         confirmed.map(drop).map_err(io::Error::other)
     }
@@ -194,7 +194,7 @@ async fn ask(node: &Node, invitation: &JoinToken, name: &str) -> Result<String, 
         let (mut send, mut recv) = connection.open_bi().await?;
         let proof = pair.prove(Side::Invitee, &invitation.signing_key());
         framing::write(&mut send, &Ask { machine: name.to_owned(), proof }).await?;
-        let answer: Answer = framing::read(&mut recv).await?;
+        let answer: TokenResponse = framing::read(&mut recv).await?;
         framing::finish(&mut send).await;
         // The other side closes after the confirmation. How it closes does not matter, because the token has arrived.
         let _ = recv.read_to_end(0).await;

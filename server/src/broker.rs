@@ -41,7 +41,7 @@ pub(crate) use events::{elapsed_ms, path_word};
 
 use limiters::Limiters;
 use lookups::{Lookup, Lookups};
-use registry::Answer;
+use registry::RegistryResponse;
 use stun::StunQueue;
 use traces::Traces;
 
@@ -85,8 +85,8 @@ pub(crate) struct BrokerTask {
     stun: StunQueue,
     sites: Arc<Sites>,
     homes: Arc<HomeTable>,
-    answers: mpsc::Receiver<Answer>,
-    answer_sender: mpsc::Sender<Answer>,
+    answers: mpsc::Receiver<RegistryResponse>,
+    answer_sender: mpsc::Sender<RegistryResponse>,
     connections: BTreeMap<ConnId, Outbound>,
     /// Joins that the registry is processing; their nodes must not be forgotten meanwhile. The value has the inputs about the node that
     /// came meanwhile, to be repeated after the answer.

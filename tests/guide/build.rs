@@ -5,8 +5,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-const PAGES: [&str; 4] =
-    ["../../docs/sdk.md", "../../docs/applications.md", "../../docs/leases.md", "../../docs/blocks.md"];
+const PAGES: [&str; 4] = [
+    "../../docs/guides/sdk.md",
+    "../../docs/guides/applications.md",
+    "../../docs/addons/leases.md",
+    "../../docs/addons/blocks.md",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut guide = String::new();

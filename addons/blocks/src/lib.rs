@@ -53,7 +53,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::directory::copy::{
     MetadataAnswer, MetadataQuestion, TemperatureAnswer, TemperatureQuestion,
 };
-use meetpoint_proto::directory::sync::{Answer, Question};
+use meetpoint_proto::directory::sync::{Question, SyncResponse};
 use meetpoint_proto::directory::{Accepted, BlockId, Metadata};
 use meetpoint_proto::{ClusterName, NodeId};
 use meetpoint_raft_types::Replication;
@@ -263,7 +263,7 @@ impl Directory {
         cluster: &ClusterName,
         node: NodeId,
         question: Question,
-    ) -> Result<Answer, DirectoryError> {
+    ) -> Result<SyncResponse, DirectoryError> {
         self.read(cluster, move |store, cluster| reader::compare(store, cluster, node, question)).await
     }
 

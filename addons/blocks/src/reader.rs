@@ -5,7 +5,7 @@ use std::ops::{Bound, RangeInclusive};
 
 use fjall::{Readable, Snapshot};
 use meetpoint_proto::directory::sketch::{Difference, TooSmall};
-use meetpoint_proto::directory::sync::{Answer, Question};
+use meetpoint_proto::directory::sync::{Question, SyncResponse};
 use meetpoint_proto::directory::{BlockHash, BlockId};
 use meetpoint_proto::{ClusterName, NodeId};
 
@@ -82,13 +82,13 @@ pub(crate) fn compare(
     cluster: &ClusterName,
     node: NodeId,
     question: Question,
-) -> Result<Answer, DirectoryError> {
+) -> Result<SyncResponse, DirectoryError> {
     let snapshot = store.db.snapshot();
     let names = store.names();
     let number = names.cluster(cluster).and_then(|cluster| names.node(cluster.number, node));
-    let Some(number) = number.map(|node| node.number) else { return Ok(Answer::default()) };
+    let Some(number) = number.map(|node| node.number) else { return Ok(SyncResponse::default()) };
     drop(names);
-    let (mut answer, mut failure) = (Answer::default(), None);
+    let (mut answer, mut failure) = (SyncResponse::default(), None);
     // The list is read only once, and not kept: it may have millions of blocks.
     let known = listed(store, &snapshot, number, question.range.clone()).map_while(|block| match block {
         Ok(block) => {

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::batch::{Action, ClusterKey, Command, Ticket};
 use crate::logs::{Caller, Logs, Role};
 use crate::reader::{Join, Reader};
-use crate::term::{Answer, Lane};
+use crate::term::{Lane, PendingDecision};
 
 /// The silence after which a connection without groups ends.
 const IDLE_TIMEOUT: Duration = IDLE_PING_INTERVAL.saturating_mul(5);
@@ -101,7 +101,7 @@ struct Open {
     id: u64,
     /// The answer is [`Reply::Changed`], not [`Reply::Done`].
     is_change: bool,
-    answer: Answer,
+    answer: PendingDecision,
 }
 
 struct LogConnection {

@@ -29,7 +29,7 @@ pub(crate) type Lane = u64;
 pub(crate) const SHARED_LANE: Lane = 0;
 
 /// The answer to a command. It fails if the term ends first, and then the command may be applied or not.
-pub(crate) type Answer = oneshot::Receiver<Decision>;
+pub(crate) type PendingDecision = oneshot::Receiver<Decision>;
 
 /// An item of the leader's queue.
 pub(crate) struct Queued {
@@ -108,7 +108,7 @@ impl Term {
     }
 
     /// Queues a command, or a barrier, as soon as there is room.
-    pub(crate) async fn submit(&self, lane: Lane, command: Option<Command>) -> Answer {
+    pub(crate) async fn submit(&self, lane: Lane, command: Option<Command>) -> PendingDecision {
         let (answer, answered) = oneshot::channel();
         let mut item = Queued { command, answer, _room: None };
         item._room = self.room.clone().acquire_many_owned(item.len().max(MIN_QUEUED_BYTES) as u32).await.ok();

@@ -25,7 +25,7 @@ use crate::join;
 use crate::join::stored_login::Login;
 use crate::output;
 use report::{Findings, Reached, ServerFindings};
-use stun::Answer;
+use stun::BindingResponse;
 
 /// Timeout of a connection to a server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,7 +43,7 @@ struct ServerProbe {
     findings: ServerFindings,
     local: Option<IpAddr>,
     /// The answer of STUN over UDP.
-    seen: Option<(SocketAddr, Answer)>,
+    seen: Option<(SocketAddr, BindingResponse)>,
 }
 
 /// Examines the network, and prints the findings.
@@ -237,7 +237,7 @@ async fn by_stream(url: &str, pin: Option<Fingerprint>) -> Reached {
 }
 
 /// The server's primary and alternate addresses. The latter is its OTHER-ADDRESS (RFC 5780, section 7.4).
-fn stun_server(primary: SocketAddr, answer: &Answer) -> StunServer {
+fn stun_server(primary: SocketAddr, answer: &BindingResponse) -> StunServer {
     StunServer {
         primary,
         alternate: answer.other.map(|other| other.ip()).filter(|ip| *ip != primary.ip()),

@@ -26,7 +26,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_ANSWER_BYTES: usize = 16 * 1024;
 
 /// The server's answer to one request.
-enum Answer {
+enum ExchangeOutcome {
     Granted,
     NoExchange,
     /// The machine waits for approval; the text says so.
@@ -52,17 +52,17 @@ pub(crate) async fn obtain(login: &Login, machine: &str) -> Result<Option<String
     let (give_up, mut is_waiting) = (Instant::now() + RETRY_TIMEOUT, false);
     loop {
         match ask(&server, &request).await {
-            Answer::Granted => return Ok(Some(own.reveal().to_owned())),
-            Answer::NoExchange => return Ok(None),
-            Answer::Refused(failure) => return Err(failure),
-            Answer::Pending(text) if !is_waiting => {
+            ExchangeOutcome::Granted => return Ok(Some(own.reveal().to_owned())),
+            ExchangeOutcome::NoExchange => return Ok(None),
+            ExchangeOutcome::Refused(failure) => return Err(failure),
+            ExchangeOutcome::Pending(text) if !is_waiting => {
                 output::warn(text);
                 is_waiting = true;
             }
-            Answer::Unavailable(why) if !is_waiting && Instant::now() >= give_up => {
+            ExchangeOutcome::Unavailable(why) if !is_waiting && Instant::now() >= give_up => {
                 return Err(Failure::no_server(format!("{}: {why}", server.url)));
             }
-            Answer::Pending(_) | Answer::Unavailable(_) => {}
+            ExchangeOutcome::Pending(_) | ExchangeOutcome::Unavailable(_) => {}
         }
         sleep(RETRY_INTERVAL).await;
     }
@@ -79,7 +79,7 @@ fn request(server: &HomeServer, cluster: &str, signed: &LoginRequest) -> Request
     request.header("Content-Type", "application/json").body(body.to_string()).close()
 }
 
-async fn ask(server: &HomeServer, request: &Request) -> Answer {
+async fn ask(server: &HomeServer, request: &Request) -> ExchangeOutcome {
     let exchange = async {
         let stream = server.open().await.map_err(|failure| failure.message().to_owned())?;
         http::exchange(stream, request, MAX_ANSWER_BYTES).await.map_err(|error| error.to_string())
@@ -88,25 +88,29 @@ async fn ask(server: &HomeServer, request: &Request) -> Answer {
         Ok(Ok(response)) => {
             answer(response.status, &serde_json::from_slice(&response.body).unwrap_or_default())
         }
-        Ok(Err(why)) => Answer::Unavailable(why),
-        Err(_) => Answer::Unavailable("no answer in time".to_owned()),
+        Ok(Err(why)) => ExchangeOutcome::Unavailable(why),
+        Err(_) => ExchangeOutcome::Unavailable("no answer in time".to_owned()),
     }
 }
 
-fn answer(status: StatusCode, body: &Value) -> Answer {
+fn answer(status: StatusCode, body: &Value) -> ExchangeOutcome {
     // Control characters from the server could manipulate the terminal.
     let detail = body["detail"].as_str().unwrap_or(status.as_str()).replace(char::is_control, " ");
     match body["code"].as_str() {
-        None if body["granted"] == true => Answer::Granted,
-        Some("approval_pending") => Answer::Pending(detail),
-        Some("node_removed") => Answer::Refused(Failure::rejected("the operator has denied this machine")),
-        Some("bad_token") => Answer::Refused(Failure::rejected(format!(
+        None if body["granted"] == true => ExchangeOutcome::Granted,
+        Some("approval_pending") => ExchangeOutcome::Pending(detail),
+        Some("node_removed") => {
+            ExchangeOutcome::Refused(Failure::rejected("the operator has denied this machine"))
+        }
+        Some("bad_token") => ExchangeOutcome::Refused(Failure::rejected(format!(
             "{detail}: ask the operator for another invitation or join token"
         ))),
         Some("cluster_full" | "disk_full") => {
-            Answer::Refused(Failure::failed(format!("the server refuses: {detail}")))
+            ExchangeOutcome::Refused(Failure::failed(format!("the server refuses: {detail}")))
         }
-        _ if status.is_server_error() || matches!(status.as_u16(), 408 | 429) => Answer::Unavailable(detail),
-        _ => Answer::NoExchange,
+        _ if status.is_server_error() || matches!(status.as_u16(), 408 | 429) => {
+            ExchangeOutcome::Unavailable(detail)
+        }
+        _ => ExchangeOutcome::NoExchange,
     }
 }

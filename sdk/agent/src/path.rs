@@ -112,7 +112,7 @@ pub(crate) enum Input<'a> {
     /// The peer's check under this ticket, as [`PathAgent::authenticate`] has found.
     Check { pair: CandidatePair, ticket: TicketId, check: &'a Datagram<'a> },
     /// The answer to a check that this path has sent.
-    Answer { pair: CandidatePair, answer: &'a Datagram<'a> },
+    CheckResponse { pair: CandidatePair, answer: &'a Datagram<'a> },
     /// `count` of the sockets that [`Output::OpenSockets`] asked for are there.
     SocketsOpened { ticket: TicketId, first: u16, count: u16 },
     /// There is one more allocation.
@@ -295,7 +295,7 @@ impl PathAgent {
             Input::Introduced(introduced) => self.introduced(now, cx, *introduced),
             Input::Relayed { ticket, remotes } => self.more_candidates(now, cx, ticket, remotes),
             Input::Check { pair, ticket, check } => self.checked(now, cx, pair, ticket, check),
-            Input::Answer { pair, answer } => self.answered(now, cx, pair, answer),
+            Input::CheckResponse { pair, answer } => self.answered(now, cx, pair, answer),
             Input::SocketsOpened { ticket, first, count } => {
                 if let Some(punch) = self.tickets.get_mut(&ticket) {
                     punch.sockets_opened(first, count);

@@ -47,7 +47,7 @@ use tokio::time::{sleep, timeout};
 use crate::event::Event;
 use crate::member::Member;
 use crate::shared::SharedMembership;
-use answer::{Answer, InboundRequests, PendingRequests};
+use answer::{InboundRequests, PendingRequests, ReplySlot};
 use connections::Connections;
 use counters::Counters;
 pub use counters::MessageCounters;
@@ -471,7 +471,7 @@ impl Messenger {
         let Message { name, payload, priority, key, .. } = message;
         let (own, own_name) = &self.0.own;
         let answer =
-            request.map(|(id, within)| Answer::new(self, (*own, id), priority, Instant::now() + within));
+            request.map(|(id, within)| ReplySlot::new(self, (*own, id), priority, Instant::now() + within));
         let (done, outcome) = oneshot::channel();
         let Some(room) = self.room_for(payload.len()).await else { return Err(NotSent::Left.into()) };
         let (from_name, trace) = (own_name.clone(), Trace::current());

@@ -255,7 +255,7 @@ fn capacity(member: &Member, here: Option<&Member>) -> Capacity {
 
 /// An answer.
 #[derive(Debug, PartialEq)]
-enum Answer {
+enum CallResponse {
     Done {
         /// Calls that the member is working on.
         load: u32,
@@ -269,7 +269,7 @@ enum Answer {
 /// Length of what an answer has in front of the payload.
 const HEAD_LEN: usize = 5;
 
-impl Answer {
+impl CallResponse {
     fn write(self) -> Bytes {
         let Self::Done { load, members, payload } = self else { return Bytes::new() };
         let mut bytes = BytesMut::with_capacity(HEAD_LEN + payload.len());

@@ -11,7 +11,7 @@ use meetpoint_proto::wire::{ClientMessage, Refusal};
 use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use super::BrokerTask;
-use super::registry::Answer;
+use super::registry::RegistryResponse;
 use crate::service::ServiceError;
 
 /// The peers in one query.
@@ -67,7 +67,7 @@ impl BrokerTask {
         self.ask(async move {
             let peers: Vec<&str> = batch.iter().map(|lookup| lookup.peer.as_str()).collect();
             let found = service.registered_ids(&cluster, &peers).await;
-            Answer::Peers(batch, found)
+            RegistryResponse::Peers(batch, found)
         });
     }
 
@@ -96,7 +96,7 @@ impl BrokerTask {
         let service = Arc::clone(&self.service);
         self.ask(async move {
             let refusal = service.unknown_peer(&lookup.cluster, &lookup.peer).await;
-            Answer::UnknownPeer { conn, request, refusal }
+            RegistryResponse::UnknownPeer { conn, request, refusal }
         });
     }
 }

@@ -19,7 +19,7 @@ use crate::types::limits::{Key, Verdict};
 use crate::util::clock::UnixMs;
 
 /// An answer of the registry.
-pub(super) enum Answer {
+pub(super) enum RegistryResponse {
     /// The outcome of a join.
     Join(Join),
     /// Absent peers, and the id of each that is registered.
@@ -76,7 +76,7 @@ impl BrokerTask {
         let service = Arc::clone(&self.service);
         self.ask(async move {
             let result = join(&service, request, held).await;
-            Answer::Join(Join { conn, who, name, source, ephemeral, has_pass, result })
+            RegistryResponse::Join(Join { conn, who, name, source, ephemeral, has_pass, result })
         });
     }
 
@@ -84,7 +84,7 @@ impl BrokerTask {
     pub(super) fn renew(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
-            Answer::Renewal(conn, service.renew(UnixMs::now(), &cluster, node, presence).await)
+            RegistryResponse::Renewal(conn, service.renew(UnixMs::now(), &cluster, node, presence).await)
         });
     }
 
@@ -99,7 +99,10 @@ impl BrokerTask {
     ) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
-            Answer::NextPass(conn, service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await)
+            RegistryResponse::NextPass(
+                conn,
+                service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await,
+            )
         });
     }
 
@@ -112,7 +115,7 @@ impl BrokerTask {
             let credential = service.mint_for_presence(now, &presence, until_unix_s).await;
             let credential =
                 credential.inspect_err(|error| warn!(session = %presence, %error, "no credential")).ok();
-            Answer::Credential(conn, credential)
+            RegistryResponse::Credential(conn, credential)
         });
     }
 
@@ -121,11 +124,11 @@ impl BrokerTask {
         let service = Arc::clone(&self.service);
         self.ask(async move {
             let result = service.change_lease(&change).await;
-            Answer::Lease(change, result)
+            RegistryResponse::Lease(change, result)
         });
     }
 
-    pub(super) fn ask(&self, question: impl Future<Output = Answer> + Send + 'static) {
+    pub(super) fn ask(&self, question: impl Future<Output = RegistryResponse> + Send + 'static) {
         let answers = self.answer_sender.clone();
         self.tasks.spawn(async move {
             // Sending fails only if the loop has ended.
@@ -133,25 +136,28 @@ impl BrokerTask {
         });
     }
 
-    pub(super) fn answered(&mut self, answer: Answer) {
+    pub(super) fn answered(&mut self, answer: RegistryResponse) {
         let input = match answer {
-            Answer::Join(join) => return self.joined(join),
-            Answer::Peers(batch, found) => return self.looked_up(batch, found),
-            Answer::UnknownPeer { conn, request, refusal } => {
+            RegistryResponse::Join(join) => return self.joined(join),
+            RegistryResponse::Peers(batch, found) => return self.looked_up(batch, found),
+            RegistryResponse::UnknownPeer { conn, request, refusal } => {
                 Input::Absent { conn, request, registered: None, refusal }
             }
-            Answer::Renewal(conn, Ok(Admission { not_after_unix_s, credential, .. })) => {
+            RegistryResponse::Renewal(conn, Ok(Admission { not_after_unix_s, credential, .. })) => {
                 Input::Renewed { conn, not_after_unix_s, credential }
             }
-            Answer::Renewal(conn, Err(error)) => {
+            RegistryResponse::Renewal(conn, Err(error)) => {
                 info!(conn = conn.0, %error, "a membership certificate was not renewed");
                 Input::NotRenewed { conn, code: error.code() }
             }
-            Answer::NextPass(conn, Ok(Admission { not_after_unix_s, credential, attestation, .. })) => {
+            RegistryResponse::NextPass(
+                conn,
+                Ok(Admission { not_after_unix_s, credential, attestation, .. }),
+            ) => {
                 self.attest(conn, attestation);
                 Input::Renewed { conn, not_after_unix_s, credential }
             }
-            Answer::NextPass(conn, Err(error)) => {
+            RegistryResponse::NextPass(conn, Err(error)) => {
                 debug!(conn = conn.0, %error, "a node's next pass was refused");
                 let refusal = match error.code() {
                     Code::Storage => Refusal::new(Code::Storage),
@@ -159,8 +165,8 @@ impl BrokerTask {
                 };
                 Input::PassRefused { conn, refusal }
             }
-            Answer::Credential(conn, credential) => Input::Credential { conn, credential },
-            Answer::Lease(change, result) => {
+            RegistryResponse::Credential(conn, credential) => Input::Credential { conn, credential },
+            RegistryResponse::Lease(change, result) => {
                 let result = result.map_err(|error| {
                     let LeaseChange { cluster, name, .. } = &*change;
                     debug!(%cluster, lease = %name, %error, "a lease was not changed");

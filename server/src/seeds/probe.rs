@@ -23,7 +23,7 @@ pub(super) struct Proven {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct ProofResponse {
     #[serde(flatten)]
     proof: SeedProof,
     cluster_keys: Option<Vec<PublicKey>>,
@@ -52,7 +52,8 @@ pub(super) async fn probe_key(at: SocketAddr) -> Result<Proven, Unproven> {
     let (status, body) = fetch(at, Request::get(format!("{PROOF_PATH}?nonce={nonce}&at={query}"))).await?;
     match status {
         StatusCode::OK => {
-            let Answer { proof, cluster_keys } = serde_json::from_slice(&body).map_err(io::Error::from)?;
+            let ProofResponse { proof, cluster_keys } =
+                serde_json::from_slice(&body).map_err(io::Error::from)?;
             let proven = Proven { key: proof.public_key, cluster_keys };
             proof.answers(&nonce, &here).then_some(proven).ok_or(Unproven::Silent)
         }

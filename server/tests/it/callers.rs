@@ -81,7 +81,7 @@ async fn token_of(server: &Running, caller: &str) -> Option<String> {
 
 #[tokio::test]
 async fn each_caller_can_do_what_the_table_says() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/security.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/concepts/security.md");
     let page = std::fs::read_to_string(page).unwrap().replace('`', "");
     let table = page.lines().skip_while(|line| !line.starts_with("| caller |")).skip(2);
     let rows: Vec<_> = table.take_while(|line| line.starts_with('|')).collect();

@@ -66,7 +66,7 @@ impl Table {
     /// # Panics
     /// If they differ.
     pub(crate) fn hold(&self) {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/conformance.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/conformance.md");
         // Tests in several processes may update the file concurrently.
         let lock = File::open(&path).expect("docs/reference/conformance.md");
         lock.lock().expect("a lock");

@@ -171,40 +171,40 @@ impl Clients {
         let value = self.last_value.fetch_add(1, Ordering::Relaxed) + 1;
         let seed = json!({ "host": address(value), "port": 8080, "approved": false });
         match self.ask(at, "PUT", &seed.to_string()) {
-            Answer::Done(_) => Some(Action::Put(value)),
-            Answer::Absent | Answer::Unclear => Some(Action::MaybePut(value)),
-            Answer::Refused => None,
+            CallOutcome::Done(_) => Some(Action::Put(value)),
+            CallOutcome::Absent | CallOutcome::Unclear => Some(Action::MaybePut(value)),
+            CallOutcome::Refused => None,
         }
     }
 
     fn delete(&self, at: &RegisterTarget) -> Option<Action> {
         match self.ask(at, "DELETE", "") {
-            Answer::Done(changed) => {
+            CallOutcome::Done(changed) => {
                 Some(value(&changed["seed"]["host"]).map_or(Action::MaybeDelete, Action::Delete))
             }
-            Answer::Absent => Some(Action::Read(None)),
-            Answer::Unclear => Some(Action::MaybeDelete),
-            Answer::Refused => None,
+            CallOutcome::Absent => Some(Action::Read(None)),
+            CallOutcome::Unclear => Some(Action::MaybeDelete),
+            CallOutcome::Refused => None,
         }
     }
 
     fn read(&self, at: &RegisterTarget) -> Option<Action> {
         match self.ask(at, "GET", "") {
-            Answer::Done(seed) => value(&seed["host"]).map(|value| Action::Read(Some(value))),
-            Answer::Absent => Some(Action::Read(None)),
-            Answer::Unclear | Answer::Refused => None,
+            CallOutcome::Done(seed) => value(&seed["host"]).map(|value| Action::Read(Some(value))),
+            CallOutcome::Absent => Some(Action::Read(None)),
+            CallOutcome::Unclear | CallOutcome::Refused => None,
         }
     }
 
-    fn ask(&self, at: &RegisterTarget, method: &str, body: &str) -> Answer {
+    fn ask(&self, at: &RegisterTarget, method: &str, body: &str) -> CallOutcome {
         let path = format!("/v1/clusters/default/seeds/register{}", at.register);
-        let Ok(stream) = connect(at.server, at.timeout) else { return Answer::Refused };
+        let Ok(stream) = connect(at.server, at.timeout) else { return CallOutcome::Refused };
         match ask(stream, &self.token, method, &path, body) {
-            Ok((200..300, body)) => Answer::Done(body),
-            Ok((404, body)) if body["code"] == "unknown_seed" => Answer::Absent,
+            Ok((200..300, body)) => CallOutcome::Done(body),
+            Ok((404, body)) if body["code"] == "unknown_seed" => CallOutcome::Absent,
             // Too many requests, and a full disk: both are noticed before the change.
-            Ok((429 | 507, _)) => Answer::Refused,
-            _ => Answer::Unclear,
+            Ok((429 | 507, _)) => CallOutcome::Refused,
+            _ => CallOutcome::Unclear,
         }
     }
 }
@@ -216,7 +216,7 @@ struct RegisterTarget {
     timeout: Duration,
 }
 
-enum Answer {
+enum CallOutcome {
     Done(Json),
     /// There is no such seed.
     Absent,

@@ -26,7 +26,7 @@ use meetpoint_turn::{Config, Input as Event, ListenerId, Output, Relay, RelayId,
 
 use crate::input::Input;
 use model::{Client, Model, Socket, source_key};
-use oracle::{Answer, Budgets, Relayed, relay_payload};
+use oracle::{Budgets, ObservedResponse, Relayed, relay_payload};
 use request::{ClientDatagram, Grant, Nonce};
 use setup::{CLIENTS, NOW_UNIX_S, PORTS, RELAY_IP4, RELAY_IP6, STREAM, Setup, WITHHELD_PORT, addr};
 
@@ -72,7 +72,7 @@ struct PendingAllocate {
 /// The server's reaction to a datagram.
 enum Outcome {
     Silence,
-    Answered(Answer),
+    Answered(ObservedResponse),
     Relayed,
 }
 
@@ -208,7 +208,7 @@ impl World {
         let answer = match outputs.next() {
             None => return Outcome::Silence,
             Some(Output::Transmit { listener, to, payload, .. }) => {
-                Answer { listener, to, bytes: payload.to_vec() }
+                ObservedResponse { listener, to, bytes: payload.to_vec() }
             }
             Some(other) => panic!("{other:?}"),
         };
@@ -280,7 +280,7 @@ impl World {
                 }
                 Output::Transmit { listener, to, payload, .. } => {
                     count += 1;
-                    self.judge_allocate(&Answer { listener, to, bytes: payload.to_vec() });
+                    self.judge_allocate(&ObservedResponse { listener, to, bytes: payload.to_vec() });
                 }
                 other => panic!("{other:?}"),
             }
@@ -374,7 +374,7 @@ fn copied(outputs: &mut Vec<Output>) -> Option<Relayed> {
             Some(Relayed::ToPeer { from, to, payload: payload.to_vec() })
         }
         Output::Transmit { listener, to, payload, .. } => {
-            Some(Relayed::ToClient(Answer { listener, to, bytes: payload.to_vec() }))
+            Some(Relayed::ToClient(ObservedResponse { listener, to, bytes: payload.to_vec() }))
         }
         other => panic!("{other:?}"),
     }
@@ -387,7 +387,7 @@ fn owned(relay: &Relay<'_>) -> Relayed {
         }
         Relay::ToClient { listener, to, head, payload, tail, .. } => {
             let bytes = [head, *payload, *tail].concat();
-            Relayed::ToClient(Answer { listener: *listener, to: *to, bytes })
+            Relayed::ToClient(ObservedResponse { listener: *listener, to: *to, bytes })
         }
         Relay::ToShard { .. } => panic!("there is one shard"),
     }

@@ -13,7 +13,7 @@ use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
 
 use super::HarnessError;
-use super::exchange::{Answer, Exchange};
+use super::exchange::{Exchange, ExchangeResponse};
 use super::histogram::Histogram;
 use super::socket::BatchSocket;
 use meetpoint_test_support::harness::meter::{Lap, Meter, Stopwatch};
@@ -113,11 +113,11 @@ impl Lane {
         wire.receive(|datagram| {
             let now = *now.get_or_insert_with(Instant::now);
             match exchange.answer(index, datagram) {
-                Answer::Right(number) => match close(slots, free, number) {
+                ExchangeResponse::Right(number) => match close(slots, free, number) {
                     Some(asked_at) => tally.latency.record(now - asked_at),
                     None => tally.stray += 1,
                 },
-                Answer::Wrong(number) => {
+                ExchangeResponse::Wrong(number) => {
                     tally.wrong += 1;
                     number.and_then(|number| close(slots, free, number));
                 }

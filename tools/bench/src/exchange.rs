@@ -17,7 +17,7 @@ const CHANNEL_HEADER_LEN: usize = 4;
 
 /// The result of checking a received datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum ExchangeResponse {
     /// The whole answer to the request of this number.
     Right(u64),
     /// A wrong answer, with the request's number if that is still readable.
@@ -29,7 +29,7 @@ pub trait Exchange {
     /// Appends the request of this number to the bytes.
     fn ask(&mut self, lane: usize, number: u64, bytes: &mut Vec<u8>);
     /// Parses and checks an answer.
-    fn answer(&self, lane: usize, datagram: &[u8]) -> Answer;
+    fn answer(&self, lane: usize, datagram: &[u8]) -> ExchangeResponse;
 }
 
 /// Bytes that follow from a number: SplitMix64's output function, so that every byte changes with it.
@@ -51,16 +51,16 @@ pub fn payload(number: u64, len: usize, bytes: &mut Vec<u8>) {
 }
 
 /// Checks a payload against the number it begins with.
-pub fn check(payload: &[u8], len: usize) -> Answer {
+pub fn check(payload: &[u8], len: usize) -> ExchangeResponse {
     let Some((number, rest)) = payload.split_first_chunk().filter(|_| payload.len() == len) else {
-        return Answer::Wrong(None);
+        return ExchangeResponse::Wrong(None);
     };
     let number = u64::from_be_bytes(*number);
     let is_right = rest.chunks(8).zip(1..).all(|(chunk, index)| {
         let expected = word(number, index).to_be_bytes();
         *chunk == expected[..chunk.len()]
     });
-    if is_right { Answer::Right(number) } else { Answer::Wrong(Some(number)) }
+    if is_right { ExchangeResponse::Right(number) } else { ExchangeResponse::Wrong(Some(number)) }
 }
 
 /// A Binding request; the answer must name the socket it was sent from.
@@ -75,18 +75,18 @@ impl Exchange for Binding {
         bytes.extend_from_slice(&Writer::new(Class::Request, BINDING, transaction(number)).finish());
     }
 
-    fn answer(&self, lane: usize, datagram: &[u8]) -> Answer {
-        let Ok(message) = Message::parse(datagram) else { return Answer::Wrong(None) };
+    fn answer(&self, lane: usize, datagram: &[u8]) -> ExchangeResponse {
+        let Ok(message) = Message::parse(datagram) else { return ExchangeResponse::Wrong(None) };
         let id = message.transaction_id();
         let (number, _) = id.0.split_first_chunk().unwrap_or((&[0; 8], &[]));
         let number = u64::from_be_bytes(*number);
         if transaction(number) != id {
-            return Answer::Wrong(None);
+            return ExchangeResponse::Wrong(None);
         }
         let is_right = message.class() == Class::Success
             && message.method() == BINDING
             && xor_address(&message, attr::XOR_MAPPED_ADDRESS) == Some(self.own[lane]);
-        if is_right { Answer::Right(number) } else { Answer::Wrong(Some(number)) }
+        if is_right { ExchangeResponse::Right(number) } else { ExchangeResponse::Wrong(Some(number)) }
     }
 }
 
@@ -117,7 +117,7 @@ impl Exchange for Plain {
         payload(number, self.len, bytes);
     }
 
-    fn answer(&self, _lane: usize, datagram: &[u8]) -> Answer {
+    fn answer(&self, _lane: usize, datagram: &[u8]) -> ExchangeResponse {
         check(datagram, self.len)
     }
 }
@@ -136,14 +136,14 @@ impl Exchange for Channel {
         payload(number, self.len, bytes);
     }
 
-    fn answer(&self, _lane: usize, datagram: &[u8]) -> Answer {
+    fn answer(&self, _lane: usize, datagram: &[u8]) -> ExchangeResponse {
         let header = [CHANNEL.to_be_bytes(), (self.len as u16).to_be_bytes()].concat();
         match datagram.split_at_checked(CHANNEL_HEADER_LEN) {
             // Padding may follow (RFC 8656, section 12.5).
             Some((head, data)) if head == header && data.len() >= self.len => {
                 check(&data[..self.len], self.len)
             }
-            _ => Answer::Wrong(None),
+            _ => ExchangeResponse::Wrong(None),
         }
     }
 }
@@ -166,14 +166,14 @@ impl Exchange for Indication {
         bytes.extend_from_slice(&writer.finish());
     }
 
-    fn answer(&self, lane: usize, datagram: &[u8]) -> Answer {
-        let Ok(message) = Message::parse(datagram) else { return Answer::Wrong(None) };
+    fn answer(&self, lane: usize, datagram: &[u8]) -> ExchangeResponse {
+        let Ok(message) = Message::parse(datagram) else { return ExchangeResponse::Wrong(None) };
         let is_from_peer = message.class() == Class::Indication
             && message.method() == DATA
             && xor_address(&message, attr::XOR_PEER_ADDRESS) == Some(self.peers[lane]);
         match message.attribute(attr::DATA) {
             Some(data) if is_from_peer => check(data, self.len),
-            _ => Answer::Wrong(None),
+            _ => ExchangeResponse::Wrong(None),
         }
     }
 }
@@ -188,12 +188,16 @@ mod tests {
             let mut bytes = vec![];
             payload(0x0102_0304_0506_0708, len, &mut bytes);
             assert_eq!(bytes.len(), len);
-            assert_eq!(check(&bytes, len), Answer::Right(0x0102_0304_0506_0708));
-            assert_eq!(check(&bytes[1..], len), Answer::Wrong(None));
+            assert_eq!(check(&bytes, len), ExchangeResponse::Right(0x0102_0304_0506_0708));
+            assert_eq!(check(&bytes[1..], len), ExchangeResponse::Wrong(None));
             for at in MIN_PAYLOAD_LEN..len {
                 let mut changed = bytes.clone();
                 changed[at] ^= 1;
-                assert_eq!(check(&changed, len), Answer::Wrong(Some(0x0102_0304_0506_0708)), "byte {at}");
+                assert_eq!(
+                    check(&changed, len),
+                    ExchangeResponse::Wrong(Some(0x0102_0304_0506_0708)),
+                    "byte {at}"
+                );
             }
         }
     }
@@ -207,9 +211,9 @@ mod tests {
             writer.xor_address(attr::XOR_MAPPED_ADDRESS, mapped.parse().expect("an address"));
             binding.answer(0, &writer.finish())
         };
-        assert_eq!(answer("20.0.0.1:5000", transaction(7)), Answer::Right(7));
-        assert_eq!(answer("20.0.0.1:5001", transaction(7)), Answer::Wrong(Some(7)));
-        assert_eq!(answer("20.0.0.1:5000", TransactionId([7; 12])), Answer::Wrong(None));
-        assert_eq!(binding.answer(0, b"garbage"), Answer::Wrong(None));
+        assert_eq!(answer("20.0.0.1:5000", transaction(7)), ExchangeResponse::Right(7));
+        assert_eq!(answer("20.0.0.1:5001", transaction(7)), ExchangeResponse::Wrong(Some(7)));
+        assert_eq!(answer("20.0.0.1:5000", TransactionId([7; 12])), ExchangeResponse::Wrong(None));
+        assert_eq!(binding.answer(0, b"garbage"), ExchangeResponse::Wrong(None));
     }
 }

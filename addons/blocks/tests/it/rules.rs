@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use meetpoint_directory::{Directory, DirectoryError, RawBatch, Settings};
-use meetpoint_proto::directory::sync::{Answer, Comparison};
+use meetpoint_proto::directory::sync::{Comparison, SyncResponse};
 use meetpoint_proto::directory::{Accepted, Batch, BlockHash, MAX_FIELDS_LEN, Metadata, block_key};
 
 use crate::{DAY_MS, HOUR_MS, NOW_MS, block, id, location, metadata, node, open, plant, send, used};
@@ -217,8 +217,8 @@ async fn returning_node_learns_the_differences() {
     let hash = |name| BlockHash::from(block_key(&plant(), &id(name)));
     let question = Comparison::new(vec![hash("film"), hash("new")]).question().expect("a question");
     let differences =
-        Answer { known: 2, too_many: None, announce: vec![hash("new")], withdraw: vec![id("old")] };
-    for (asker, expect) in [(1, differences), (3, Answer::default())] {
+        SyncResponse { known: 2, too_many: None, announce: vec![hash("new")], withdraw: vec![id("old")] };
+    for (asker, expect) in [(1, differences), (3, SyncResponse::default())] {
         let answer = directory.compare(&plant(), node(asker), question.clone()).await.expect("an answer");
         assert_eq!(answer, expect, "node {asker}");
     }

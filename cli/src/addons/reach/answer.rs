@@ -16,7 +16,7 @@ use super::local_service::{Local, connect, splice_local};
 use super::offer_table::{OfferTable, UseGuard};
 use super::offer_user::{InboxReader, OfferUser};
 use super::stream::{Framing, Stream};
-use super::wire::{self, Answer, Ask, EXIT_PREFIX};
+use super::wire::{self, Ask, EXIT_PREFIX, OpenResponse};
 
 /// Timeout for the request on a new stream, and for connecting to the offered service.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,15 +48,18 @@ async fn answer(
 ) -> io::Result<()> {
     match timeout(ANSWER_TIMEOUT, wire::read(&mut stream.recv)).await?? {
         Ask::List => {
-            wire::write(&mut stream.send, &Answer::Offers(table.offers_for(user, node.is_restricted())))
-                .await?;
+            wire::write(
+                &mut stream.send,
+                &OpenResponse::Offers(table.offers_for(user, node.is_restricted())),
+            )
+            .await?;
         }
         Ask::Open(asked) if asked.starts_with(EXIT_PREFIX) => {
             return exit::serve(table, node, user, &asked[EXIT_PREFIX.len()..], stream).await;
         }
         Ask::Open(offer) => match open(table, user, &offer).await {
             Ok((in_use, local)) => {
-                wire::write(&mut stream.send, &Answer::Opened).await?;
+                wire::write(&mut stream.send, &OpenResponse::Opened).await?;
                 return splice_local(local, stream, user.denied(&in_use.offers)).await;
             }
             Err(reason) => refuse(&mut stream.send, reason).await?,
@@ -79,7 +82,7 @@ async fn take_files(
         Ok(found) => found,
         Err(reason) => return refuse(&mut stream.send, reason).await,
     };
-    wire::write(&mut stream.send, &Answer::Opened).await?;
+    wire::write(&mut stream.send, &OpenResponse::Opened).await?;
     let from = InboxReader { user: user.clone(), files: SyncIoBridge::new(stream.recv) };
     let to = SyncIoBridge::new(stream.send);
     let receiving = tokio::task::spawn_blocking(move || {
@@ -109,7 +112,7 @@ pub(super) async fn open(
 
 /// Sends a refusal with its reason, and finishes the stream.
 pub(super) async fn refuse(send: &mut (impl AsyncWrite + Unpin), reason: String) -> io::Result<()> {
-    wire::write(send, &Answer::Refused(reason)).await?;
+    wire::write(send, &OpenResponse::Refused(reason)).await?;
     wire::finish(send).await;
     Ok(())
 }

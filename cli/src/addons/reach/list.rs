@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::access::Access;
 use super::connections::OFFERS_NOTHING;
 use super::questions::Machines;
-use super::wire::{self, Answer, Ask};
+use super::wire::{self, Ask, OpenResponse};
 use crate::args::{OffersArgs, TemporaryNodeArgs};
 use crate::exit::Failure;
 use crate::output;
@@ -101,10 +101,10 @@ async fn ask(access: &Access, node: &str) -> Result<Vec<Offer>, Failure> {
     let (mut stream, _verdict) = access.stream(node).await?;
     let ask = async {
         wire::write(&mut stream.send, &Ask::List).await?;
-        wire::read::<Answer>(&mut stream.recv).await
+        wire::read::<OpenResponse>(&mut stream.recv).await
     };
     match ask.await {
-        Ok(Answer::Offers(offers)) => Ok(offers),
+        Ok(OpenResponse::Offers(offers)) => Ok(offers),
         Ok(answer) => Err(Failure::failed(format!("{node} has answered {answer:?}"))),
         Err(error) => Err(Failure::failed(format!("{node} has not answered: {error}"))),
     }

@@ -1,6 +1,6 @@
 //! Messages between nodes about offers.
 //!
-//! Each stream begins with a request and its answer: JSON, preceded by its length in two bytes. After [`Answer::Opened`] both directions
+//! Each stream begins with a request and its answer: JSON, preceded by its length in two bytes. After [`OpenResponse::Opened`] both directions
 //! belong to the two programs. The requester may send the first bytes right after the request. The module `stream` describes their framing.
 
 use std::io;
@@ -16,7 +16,7 @@ pub(super) const PROTOCOL: &str = "offers/2";
 /// The protocol of the first releases, which lack [`Ask::EachFile`].
 pub(super) const FIRST_PROTOCOL: &str = "offers/1";
 /// [`Ask::Open`] with this prefix and HOST:PORT asks an exit for a connection. No offer has such a name, so earlier releases answer by
-/// [`Answer::Refused`], which an exit never does. They would drop a request of a new kind without an answer.
+/// [`OpenResponse::Refused`], which an exit never does. They would drop a request of a new kind without an answer.
 pub(super) const EXIT_PREFIX: &str = "internet/";
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub(super) enum Ask {
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Answer {
+pub(super) enum OpenResponse {
     Opened,
     /// The stream is not connected, for this reason.
     Refused(String),
@@ -107,10 +107,10 @@ impl From<ExitError> for io::Error {
 /// `ConnectionRefused`, with the reason, if the other node refuses.
 pub(crate) async fn opened(recv: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
     match read(recv).await? {
-        Answer::Opened => Ok(()),
-        Answer::Refused(reason) => Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason)),
-        Answer::Failed(error) => Err(error.into()),
-        Answer::Offers(_) => Err(io::ErrorKind::InvalidData.into()),
+        OpenResponse::Opened => Ok(()),
+        OpenResponse::Refused(reason) => Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason)),
+        OpenResponse::Failed(error) => Err(error.into()),
+        OpenResponse::Offers(_) => Err(io::ErrorKind::InvalidData.into()),
     }
 }
 
@@ -124,13 +124,13 @@ mod tests {
             assert_eq!(serde_json::to_string(&ask).expect("JSON"), text);
             assert_eq!(serde_json::from_str::<Ask>(text).expect("a question"), ask);
         }
-        let refused = Answer::Refused("no".to_owned());
+        let refused = OpenResponse::Refused("no".to_owned());
         assert_eq!(serde_json::to_string(&refused).expect("JSON"), r#"{"refused":"no"}"#);
-        assert_eq!(serde_json::to_string(&Answer::Opened).expect("JSON"), r#""opened""#);
+        assert_eq!(serde_json::to_string(&OpenResponse::Opened).expect("JSON"), r#""opened""#);
         for (word, cause) in [("not_allowed", Cause::NotAllowed), ("of_a_later_release", Cause::Other)] {
             let text = format!(r#"{{"failed":{{"cause":"{word}","reason":"no"}}}}"#);
-            let failed = Answer::Failed(cause.because("no".to_owned()));
-            assert_eq!(serde_json::from_str::<Answer>(&text).expect("an answer"), failed);
+            let failed = OpenResponse::Failed(cause.because("no".to_owned()));
+            assert_eq!(serde_json::from_str::<OpenResponse>(&text).expect("an answer"), failed);
         }
     }
 }

@@ -30,7 +30,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// A Binding response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct BindingResponse {
     /// The source address that the server saw.
     pub(super) mapped: SocketAddr,
     /// The server's OTHER-ADDRESS.
@@ -61,7 +61,7 @@ fn transaction_id() -> io::Result<[u8; ID_LEN]> {
 }
 
 /// Sends a Binding over UDP.
-pub(super) async fn by_udp(server: SocketAddr, min_len: u16) -> io::Result<Answer> {
+pub(super) async fn by_udp(server: SocketAddr, min_len: u16) -> io::Result<BindingResponse> {
     let any = match server {
         SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
@@ -80,7 +80,7 @@ pub(super) async fn by_udp(server: SocketAddr, min_len: u16) -> io::Result<Answe
                 && source == server
                 && let Some((mapped, other)) = parse(&buffer[..len], id)
             {
-                return Ok(Answer { mapped, other, rtt: started.elapsed() });
+                return Ok(BindingResponse { mapped, other, rtt: started.elapsed() });
             }
         }
     }
@@ -88,7 +88,9 @@ pub(super) async fn by_udp(server: SocketAddr, min_len: u16) -> io::Result<Answe
 }
 
 /// Sends a Binding over an open stream.
-pub(super) async fn by_stream(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<Answer> {
+pub(super) async fn by_stream(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+) -> io::Result<BindingResponse> {
     let (id, started) = (transaction_id()?, Instant::now());
     let exchange = async {
         stream.write_all(&request(id, 0)).await?;
@@ -108,7 +110,7 @@ pub(super) async fn by_stream(mut stream: impl AsyncRead + AsyncWrite + Unpin) -
     let message = message.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer"))??;
     let no_answer = || io::Error::new(io::ErrorKind::InvalidData, "the response is not a Binding response");
     let (mapped, other) = parse(&message, id).ok_or_else(no_answer)?;
-    Ok(Answer { mapped, other, rtt: started.elapsed() })
+    Ok(BindingResponse { mapped, other, rtt: started.elapsed() })
 }
 
 /// The mapped address and the OTHER-ADDRESS of a response.

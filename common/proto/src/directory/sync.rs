@@ -67,7 +67,7 @@ impl Question {
 /// The server's answer to a [`Question`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Answer {
+pub struct SyncResponse {
     /// How many blocks the directory knows of the node in the range. If none, all are to be announced.
     pub known: usize,
     /// The estimated number of differences, if the sketch has no room for them. The lists are empty then.
@@ -128,14 +128,14 @@ impl Comparison {
     ///
     /// # Errors
     /// [`Endless`]. Then the comparison is over.
-    pub fn answer(&mut self, answer: Answer) -> Result<(), Endless> {
+    pub fn answer(&mut self, answer: SyncResponse) -> Result<(), Endless> {
         let Some((range, cells)) = self.open.pop() else { return Ok(()) };
         self.questions += 1;
         if self.questions > MAX_QUESTIONS {
             self.open.clear();
             return Err(Endless);
         }
-        let Answer { known, too_many, announce, withdraw } = answer;
+        let SyncResponse { known, too_many, announce, withdraw } = answer;
         if known == 0 {
             let unknown = self.within(&range).to_vec();
             self.announce.extend(unknown);

@@ -210,7 +210,7 @@ fn page() -> String {
 
 #[test]
 fn rules_page_matches_the_tables() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/rules.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/rules.md");
     if std::env::var_os(UPDATE).is_some() {
         std::fs::write(&path, page()).unwrap();
     }

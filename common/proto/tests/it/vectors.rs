@@ -351,7 +351,7 @@ fn page() -> String {
 
 #[test]
 fn the_vectors_hold() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/vectors.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/vectors.md");
     if std::env::var_os(UPDATE).is_some() {
         std::fs::write(&path, page()).unwrap();
     }

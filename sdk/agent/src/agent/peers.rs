@@ -241,7 +241,7 @@ impl Agent {
     pub(super) fn check_answered(&mut self, now: Instant, pair: CandidatePair, answer: &Datagram<'_>) {
         let sent = self.budget.sent.get(&answer.id());
         match sent.map(|sent| sent.peer).filter(|peer| self.peers.contains_key(peer)) {
-            Some(peer) => self.feed_path(now, peer, Input::Answer { pair, answer }),
+            Some(peer) => self.feed_path(now, peer, Input::CheckResponse { pair, answer }),
             None => self.env.counters.unsolicited += 1,
         }
     }

@@ -10,7 +10,7 @@ use rand_chacha::rand_core::Rng;
 use super::black_hole::PROBE_LEN;
 use super::context::{Context, SentCheck};
 use super::guesses::Flow;
-use super::pairs::Answer;
+use super::pairs::CheckResponse;
 use super::punch::Punch;
 use super::{Output, PathAgent, Timer};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};
@@ -191,7 +191,7 @@ impl PathAgent {
         self.push(Output::Bind(pair));
         let since = self.ticket_verified(now, cx, &sent);
         self.keys.note_names(answer);
-        let confirmation = Answer {
+        let confirmation = CheckResponse {
             pair,
             is_ready: cx.is_ready(pair),
             is_stream: cx.allocations.is_stream(pair.base),

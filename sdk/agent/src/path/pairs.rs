@@ -120,7 +120,7 @@ pub(super) enum Change {
 
 /// An answer to a check of this node.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct CheckResponse {
     pub(super) pair: CandidatePair,
     /// The pair can carry data already.
     pub(super) is_ready: bool,
@@ -268,7 +268,7 @@ impl Pairs {
     }
 
     /// A check of this node was answered. `elapsed` counts for the first path, and for the first direct one after a relayed.
-    pub(super) fn answered(&mut self, now: Instant, answer: &Answer, elapsed: Duration) -> Change {
+    pub(super) fn answered(&mut self, now: Instant, answer: &CheckResponse, elapsed: Duration) -> Change {
         let kind = self.kind_of(answer.pair);
         if !self.is_valid(answer.pair) && !self.has_room(kind) {
             return Change::None;

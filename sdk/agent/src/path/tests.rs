@@ -243,7 +243,7 @@ impl World {
                     self.tell(at, Input::Check { pair, ticket, check: &datagram });
                 }
             } else {
-                self.tell(at, Input::Answer { pair, answer: &datagram });
+                self.tell(at, Input::CheckResponse { pair, answer: &datagram });
             }
         }
     }

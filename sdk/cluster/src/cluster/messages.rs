@@ -117,12 +117,12 @@ impl Cluster {
     ///
     /// # Errors
     /// [`RequestError`].
-    pub async fn request_as<Question: Serialize + ?Sized, Answer: DeserializeOwned>(
+    pub async fn request_as<Request: Serialize + ?Sized, Response: DeserializeOwned>(
         &self,
         to: &str,
         name: &str,
-        question: &Question,
-    ) -> Result<Answer, RequestError> {
+        question: &Request,
+    ) -> Result<Response, RequestError> {
         let answer = self.request_within(to, Message::encode(name, question)?, REQUEST_TIMEOUT).await?;
         Ok(from_bytes(&answer)?)
     }

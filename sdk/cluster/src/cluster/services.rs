@@ -40,11 +40,11 @@ impl Cluster {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn call_as<Question: Serialize + ?Sized, Answer: DeserializeOwned>(
+    pub async fn call_as<Request: Serialize + ?Sized, Response: DeserializeOwned>(
         &self,
         service: &str,
-        question: &Question,
-    ) -> Result<Answer, CallError> {
+        question: &Request,
+    ) -> Result<Response, CallError> {
         let answer = self.call_with(Call::encode(service, question)?).await?;
         Ok(from_bytes(&answer).map_err(RequestError::from)?)
     }
@@ -117,12 +117,12 @@ impl Service {
     ///
     /// # Errors
     /// [`OfferError`]; then nothing is offered.
-    pub async fn serve_as<F, Done, Question, Answer, Error>(self, handler: F) -> Result<(), OfferError>
+    pub async fn serve_as<F, Done, Request, Response, Error>(self, handler: F) -> Result<(), OfferError>
     where
-        F: Fn(Question) -> Done + Send + Sync + 'static,
-        Done: Future<Output = Result<Answer, Error>> + Send + 'static,
-        Question: DeserializeOwned,
-        Answer: Serialize,
+        F: Fn(Request) -> Done + Send + Sync + 'static,
+        Done: Future<Output = Result<Response, Error>> + Send + 'static,
+        Request: DeserializeOwned,
+        Response: Serialize,
         Error: Display,
     {
         self.try_serve(move |call| {

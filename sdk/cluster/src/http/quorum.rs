@@ -11,13 +11,13 @@ use super::CurrentMember;
 use crate::cluster::Inner;
 use crate::health::Problem;
 
-type Answer = Result<Json<Value>, (StatusCode, String)>;
+type QuorumResponse = Result<Json<Value>, (StatusCode, String)>;
 
 pub(super) fn routes() -> Router<Weak<Inner>> {
     Router::new().route("/quorum", get(show).put(set))
 }
 
-async fn show(CurrentMember(cluster): CurrentMember) -> Answer {
+async fn show(CurrentMember(cluster): CurrentMember) -> QuorumResponse {
     let unknown = || (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", Problem::QuorumRuleUnknown));
     let status = cluster.quorum().ok_or_else(unknown)?;
     Ok(Json(json!({
@@ -31,7 +31,7 @@ async fn show(CurrentMember(cluster): CurrentMember) -> Answer {
     })))
 }
 
-async fn set(CurrentMember(cluster): CurrentMember, rule: String) -> Answer {
+async fn set(CurrentMember(cluster): CurrentMember, rule: String) -> QuorumResponse {
     let rule = rule.parse().map_err(|error| (StatusCode::BAD_REQUEST, format!("{error}\n")))?;
     cluster.set_quorum(rule).await.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))?;
     show(CurrentMember(cluster)).await

@@ -136,7 +136,7 @@ impl InboundRequests {
 
 /// The answer that a request waits for. If it is dropped unsent, the request fails.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct ReplySlot {
     messenger: Messenger,
     to: NodeId,
     id: u64,
@@ -147,7 +147,7 @@ pub(super) struct Answer {
     _drain_guard: DrainGuard,
 }
 
-impl Answer {
+impl ReplySlot {
     pub(super) fn new(
         messenger: &Messenger,
         (to, id): (NodeId, u64),
@@ -199,7 +199,7 @@ impl Answer {
     }
 }
 
-impl Drop for Answer {
+impl Drop for ReplySlot {
     fn drop(&mut self) {
         self.messenger.inbound_requests().0.lock().remove(&(self.to, self.id));
         if !self.is_sent {

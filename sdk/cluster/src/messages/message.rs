@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
-use super::answer::{Answer, AnswerTooLong};
+use super::answer::{AnswerTooLong, ReplySlot};
 use super::frame::SharedKey;
 use super::trace::Trace;
 
@@ -140,7 +140,7 @@ pub struct Received {
     /// The [key](crate::Call::key) of the call, if it has one.
     pub key: Option<Bytes>,
     pub(crate) shared_by: u8,
-    pub(super) answer: Option<Answer>,
+    pub(super) answer: Option<ReplySlot>,
     pub(super) kept: Option<u64>,
     pub(crate) trace: Trace,
 }
@@ -179,13 +179,13 @@ impl Received {
     /// When the sender stops waiting.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        self.answer.as_ref().map(Answer::deadline)
+        self.answer.as_ref().map(ReplySlot::deadline)
     }
 
     /// A token that is cancelled when the sender no longer wants the answer. It is never cancelled for a plain message.
     #[must_use]
     pub fn cancelled(&self) -> CancellationToken {
-        self.answer.as_ref().map(Answer::cancelled).unwrap_or_default()
+        self.answer.as_ref().map(ReplySlot::cancelled).unwrap_or_default()
     }
 
     /// Moves the right to answer into a new value, for code that answers in the handler's place. `self` is no request afterwards.

@@ -10,7 +10,7 @@ use meetpoint_cluster_machine::Inbox;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::answer::Answer;
+use super::answer::ReplySlot;
 use super::connections::Shared;
 use super::frame::{
     FrameError, Head, Hello, MAX_FRAME_LEN, Notice, REVISION, Reader, SharedKey, TRANSFER, Welcome,
@@ -102,7 +102,7 @@ impl IncomingLane<'_> {
             Some(Head::Message { name }) => self.deliver(receipt, name, payload, None).await,
             Some(Head::Request { id, name, within_ms, key }) => {
                 let deadline = Instant::now() + Duration::from_millis(within_ms.into());
-                let answer = Answer::new(self.messenger, (peer, id), self.priority, deadline);
+                let answer = ReplySlot::new(self.messenger, (peer, id), self.priority, deadline);
                 let request = Some((answer, trace.unwrap_or_default(), key));
                 self.deliver(receipt, name, payload, request).await;
             }
@@ -137,7 +137,7 @@ impl IncomingLane<'_> {
         receipt: Receipt,
         name: String,
         payload: Bytes,
-        request: Option<(Answer, Trace, Option<SharedKey>)>,
+        request: Option<(ReplySlot, Trace, Option<SharedKey>)>,
     ) {
         let (from, from_name) = (self.connection.peer(), self.connection.peer_name().to_owned());
         if self.messenger.is_leaving() {

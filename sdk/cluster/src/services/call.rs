@@ -10,7 +10,7 @@ use meetpoint_cluster_machine::{Key, Nearness, Outcome, Strategy, Target};
 use serde::Serialize;
 use thiserror::Error;
 
-use super::{Answer, ServiceCounters, Services, message_name};
+use super::{CallResponse, ServiceCounters, Services, message_name};
 use crate::core::Core;
 use crate::messages::{Message, REQUEST_TIMEOUT, RequestError, SendError, to_bytes};
 
@@ -129,8 +129,8 @@ impl Services {
                 answer = core.messenger.request(member, message, until - begun) => answer,
                 () = self.is_silent(member), if call.is_repeatable => Err(RequestError::MemberLost),
             };
-            last = match answer.map(Answer::read) {
-                Ok(Answer::Done { load, members, payload }) => {
+            last = match answer.map(CallResponse::read) {
+                Ok(CallResponse::Done { load, members, payload }) => {
                     if let Some(key) = call.key.as_ref().filter(|_| members > 1) {
                         self.share(&call.service, key, members);
                     }
@@ -142,7 +142,7 @@ impl Services {
                     }
                     return Ok(payload);
                 }
-                Ok(Answer::Overloaded) => {
+                Ok(CallResponse::Overloaded) => {
                     attempt.outcome = Outcome::Overloaded;
                     CallError::Overloaded(call.service.clone())
                 }

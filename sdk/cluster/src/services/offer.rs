@@ -12,7 +12,7 @@ use thiserror::Error;
 use tokio::sync::{Semaphore, broadcast};
 use tokio::time::timeout_at;
 
-use super::{Answer, SERVICES, Services, message_name};
+use super::{CallResponse, SERVICES, Services, message_name};
 use crate::core::Core;
 use crate::details::MetadataError;
 use crate::event::Event;
@@ -158,7 +158,7 @@ impl Dispatcher {
         let reply = call.take_reply();
         let Ok(permit) = self.permits.clone().try_acquire_owned() else {
             self.refused.fetch_add(1, Relaxed);
-            return reply.answer(Answer::Overloaded.write());
+            return reply.answer(CallResponse::Overloaded.write());
         };
         let members = call.key.as_ref().map_or(1, |key| self.members_for(key, call.shared_by));
         let (cancelled, deadline) = (reply.cancelled(), reply.deadline());
@@ -187,7 +187,7 @@ impl Dispatcher {
     fn answer(&self, members: u8, payload: Bytes) -> Bytes {
         let load = u32::try_from(self.in_flight()).unwrap_or(u32::MAX);
         let members = if self.is_leaving.load(Relaxed) { 0 } else { members };
-        Answer::Done { load, members, payload }.write()
+        CallResponse::Done { load, members, payload }.write()
     }
 
     /// How many members should share the calls with this key.

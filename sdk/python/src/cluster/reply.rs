@@ -24,11 +24,11 @@ pub(crate) struct Reply {
 
 impl Reply {
     /// A handle to answer with, and the receiver of that answer.
-    pub(crate) fn new() -> (Self, Answer) {
+    pub(crate) fn new() -> (Self, PendingReply) {
         let (answer, given) = oneshot::channel();
         let ended = CancellationToken::new();
         let reply = Self { answer: Mutex::new(Some(answer)), ended: ended.clone() };
-        (reply, Answer { given, _ended: ended.drop_guard() })
+        (reply, PendingReply { given, _ended: ended.drop_guard() })
     }
 
     fn give(&self, given: Outcome) {
@@ -66,13 +66,13 @@ impl Reply {
 }
 
 /// The answer that Python gives. Dropping it ends the handler.
-pub(crate) struct Answer {
+pub(crate) struct PendingReply {
     pub(crate) given: oneshot::Receiver<Outcome>,
     _ended: DropGuard,
 }
 
 /// The fields that Python gets of a message, and the receiver of its answer.
-pub(super) fn hand_over(received: &Received) -> (Fields, Answer) {
+pub(super) fn hand_over(received: &Received) -> (Fields, PendingReply) {
     let (reply, answer) = Reply::new();
     let (from, from_name) = (received.from.to_string(), received.from_name.clone());
     (
@@ -81,7 +81,7 @@ pub(super) fn hand_over(received: &Received) -> (Fields, Answer) {
     )
 }
 
-impl Answer {
+impl PendingReply {
     /// Waits for the answer.
     pub(super) async fn given(self) -> Outcome {
         self.given.await.unwrap_or_else(|_| Err("it was dropped without an answer".to_owned()))

@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
 use super::error::{DirectoryError, is_transient};
-use super::queue::Answer;
+use super::queue::BatchOutcome;
 pub(super) use crate::clock::unix_ms;
 use crate::network::http::{self, HttpError, Method, Request, Response};
 use crate::server::signed_request;
@@ -133,16 +133,16 @@ impl Client {
     }
 
     /// Sends a batch as soon as the node has a server.
-    pub(super) async fn send(&self, batch: &Batch) -> Answer {
+    pub(super) async fn send(&self, batch: &Batch) -> BatchOutcome {
         // An error means that the node has ended, and then nobody waits for the answer.
         if self.server.clone().wait_for(Option::is_some).await.is_err() {
-            return Answer::Away;
+            return BatchOutcome::Away;
         }
         match self.report(batch).await {
             Ok(answer) => answer,
             Err(error) => {
                 tracing::debug!(%error, "a batch waits");
-                Answer::Away
+                BatchOutcome::Away
             }
         }
     }
@@ -153,18 +153,18 @@ impl Client {
         self.ask(|host| Request::new(Method::POST, host, path).header("Content-Type", JSON).body(body)).await
     }
 
-    async fn report(&self, batch: &Batch) -> Result<Answer, DirectoryError> {
+    async fn report(&self, batch: &Batch) -> Result<BatchOutcome, DirectoryError> {
         let payload = Addressed { cluster: self.cluster.as_str(), batch };
         let payload = serde_json::to_string(&payload).map_err(|_| HttpError::BadAnswer)?;
         let answer = self.post(&self.path, payload).await?;
         Ok(match answer.status.as_u16() {
             200 => match serde_json::from_slice(&answer.body) {
-                Ok(accepted) => Answer::Accepted(accepted),
-                Err(error) => Answer::Failed(format!("the server's answer can't be read: {error}")),
+                Ok(accepted) => BatchOutcome::Accepted(accepted),
+                Err(error) => BatchOutcome::Failed(format!("the server's answer can't be read: {error}")),
             },
-            status if is_transient(status) => Answer::Away,
-            400 | 409 | 413 | 415 | 422 => Answer::Refused(refused(&answer).to_string()),
-            _ => Answer::Failed(refused(&answer).to_string()),
+            status if is_transient(status) => BatchOutcome::Away,
+            400 | 409 | 413 | 415 | 422 => BatchOutcome::Refused(refused(&answer).to_string()),
+            _ => BatchOutcome::Failed(refused(&answer).to_string()),
         })
     }
 

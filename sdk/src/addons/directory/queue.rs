@@ -48,12 +48,12 @@ pub(super) enum Input {
     /// Report under this number when all updates so far are acknowledged.
     Flush(u32),
     /// The result of the batch that was sent last.
-    Answer(Answer),
+    BatchOutcome(BatchOutcome),
 }
 
 /// The result of sending a batch.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum BatchOutcome {
     Accepted(Accepted),
     /// The server will never take it.
     Refused(String),
@@ -179,7 +179,7 @@ impl Queue {
                 let open = u64::from(!self.open.updates.is_empty());
                 self.flushes.push_back((self.done + self.batches.len() as u64 + open, flush));
             }
-            Input::Answer(answer) => self.answer(now.at, answer),
+            Input::BatchOutcome(answer) => self.answer(now.at, answer),
         }
         self.advance(now);
     }
@@ -223,28 +223,30 @@ impl Queue {
         self.restore(now.at, note);
     }
 
-    fn answer(&mut self, now: Instant, answer: Answer) {
+    fn answer(&mut self, now: Instant, answer: BatchOutcome) {
         let Some(batch) = self.batches.front().cloned().filter(|_| self.sending == Sending::Sent) else {
             return;
         };
         let all = batch.updates.len();
         match answer {
-            Answer::Accepted(Accepted { rejected, .. }) => {
+            BatchOutcome::Accepted(Accepted { rejected, .. }) => {
                 if let Some(first) = rejected.first() {
                     let block = batch.updates.get(first.index).map_or("", |update| block_of(update).as_str());
                     self.lose(rejected.len(), format!("{block}: {}", first.reason));
                 }
             }
-            Answer::Refused(reason) => self.lose(all, reason),
-            Answer::Failed(reason) if self.failures >= self.policy.retry_attempts => self.lose(all, reason),
-            Answer::Failed(_) => {
+            BatchOutcome::Refused(reason) => self.lose(all, reason),
+            BatchOutcome::Failed(reason) if self.failures >= self.policy.retry_attempts => {
+                self.lose(all, reason)
+            }
+            BatchOutcome::Failed(_) => {
                 let delay = self.policy.retry_delay.saturating_mul(1 << self.failures.min(16));
                 self.failures += 1;
                 self.sending =
                     Sending::Waiting(now + delay.min(MAX_RETRY_DELAY.max(self.policy.retry_delay)));
                 return;
             }
-            Answer::Away => {
+            BatchOutcome::Away => {
                 self.sending = Sending::Waiting(now + self.policy.retry_delay);
                 return;
             }

@@ -13,7 +13,7 @@ use tokio::time::sleep_until;
 use super::client::{Client, unix_ms};
 use super::error::DirectoryError;
 use super::journal::Journal;
-use super::queue::{Answer, Input, Now, Output, Queue};
+use super::queue::{BatchOutcome, Input, Now, Output, Queue};
 
 /// A message of the application.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(super) enum WorkerCommand {
 }
 
 /// A batch on its way.
-type Sending = Pin<Box<dyn Future<Output = Answer> + Send>>;
+type Sending = Pin<Box<dyn Future<Output = BatchOutcome> + Send>>;
 
 /// Runs a queue.
 pub(super) struct Worker {
@@ -66,7 +66,7 @@ impl Worker {
                     Some(command) => self.handle_command(command),
                     None => return,
                 },
-                answer = answered(&mut self.sending) => self.queue.handle(now(), Input::Answer(answer)),
+                answer = answered(&mut self.sending) => self.queue.handle(now(), Input::BatchOutcome(answer)),
                 () = alarm => self.queue.handle_timeout(now()),
                 () = &mut ended => break,
             }
@@ -121,7 +121,7 @@ fn now() -> Now {
     Now { at: Instant::now(), unix_ms: unix_ms() }
 }
 
-async fn answered(sending: &mut Option<Sending>) -> Answer {
+async fn answered(sending: &mut Option<Sending>) -> BatchOutcome {
     let answer = match sending {
         Some(answer) => answer.await,
         None => pending().await,

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ended::Ended;
 use super::error::{LogError, unexpected};
-use super::requests::{Answer, Now, Requests};
+use super::requests::{Now, RequestResult, Requests};
 use super::socket::{Opener, Receiver, Sender};
 use crate::api::shared::Shared;
 use crate::clock::unix_ms;
@@ -140,7 +140,7 @@ pub(super) fn outcome(reply: &Reply) -> Result<Outcome, LogError> {
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) id: u64,
-    answer: oneshot::Receiver<Answer>,
+    answer: oneshot::Receiver<RequestResult>,
     /// `None` if there is nothing to end.
     client: Option<Client>,
 }
@@ -154,9 +154,9 @@ impl Pending {
 }
 
 impl Future for Pending {
-    type Output = Answer;
+    type Output = RequestResult;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<RequestResult> {
         let answer = std::task::ready!(self.answer.poll_unpin(cx));
         self.client = None;
         Poll::Ready(answer.unwrap_or(Err(LogError::NodeEnded)))

@@ -19,7 +19,7 @@ const READER_PING_INTERVAL: Duration = Duration::from_secs(2);
 /// A session sends requests until it has this many bytes of payloads, and then looks again.
 const SEND_BYTES: usize = 256 << 10;
 
-pub(super) type Answer = Result<Reply, LogError>;
+pub(super) type RequestResult = Result<Reply, LogError>;
 
 /// A moment by both clocks. The monotonic one stands still while the machine sleeps.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ pub(super) struct Now {
 
 struct Open {
     ask: Operation,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<RequestResult>,
     /// `None` if the request is never given up.
     began: Option<Now>,
     /// The number of times that the request was sent and may have taken effect.
@@ -108,7 +108,7 @@ impl Requests {
         now: Now,
         ask: Operation,
         room: Option<OwnedSemaphorePermit>,
-    ) -> (u64, oneshot::Receiver<Answer>) {
+    ) -> (u64, oneshot::Receiver<RequestResult>) {
         let (answer, answered) = oneshot::channel();
         let is_endless = matches!(
             ask,

@@ -20,7 +20,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Method, Uri};
 use meetpoint_broker::NotAnnounced;
 use meetpoint_directory::{DirectoryError, RawBatch};
-use meetpoint_proto::directory::sync::{Answer, Question};
+use meetpoint_proto::directory::sync::{Question, SyncResponse};
 use meetpoint_proto::directory::{Accepted, BlockId, Metadata};
 use meetpoint_proto::{Code, NodeId};
 use serde::Serialize;
@@ -195,8 +195,8 @@ struct SyncView {
     withdraw: Vec<String>,
 }
 
-impl From<Answer> for SyncView {
-    fn from(Answer { known, too_many, announce, withdraw }: Answer) -> Self {
+impl From<SyncResponse> for SyncView {
+    fn from(SyncResponse { known, too_many, announce, withdraw }: SyncResponse) -> Self {
         let announce = announce.into_iter().map(String::from).collect();
         Self { known, too_many, announce, withdraw: withdraw.into_iter().map(String::from).collect() }
     }

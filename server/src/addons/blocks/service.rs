@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use meetpoint_broker::{Broker, NotAnnounced, PeerView};
 use meetpoint_directory::{Block, Directory, DirectoryError, RawBatch};
-use meetpoint_proto::directory::sync::{Answer, Question};
+use meetpoint_proto::directory::sync::{Question, SyncResponse};
 use meetpoint_proto::directory::{Accepted, AnnouncementError, BlockId};
 use meetpoint_proto::name::NameError;
 use meetpoint_proto::{ClusterName, NodeId};
@@ -128,7 +128,7 @@ impl Blocks {
         cluster: &str,
         node: NodeId,
         question: Question,
-    ) -> Result<Answer, BlocksError> {
+    ) -> Result<SyncResponse, BlocksError> {
         let name = self.service.cluster(cluster)?.name.clone();
         self.service.subject(cluster, &node).await?;
         self.access(cluster, Some(node)).await?;

@@ -28,7 +28,7 @@ const MAX_UNPROVEN_LEN: usize = HEADER_LEN + 4 * 24 + 8;
 
 /// A datagram that the server wants sent from a listener.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct ObservedResponse {
     pub(super) listener: ListenerId,
     pub(super) to: SocketAddr,
     pub(super) bytes: Vec<u8>,
@@ -38,7 +38,7 @@ pub(super) struct Answer {
 #[derive(Debug)]
 pub(super) enum Relayed {
     ToPeer { from: RelayId, to: SocketAddr, payload: Vec<u8> },
-    ToClient(Answer),
+    ToClient(ObservedResponse),
 }
 
 /// The data that a client's datagram asks to relay, with the channel or peer that it names.
@@ -109,7 +109,13 @@ impl World {
     }
 
     /// A datagram of `peer` was delivered to the client of a relayed address.
-    pub(super) fn judge_delivered(&mut self, owner: Client, peer: SocketAddr, data: &[u8], answer: &Answer) {
+    pub(super) fn judge_delivered(
+        &mut self,
+        owner: Client,
+        peer: SocketAddr,
+        data: &[u8],
+        answer: &ObservedResponse,
+    ) {
         assert_eq!((answer.listener, answer.to), owner);
         assert!(self.model.permits(self.now, owner, peer), "no permission for {peer}");
         self.model.count(self.now, owner, data.len(), self.setup);
@@ -133,7 +139,7 @@ impl World {
         client: Client,
         question: &[u8],
         grant: Option<&Grant>,
-        answer: &Answer,
+        answer: &ObservedResponse,
     ) {
         if question.get(4..8).is_some_and(|cookie| cookie != MAGIC_COOKIE) {
             // A Binding request of RFC 3489: its 128 bits come back, and three addresses at most.
@@ -169,7 +175,7 @@ impl World {
         client: Client,
         asked: &RawMessage<'_>,
         told: &RawMessage<'_>,
-        answer: &Answer,
+        answer: &ObservedResponse,
     ) {
         let is_discovery = (told.class(), told.method()) == (SUCCESS, BINDING);
         let port = asked.get(attr::RESPONSE_PORT).filter(|_| is_discovery).map(|value| u16_at(value, 0));
@@ -205,7 +211,7 @@ impl World {
         asked: &RawMessage<'_>,
         len: usize,
         told: &RawMessage<'_>,
-        answer: &Answer,
+        answer: &ObservedResponse,
     ) {
         let told_len = answer.bytes.len();
         assert!(told_len <= len.max(MAX_UNPROVEN_LEN), "{told_len} bytes for {len}");
@@ -271,7 +277,7 @@ impl World {
     }
 
     /// Checks that ICMP is passed on only to a client that has a permission for the peer.
-    pub(super) fn judge_icmp(&mut self, owner: Client, peer: SocketAddr, answer: &Answer) {
+    pub(super) fn judge_icmp(&mut self, owner: Client, peer: SocketAddr, answer: &ObservedResponse) {
         let told = RawMessage::read(&answer.bytes).expect("a message");
         assert_eq!(((answer.listener, answer.to), told.class(), told.method()), (owner, INDICATION, DATA));
         assert_eq!(told.addresses(attr::XOR_PEER_ADDRESS), [Some(peer)]);
@@ -281,7 +287,7 @@ impl World {
     }
 
     /// An Allocate is answered once its sockets are open, or could not be opened.
-    pub(super) fn judge_allocate(&mut self, answer: &Answer) {
+    pub(super) fn judge_allocate(&mut self, answer: &ObservedResponse) {
         let told = RawMessage::read(&answer.bytes).expect("answers are messages");
         assert_eq!(told.method(), ALLOCATE);
         let client = (answer.listener, answer.to);

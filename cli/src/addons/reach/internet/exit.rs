@@ -23,7 +23,7 @@ use crate::addons::reach::local_service::{Local, splice_local};
 use crate::addons::reach::offer_table::{OfferTable, UseGuard};
 use crate::addons::reach::offer_user::OfferUser;
 use crate::addons::reach::stream::Stream;
-use crate::addons::reach::wire::{self, Answer, Cause, ExitError};
+use crate::addons::reach::wire::{self, Cause, ExitError, OpenResponse};
 use crate::args::Network;
 
 /// Timeout for resolving a name and connecting to it.
@@ -49,7 +49,8 @@ pub(in crate::addons::reach) async fn serve(
         "" => table.may_exit(user).map(|_| None),
         _ => open(table, node, user, asked).await.map(Some),
     };
-    let answer = opened.as_ref().map_or_else(|error| Answer::Failed(error.clone()), |_| Answer::Opened);
+    let answer =
+        opened.as_ref().map_or_else(|error| OpenResponse::Failed(error.clone()), |_| OpenResponse::Opened);
     wire::write(&mut stream.send, &answer).await?;
     if let Ok(Some((in_use, tcp))) = opened {
         return splice_local(Local::Left(tcp), stream, user.denied(&in_use.offers)).await;

@@ -9,7 +9,7 @@ use crate::addons::reach::connections::Connections;
 use crate::addons::reach::internet::exit::DIAL_TIMEOUT;
 use crate::addons::reach::internet::host_port::HostPort;
 use crate::addons::reach::stream::Stream;
-use crate::addons::reach::wire::{self, Answer, Ask, EXIT_PREFIX};
+use crate::addons::reach::wire::{self, Ask, EXIT_PREFIX, OpenResponse};
 
 /// Timeout for a path to the exit and its answer. It is longer than the exit's own, whose error says more.
 const ANSWER_TIMEOUT: Duration = DIAL_TIMEOUT.saturating_add(Duration::from_secs(15));
@@ -48,11 +48,11 @@ async fn ask(connections: &Connections, exit: &str, to: &str) -> io::Result<Stre
     };
     let answered: io::Result<_> = timeout(ANSWER_TIMEOUT, asking).await.map_err(late)?;
     match answered.map_err(unreachable)? {
-        (Answer::Opened, stream) => Ok(stream),
-        (Answer::Failed(error), _) => Err(error.into()),
-        (Answer::Refused(_), _) => Err(unreachable(io::Error::other(
+        (OpenResponse::Opened, stream) => Ok(stream),
+        (OpenResponse::Failed(error), _) => Err(error.into()),
+        (OpenResponse::Refused(_), _) => Err(unreachable(io::Error::other(
             "its `meetpoint up` is of an earlier release: upgrade it, and start it with --offer internet",
         ))),
-        (Answer::Offers(_), _) => Err(io::ErrorKind::InvalidData.into()),
+        (OpenResponse::Offers(_), _) => Err(io::ErrorKind::InvalidData.into()),
     }
 }

@@ -16,7 +16,7 @@ use super::{FlowSender, IDLE_CHECK_INTERVAL, MAX_LEN};
 use crate::addons::reach::answer::{ANSWER_TIMEOUT, refuse};
 use crate::addons::reach::offer_table::OfferTable;
 use crate::addons::reach::offer_user::OfferUser;
-use crate::addons::reach::wire::{self, Answer, Ask};
+use crate::addons::reach::wire::{self, Ask, OpenResponse};
 use crate::args::Address;
 
 /// Serves a connection, which uses one offer.
@@ -42,7 +42,7 @@ async fn serve(table: &Arc<OfferTable>, connection: &Connection) -> io::Result<(
     };
     match opened {
         Ok((in_use, address)) => {
-            wire::write(&mut send, &Answer::Opened).await?;
+            wire::write(&mut send, &OpenResponse::Opened).await?;
             tokio::select! {
                 ended = carry(connection, address) => ended,
                 error = user.denied(&in_use.offers) => Err(error),

@@ -25,16 +25,16 @@ fn report_len(id: &BlockId) -> usize {
 }
 
 /// A server that knows some blocks of a node.
-fn answer(question: Question, known: &[(BlockHash, BlockId)]) -> Answer {
+fn answer(question: Question, known: &[(BlockHash, BlockId)]) -> SyncResponse {
     let range = question.range.clone();
     let within = || known.iter().filter(|(hash, _)| range.contains(&hash.0));
     let id = |hash: BlockHash| known.iter().find(|(known, _)| *known == hash).expect("it is known").1.clone();
-    let answer = Answer { known: within().count(), ..Answer::default() };
+    let answer = SyncResponse { known: within().count(), ..SyncResponse::default() };
     match question.compare(within().map(|(hash, _)| *hash)) {
         Ok(Difference { first, second }) => {
-            Answer { announce: first, withdraw: second.into_iter().map(id).collect(), ..answer }
+            SyncResponse { announce: first, withdraw: second.into_iter().map(id).collect(), ..answer }
         }
-        Err(TooSmall { differences }) => Answer { too_many: Some(differences), ..answer },
+        Err(TooSmall { differences }) => SyncResponse { too_many: Some(differences), ..answer },
     }
 }
 

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use super::{Answer, Pairs, smooth};
+use super::{CheckResponse, Pairs, smooth};
 
 /// The delay that an unanswered check adds to the next answer.
 const LOSS_COST: Duration = Duration::from_millis(500);
@@ -28,7 +28,7 @@ pub(super) struct Quality {
 
 impl Pairs {
     /// Counts an answer for its relay. The pair must not have been updated yet.
-    pub(super) fn rate_relay(&mut self, now: Instant, answer: &Answer) {
+    pub(super) fn rate_relay(&mut self, now: Instant, answer: &CheckResponse) {
         let Some(valid) = self.valid.get(&answer.pair).filter(|valid| self.is_chosen(valid.via)) else {
             return;
         };

@@ -14,8 +14,8 @@ fn pair(n: u8) -> CandidatePair {
     CandidatePair::main(SocketAddr::from(([20, 0, 0, n], 4000)))
 }
 
-fn answer(n: u8, rtt_ms: u32) -> Answer {
-    Answer {
+fn answer(n: u8, rtt_ms: u32) -> CheckResponse {
+    CheckResponse {
         via: Via::default(),
         pair: pair(n),
         is_ready: true,
@@ -101,8 +101,8 @@ fn relayed(n: u8) -> CandidatePair {
     CandidatePair { base: Base::Relay(AllocationId(1)), ..pair(n) }
 }
 
-fn by(pair: CandidatePair, rtt_ms: u32) -> Answer {
-    Answer { pair, ..answer(1, rtt_ms) }
+fn by(pair: CandidatePair, rtt_ms: u32) -> CheckResponse {
+    CheckResponse { pair, ..answer(1, rtt_ms) }
 }
 
 /// By the own relay to the peer, and from here to the peer's: both nodes let go of the same one, unless data flows.
@@ -169,7 +169,7 @@ fn pair_to_the_peers_relay_counts_as_relayed() {
 #[test]
 fn relayed_pair_is_used_once_it_has_a_channel() {
     let (mut pairs, now) = (pairs(), start_of_time());
-    let unready = Answer { is_ready: false, ..by(relayed(1), 5) };
+    let unready = CheckResponse { is_ready: false, ..by(relayed(1), 5) };
     assert_eq!((pairs.answered(now, &unready, MS), pairs.selected().is_some()), (Change::None, false));
     assert!(matches!(pairs.ready(relayed(1)), Change::Selected(path) if path.pair == relayed(1)));
     assert_eq!(pairs.allocation_lost(AllocationId(1)), Change::Lost);
@@ -238,7 +238,7 @@ fn silent_pair_makes_room_for_one_that_answers() {
         now = pairs.deadline().unwrap();
         while let Some((pair, _)) = pairs.next_consent(now) {
             if pair != answer(2, 20).pair {
-                pairs.answered(now, &Answer { pair, ..answer(1, 20) }, MS);
+                pairs.answered(now, &CheckResponse { pair, ..answer(1, 20) }, MS);
             }
         }
         pairs.answered(now, &answer(6, 20), MS);

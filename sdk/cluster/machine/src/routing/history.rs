@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::samples::{Answer, Averages, Bounds, HOUR_S, Samples};
+use super::samples::{Averages, Bounds, HOUR_S, LatencySample, Samples};
 
 /// The smallest weight that learning gives a member. The largest is 1.
 const MIN_WEIGHT: f64 = 1.0 / 16.0;
@@ -117,7 +117,7 @@ impl History {
         let latency = (latency.as_secs_f64() * 1e6).max(1.0).ln();
         let latency_per_call = latency - f64::from(own.max(1)).ln();
         self.update(now, |samples| {
-            samples.add(Some(Answer { latency, latency_per_call, load: others.into() }));
+            samples.add(Some(LatencySample { latency, latency_per_call, load: others.into() }));
         });
     }
 

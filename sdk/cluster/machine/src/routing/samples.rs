@@ -27,7 +27,7 @@ pub(super) struct Bounds {
 
 /// What an answer shows. Times are natural logarithms of microseconds, so that one slow answer counts little.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Answer {
+pub(super) struct LatencySample {
     /// The time that the call took.
     pub(super) latency: f64,
     /// That time divided by this caller's calls at the member. A call alone would take this long at a member that works on one at a
@@ -80,9 +80,9 @@ pub(super) struct Averages {
 }
 
 impl Averages {
-    fn add(&mut self, answer: Option<Answer>) {
+    fn add(&mut self, answer: Option<LatencySample>) {
         self.errors.add(if answer.is_some() { 0.0 } else { 1.0 });
-        if let Some(Answer { latency, latency_per_call, load }) = answer {
+        if let Some(LatencySample { latency, latency_per_call, load }) = answer {
             self.latency_per_call.add(latency_per_call);
             self.latency.add(latency);
             self.load.add(load);
@@ -139,7 +139,7 @@ impl Samples {
     }
 
     /// Adds a call: its answer, or `None` if it failed.
-    pub(super) fn add(&mut self, answer: Option<Answer>) {
+    pub(super) fn add(&mut self, answer: Option<LatencySample>) {
         let Averages { latency_per_call, errors, .. } = self.present();
         let follow = |newest: Option<f64>, usual: Average, sample: f64, weight: f64| {
             let before = newest.unwrap_or(if usual.count > 0.0 { usual.mean } else { sample });
@@ -147,7 +147,7 @@ impl Samples {
         };
         let error = if answer.is_some() { 0.0 } else { 1.0 };
         self.newest_errors = follow(self.newest_errors, errors, error, NEWEST_ERROR_WEIGHT);
-        if let Some(Answer { latency_per_call: sample, .. }) = answer {
+        if let Some(LatencySample { latency_per_call: sample, .. }) = answer {
             self.newest_latency =
                 follow(self.newest_latency, latency_per_call, sample, NEWEST_LATENCY_WEIGHT);
         }

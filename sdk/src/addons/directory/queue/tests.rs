@@ -76,7 +76,7 @@ fn used(id: &str, amount: f64) -> Update {
 }
 
 fn accepted() -> Input {
-    Input::Answer(Answer::Accepted(Accepted::default()))
+    Input::BatchOutcome(BatchOutcome::Accepted(Accepted::default()))
 }
 
 #[test]
@@ -114,20 +114,20 @@ fn a_batch_is_sent_again_under_its_id_and_in_its_order() {
     let (first, _) = rig.seen();
     // A server that is away does not use up the attempts.
     for _ in 0..10 {
-        rig.handle(Input::Answer(Answer::Away));
+        rig.handle(Input::BatchOutcome(BatchOutcome::Away));
         assert!(rig.sent().is_empty());
         rig.pass(POLICY.retry_delay);
         assert_eq!(rig.seen().0, first);
     }
     for delays in [1, 2] {
-        rig.handle(Input::Answer(Answer::Failed("overloaded".to_owned())));
+        rig.handle(Input::BatchOutcome(BatchOutcome::Failed("overloaded".to_owned())));
         rig.pass(POLICY.retry_delay * delays - Duration::from_millis(1));
         assert!(rig.sent().is_empty());
         rig.pass(Duration::from_millis(1));
         assert_eq!(rig.seen().0, first);
     }
     rig.handle(Input::Flush(1));
-    rig.handle(Input::Answer(Answer::Failed("overloaded".to_owned())));
+    rig.handle(Input::BatchOutcome(BatchOutcome::Failed("overloaded".to_owned())));
     assert_eq!(rig.sent(), ["def"], "the first one is given up");
     rig.handle(accepted());
     assert_eq!(rig.seen().1, [(1, Err(Loss { updates: 3, reason: "overloaded".to_owned() }))]);
@@ -139,9 +139,9 @@ fn flush_reports_updates_lost_since_the_last_flush() {
     rig.say(&["a", "b", "c", "d"]);
     rig.handle(Input::Flush(1));
     let rejected = vec![Rejected { index: 1, reason: "no".to_owned() }];
-    rig.handle(Input::Answer(Answer::Accepted(Accepted { rejected, ..Accepted::default() })));
+    rig.handle(Input::BatchOutcome(BatchOutcome::Accepted(Accepted { rejected, ..Accepted::default() })));
     assert!(rig.seen().1.is_empty(), "there is another batch");
-    rig.handle(Input::Answer(Answer::Refused("never".to_owned())));
+    rig.handle(Input::BatchOutcome(BatchOutcome::Refused("never".to_owned())));
     assert_eq!(rig.seen().1, [(1, Err(Loss { updates: 2, reason: "b: no".to_owned() }))]);
     rig.handle(Input::Flush(2));
     assert_eq!(rig.seen().1, [(2, Ok(()))]);

@@ -96,7 +96,7 @@ struct Range {
     sketch: String,
 }
 
-enum Answer {
+enum MessageResponse {
     Accepted(AcceptedView),
     Differences(SyncView),
     Metadata(MetadataSyncView),
@@ -121,11 +121,11 @@ pub(super) async fn answer(app: &App, cluster: &ClusterName, source: IpAddr, mes
     };
     let to = Some(signature.as_deref());
     Some(match answer {
-        Answer::Accepted(accepted) => text(ACCEPTED, accepted, to),
-        Answer::Differences(differences) => text(BLOCK_SYNC, differences, to),
-        Answer::Metadata(changes) => text(METADATA_SYNC, changes, to),
-        Answer::Announced(until) => text(NODE_ANNOUNCE, json!({"until": until.0}), to),
-        Answer::Pong => text(PONG, json!({}), to),
+        MessageResponse::Accepted(accepted) => text(ACCEPTED, accepted, to),
+        MessageResponse::Differences(differences) => text(BLOCK_SYNC, differences, to),
+        MessageResponse::Metadata(changes) => text(METADATA_SYNC, changes, to),
+        MessageResponse::Announced(until) => text(NODE_ANNOUNCE, json!({"until": until.0}), to),
+        MessageResponse::Pong => text(PONG, json!({}), to),
     })
 }
 
@@ -134,10 +134,10 @@ async fn dispatch(
     cluster: &ClusterName,
     source: IpAddr,
     message: Value,
-) -> Result<Option<Answer>, Problem> {
+) -> Result<Option<MessageResponse>, Problem> {
     if message.get("signature").is_none() {
         return match message["type"].as_str() {
-            Some(PING) => Ok(Some(Answer::Pong)),
+            Some(PING) => Ok(Some(MessageResponse::Pong)),
             Some(PONG) => Ok(None),
             _ => Err(Problem::new(
                 ProblemCode::BadSignature,
@@ -163,20 +163,20 @@ async fn dispatch(
         Kind::Location | Kind::Temperature | Kind::Metadata => {
             let batch = batch(&said, &signed.signature)?;
             let accepted = app.blocks().report(cluster.as_str(), node, now, batch).await?;
-            Ok(Some(Answer::Accepted(accepted.into())))
+            Ok(Some(MessageResponse::Accepted(accepted.into())))
         }
         Kind::Sync => differences(app, cluster, node, said.data).await.map(Some),
         Kind::MetadataSync => {
             let question = read::<MetadataSyncBody>(said.data.get())?.try_into()?;
             let changes = app.blocks().changed_metadata(cluster.as_str(), Some(node), question).await?;
-            Ok(Some(Answer::Metadata(changes.into())))
+            Ok(Some(MessageResponse::Metadata(changes.into())))
         }
         Kind::Announce => announce(app, cluster, origin, said.data).await.map(Some),
         Kind::Leave => {
             app.blocks().depart(cluster.as_str(), origin, now).await?;
-            Ok(Some(Answer::Accepted(Accepted { accepted: 1, ..Accepted::default() }.into())))
+            Ok(Some(MessageResponse::Accepted(Accepted { accepted: 1, ..Accepted::default() }.into())))
         }
-        Kind::Ping => Ok(Some(Answer::Pong)),
+        Kind::Ping => Ok(Some(MessageResponse::Pong)),
         Kind::Pong => Ok(None),
     }
 }
@@ -186,14 +186,14 @@ async fn announce(
     cluster: &ClusterName,
     origin: MessageOrigin,
     data: &RawValue,
-) -> Result<Answer, Problem> {
+) -> Result<MessageResponse, Problem> {
     let said: Announcement = read(data.get())?;
     if said.join.is_some() {
         let detail = "a node that is not registered joins by POST /v1/clusters/{cluster}/peers/announce";
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let until = app.blocks().announce(cluster.as_str(), origin, UnixMs::now(), said).await?;
-    Ok(Answer::Announced(until))
+    Ok(MessageResponse::Announced(until))
 }
 
 /// Converts a message's updates to a batch as REST has it.
@@ -225,11 +225,11 @@ async fn differences(
     cluster: &ClusterName,
     node: NodeId,
     data: &RawValue,
-) -> Result<Answer, Problem> {
+) -> Result<MessageResponse, Problem> {
     let Range { first, last, sketch } = read(data.get())?;
     let sketch = BASE64URL_NOPAD.decode(sketch.as_bytes()).ok().and_then(|bytes| Sketch::decode(&bytes));
     let no_sketch =
         || Problem::new(ProblemCode::Invalid, "payload: `sketch` is not one in base64url without padding");
     let question = Question { range: first.0..=last.0, sketch: sketch.ok_or_else(no_sketch)? };
-    Ok(Answer::Differences(app.blocks().compare(cluster.as_str(), node, question).await?.into()))
+    Ok(MessageResponse::Differences(app.blocks().compare(cluster.as_str(), node, question).await?.into()))
 }

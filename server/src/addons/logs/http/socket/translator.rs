@@ -64,7 +64,7 @@ pub(super) enum Output {
 }
 
 /// The answer to a client's frame.
-enum Answer {
+enum PendingResponse {
     /// The session has not answered yet. A settlement has its entry's number.
     Open(Option<u64>),
     Ready(ServerFrame),
@@ -79,7 +79,7 @@ pub(super) struct Translator {
     held: BTreeSet<u64>,
     is_asking: bool,
     last_id: u64,
-    answers: BTreeMap<u64, Answer>,
+    answers: BTreeMap<u64, PendingResponse>,
     /// The requests for the session. An empty list is a sign of life.
     requests: Option<Vec<Request>>,
     outputs: VecDeque<Output>,
@@ -138,9 +138,9 @@ impl Translator {
 
     pub(super) fn poll_output(&mut self) -> Option<Output> {
         while let Some(first) =
-            self.answers.first_entry().filter(|first| matches!(first.get(), Answer::Ready(_)))
+            self.answers.first_entry().filter(|first| matches!(first.get(), PendingResponse::Ready(_)))
         {
-            if let Answer::Ready(frame) = first.remove() {
+            if let PendingResponse::Ready(frame) = first.remove() {
                 self.send(&frame);
             }
         }
@@ -156,9 +156,9 @@ impl Translator {
         let answer = match self.request_of(text) {
             Ok((ask, number)) => {
                 self.ask(self.last_id, ask);
-                Answer::Open(number)
+                PendingResponse::Open(number)
             }
-            Err(problem) => Answer::Ready(ServerFrame::Refused { problem }),
+            Err(problem) => PendingResponse::Ready(ServerFrame::Refused { problem }),
         };
         self.answers.insert(self.last_id, answer);
         self.ask_for_entries();
@@ -188,10 +188,11 @@ impl Translator {
             (Some(answer), result) => {
                 let frame = result.and_then(|reply| match (reply, &*answer) {
                     (Reply::Changed(outcome), _) => outcome.try_into().map(ServerFrame::Appended),
-                    (_, Answer::Open(Some(number))) => Ok(ServerFrame::Settled { number: *number }),
+                    (_, PendingResponse::Open(Some(number))) => Ok(ServerFrame::Settled { number: *number }),
                     _ => Err(Problem::new(ProblemCode::Internal, "the answer does not fit the request")),
                 });
-                *answer = Answer::Ready(frame.unwrap_or_else(|problem| ServerFrame::Refused { problem }));
+                *answer =
+                    PendingResponse::Ready(frame.unwrap_or_else(|problem| ServerFrame::Refused { problem }));
             }
             (None, Ok(Reply::Page(page))) => self.handle_page(page),
             (None, Ok(Reply::Jobs(jobs))) => self.handle_jobs(jobs),
