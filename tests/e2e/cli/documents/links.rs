@@ -63,12 +63,16 @@ fn every_link_has_a_target() {
 }
 
 #[test]
-fn the_index_links_to_every_page() {
-    let index = Document::read(root().join("docs/README.md"));
-    let text = index.lines.iter().map(|line| line.text.as_str()).collect::<Vec<_>>().join("\n");
-    let pages = std::fs::read_dir(root().join("docs")).expect("the documents");
-    let names = pages.map(|page| page.expect("an entry").file_name().to_string_lossy().into_owned());
-    let missing = names.filter(|name| name != "README.md" && !text.contains(&format!("({name})")));
-    let missing = missing.collect::<Vec<_>>();
-    assert!(missing.is_empty(), "docs/README.md does not link to {missing:?}");
+fn the_table_of_contents_lists_every_page() {
+    let manual = root().join("docs");
+    let summary = std::fs::read_to_string(manual.join("SUMMARY.md")).expect("the table of contents");
+    let documents = all();
+
+    let pages = documents.iter().filter_map(|document| document.path.strip_prefix(&manual).ok());
+    let missing = pages
+        .filter(|page| *page != Path::new("SUMMARY.md"))
+        .filter(|page| !summary.contains(&format!("({})", page.display())))
+        .collect::<Vec<_>>();
+
+    assert!(missing.is_empty(), "docs/SUMMARY.md does not list {missing:?}");
 }
