@@ -60,7 +60,7 @@ impl<'a> ChangeReader<'a> {
         let Some(known) = known else {
             return Ok(VersionedMetadata { hash, version, block_id: None, metadata: None });
         };
-        let unreadable = DirectoryError::Unreadable("block's metadata");
+        let unreadable = DirectoryError::Unreadable("block metadata");
         let known = StoredMetadata::decode(&known).ok_or(unreadable.clone())?;
         self.metadata_len += known.json.len();
         let metadata = serde_json::from_slice(known.json).map_err(|_| unreadable)?;
@@ -123,7 +123,7 @@ impl ChangeReader<'_> {
             let (key, _) = change?;
             let version = key.get(5..).map(Reader).and_then(|mut key| key.u64());
             let (version, block) =
-                version.zip(keys::last_block(&key)).ok_or(DirectoryError::Unreadable("list"))?;
+                version.zip(keys::last_block(&key)).ok_or(DirectoryError::Unreadable("index entry"))?;
             if self.is_full(answer.items.len()) {
                 answer.more = true;
                 break;
@@ -153,7 +153,7 @@ impl ChangeReader<'_> {
                 for entry in self.list(Bound::Included(&start), &end) {
                     let (key, value) = entry?;
                     let known = keys::last_block(&key).zip(Versioned::decode(&value));
-                    let (block, known) = known.ok_or(DirectoryError::Unreadable("list"))?;
+                    let (block, known) = known.ok_or(DirectoryError::Unreadable("index entry"))?;
                     if known.is_forgotten {
                         continue;
                     }
@@ -207,7 +207,8 @@ pub(crate) fn temperatures(
         }
         let (key, _) = entry?;
         let minute = key.get(5..).map(Reader).and_then(|mut key| key.u32());
-        let (minute, block) = minute.zip(keys::last_block(&key)).ok_or(DirectoryError::Unreadable("list"))?;
+        let (minute, block) =
+            minute.zip(keys::last_block(&key)).ok_or(DirectoryError::Unreadable("index entry"))?;
         place = HeatPlace { minute, block };
         let record = record(store, &reading.snapshot, &block)?;
         let (block_id, heat) = (record.block_id()?, record.heat);

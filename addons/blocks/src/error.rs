@@ -21,7 +21,8 @@ pub enum DirectoryError {
     Question(#[from] QuestionError),
     /// Another program has opened the folder.
     #[error(
-        "the directory in {folder} is in use: stop the other server, or give this one a data directory of its own"
+        "the block directory in {folder} is in use by another process; stop the other server, or use \
+         a different data directory for this one"
     )]
     InUse {
         /// The folder of the directory.
@@ -29,7 +30,8 @@ pub enum DirectoryError {
     },
     /// The disk is nearly full. Writing stops, and resumes automatically when there is space again.
     #[error(
-        "the disk with {folder} has only {free_mib} MiB left: the directory takes no updates below {needed_mib} MiB"
+        "low disk space for {folder}: {free_mib} MiB free, but the block directory needs at least \
+         {needed_mib} MiB to accept updates"
     )]
     Full {
         /// The folder of the directory.
@@ -41,33 +43,34 @@ pub enum DirectoryError {
     },
     /// A write to the disk failed. The store accepts no more writes until it is opened again.
     #[error(
-        "the directory could not be written, and takes no updates until the server is restarted: see that the disk is well first"
+        "failed to write to the block directory, which now rejects all updates; check the disk, then \
+         restart the server"
     )]
     Broken,
     /// The files can't be read or written.
-    #[error("the files of the directory can't be read or written: {0}")]
+    #[error("failed to read or write the block directory's files: {0}")]
     Io(Arc<io::Error>),
     /// The files are corrupt.
     #[error(
-        "the files of the directory are damaged ({}). {}", .0, Rebuild
+        "the block directory's files are corrupt ({}). {}", .0, Rebuild
     )]
     Store(Arc<fjall::Error>),
     /// A stored value has a format that this version can't read.
     #[error(
-        "the store of the directory has a {} that can't be read. {}", .0, Rebuild
+        "the block directory contains an invalid record ({}). {}", .0, Rebuild
     )]
     Unreadable(&'static str),
     /// The writer thread could not start, or has ended.
-    #[error("the directory has stopped: restart the server")]
+    #[error("the block directory has stopped; restart the server")]
     Stopped,
     /// The servers can't agree at the moment. A write may still take effect.
-    #[error("the directory is unavailable ({0}): try again")]
+    #[error("the block directory is unavailable ({0}); try again later")]
     Unavailable(String),
     /// An export or import has ended early.
-    #[error("the transfer of the directory was interrupted: check the connection between the servers")]
+    #[error("the block directory transfer was interrupted; check the connection between the servers")]
     Interrupted,
     /// A command or an exported part has an unknown format.
-    #[error("another server's data for the directory can't be read ({0}): update this server")]
+    #[error("failed to decode block directory data from another server ({0}); upgrade this server")]
     Format(String),
 }
 
@@ -78,7 +81,8 @@ impl fmt::Display for Rebuild {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "Stop this server, {}. Backups do not include it, so without another server the nodes must report again",
+            "Stop this server, {}. Backups do not include the block directory, so if no other server \
+             has a copy, the nodes must report their blocks again",
             MoveAside("`blocks` in the data directory")
         )
     }
@@ -124,10 +128,10 @@ impl From<fjall::Error> for DirectoryError {
 #[non_exhaustive]
 pub enum QuestionError {
     /// More than [`MAX_RANGES`].
-    #[error("a question has at most {MAX_RANGES} ranges, this one has {0}: ask several")]
+    #[error("too many ranges in the query: {0} (limit {MAX_RANGES}); split it into several queries")]
     Ranges(usize),
     /// A range is within another one.
-    #[error("the range \"{1}\" is within the range \"{0}\": ask for each block once")]
+    #[error("range \"{1}\" is contained in range \"{0}\"; ranges must not overlap")]
     Overlap(HashPrefix, HashPrefix),
 }
 
@@ -136,17 +140,18 @@ pub enum QuestionError {
 #[non_exhaustive]
 pub enum BatchError {
     /// The id is empty, too long, or has characters that are not allowed.
-    #[error("the id of a batch has 1 to 64 visible ASCII characters")]
+    #[error("invalid batch ID: must be 1 to 64 visible ASCII characters")]
     Id,
     /// The batch was made for another cluster.
-    #[error("the batch was made for another cluster: send it there")]
+    #[error("the batch belongs to a different cluster; send it to that cluster instead")]
     Cluster,
     /// More than [`MAX_UPDATES`].
-    #[error("a batch has at most {MAX_UPDATES} updates, this one has {0}: send several")]
+    #[error("too many updates in the batch: {0} (limit {MAX_UPDATES}); split it into several batches")]
     Updates(usize),
     /// The batch's timestamp is in the future.
     #[error(
-        "the batch was made {ahead_s} seconds from now: its timestamp is in milliseconds since 1970, by a clock that is set right"
+        "the batch timestamp is {ahead_s} seconds in the future; check the node's clock, and that the \
+         timestamp is in milliseconds since the Unix epoch"
     )]
     Early {
         /// Seconds by which the timestamp is ahead.
@@ -154,7 +159,8 @@ pub enum BatchError {
     },
     /// The batch is too old to tell whether it is a duplicate.
     #[error(
-        "the batch was made {age_s} seconds ago, and counts for a day: report what the node has now, with a timestamp in milliseconds since 1970"
+        "the batch is too old: its timestamp is {age_s} seconds in the past (limit 1 day); report the \
+         node's current state, with a timestamp in milliseconds since the Unix epoch"
     )]
     Late {
         /// The age of the batch in seconds.

@@ -78,7 +78,7 @@ fn join<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
         place.copy_from_slice(part);
         rest = behind;
     }
-    assert!(rest.is_empty(), "a key has {} bytes too many", rest.len());
+    assert!(rest.is_empty(), "key length exceeds its parts by {} bytes", rest.len());
     key
 }
 

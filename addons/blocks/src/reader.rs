@@ -54,7 +54,7 @@ pub(crate) fn block(
     let Some(record) = find(store, &snapshot, &key)? else { return Ok(None) };
     let mut holders = holders(store, &snapshot, &key, &record)?;
     let known = snapshot.get(store.space(Space::Blocks), keys::known(&key))?;
-    let unreadable = DirectoryError::Unreadable("block's metadata");
+    let unreadable = DirectoryError::Unreadable("block metadata");
     let known =
         known.as_deref().map(|known| StoredMetadata::decode(known).ok_or(unreadable.clone())).transpose()?;
     if known.as_ref().is_some_and(|known| known.expires_ms <= now_ms)
@@ -129,7 +129,7 @@ fn listed(
     let first = keys::listed(node, &keys::blocks_with(first)[0]);
     let last = keys::listed(node, &keys::blocks_with(last)[1]);
     let entries = snapshot.range(store.space(Space::Index), first..=last);
-    entries.map(|entry| keys::listed_block(&entry.key()?).ok_or(DirectoryError::Unreadable("list")))
+    entries.map(|entry| keys::listed_block(&entry.key()?).ok_or(DirectoryError::Unreadable("index entry")))
 }
 
 fn find(store: &Store, snapshot: &Snapshot, block: &BlockKey) -> Result<Option<Record>, DirectoryError> {
@@ -139,7 +139,7 @@ fn find(store: &Store, snapshot: &Snapshot, block: &BlockKey) -> Result<Option<R
 
 /// The record of a block that is in a list.
 pub(crate) fn record(store: &Store, snapshot: &Snapshot, block: &BlockKey) -> Result<Record, DirectoryError> {
-    find(store, snapshot, block)?.ok_or(DirectoryError::Unreadable("list"))
+    find(store, snapshot, block)?.ok_or(DirectoryError::Unreadable("index entry"))
 }
 
 /// Finds under-replicated blocks. Only two kinds of candidates are read: blocks in the cluster's under-replicated list, and
@@ -195,7 +195,7 @@ fn candidates(
         let last = keys::listed(number, &[u8::MAX; 16]);
         let range = (Bound::Excluded(first.as_slice()), Bound::Included(last.as_slice()));
         for key in snapshot.range::<&[u8], _>(store.space(Space::Index), range) {
-            let block = keys::listed_block(&key.key()?).ok_or(DirectoryError::Unreadable("list"))?;
+            let block = keys::listed_block(&key.key()?).ok_or(DirectoryError::Unreadable("index entry"))?;
             // Blocks beyond a full window are left for the next one, in this list and in those read before.
             if candidates.len() >= MAX_CANDIDATES
                 && candidates.last_key_value().is_some_and(|(last, _)| block > *last)

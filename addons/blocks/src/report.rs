@@ -185,7 +185,9 @@ fn change(
     };
     if let ChangeKind::Metadata { json, .. } = &what {
         if *metadata_len + json.len() > MAX_METADATA_LEN {
-            return Err("the metadata of a batch has at most 1 MiB: send the rest in another one".to_owned());
+            return Err(
+                "the batch contains more than 1 MiB of metadata; send the rest in another batch".to_owned()
+            );
         }
         *metadata_len += json.len();
     }
@@ -200,19 +202,21 @@ fn used(Heat { amount }: Heat) -> Result<ChangeKind, String> {
     if amount > 0.0 && amount <= MAX_AMOUNT {
         return Ok(ChangeKind::Used(amount));
     }
-    Err(format!("an amount is more than 0 and at most a billion, this one is {amount}"))
+    Err(format!("invalid amount {amount}: must be greater than 0 and at most 1 billion"))
 }
 
 fn known(metadata: &Metadata, stamp_ms: u64) -> Result<ChangeKind, String> {
     let fields = serde_json::to_vec(&metadata.fields).map_err(|error| error.to_string())?.len();
     if fields > MAX_FIELDS_LEN {
-        return Err(format!("the fields have at most {MAX_FIELDS_LEN} bytes as JSON, these have {fields}"));
+        return Err(format!(
+            "metadata fields are too large: {fields} bytes as JSON (limit {MAX_FIELDS_LEN})"
+        ));
     }
     if metadata.owner.as_ref().is_some_and(|owner| owner.len() > MAX_BLOCK_ID_LEN) {
-        return Err(format!("the owner has at most {MAX_BLOCK_ID_LEN} bytes"));
+        return Err(format!("owner is too long (limit {MAX_BLOCK_ID_LEN} bytes)"));
     }
     if metadata.checksum.as_ref().is_some_and(|checksum| !is_checksum(checksum)) {
-        return Err("a checksum is sha256: and 64 hexadecimal digits".to_owned());
+        return Err("invalid checksum: expected `sha256:` followed by 64 hexadecimal digits".to_owned());
     }
     // Metadata that expires on the way to the server is accepted, and then forgotten.
     metadata.check_times(stamp_ms).map_err(|error| error.to_string())?;

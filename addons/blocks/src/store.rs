@@ -119,7 +119,7 @@ impl Store {
     /// A time that the store keeps under a key: 0 if there is none.
     pub(crate) fn time(&self, key: &[u8]) -> Result<u64, DirectoryError> {
         let time = self.lists.get(key)?;
-        time.map_or(Ok(0), |time| Reader(&time).time().ok_or(DirectoryError::Unreadable("time")))
+        time.map_or(Ok(0), |time| Reader(&time).time().ok_or(DirectoryError::Unreadable("timestamp")))
     }
 }
 
@@ -143,7 +143,7 @@ fn read_names(lists: &Keyspace) -> Result<Names, DirectoryError> {
         names.set_node(Node::decode(&key, &value).ok_or(DirectoryError::Unreadable("node"))?);
     }
     if let Some(next) = lists.get(keys::NEXT_NUMBER)? {
-        names.next_number = Reader(&next).u32().ok_or(DirectoryError::Unreadable("number"))?;
+        names.next_number = Reader(&next).u32().ok_or(DirectoryError::Unreadable("ID counter"))?;
     }
     names.versions = Versions::read(lists.get(keys::VERSIONS)?.as_deref())?;
     Ok(names)

@@ -48,7 +48,7 @@ impl WriteBatch<'_> {
         let after = last.filter(|last| last.starts_with(&first)).unwrap_or(first.as_slice());
         let held = self.list(Space::Index, after, &keys::listed(node, &[u8::MAX; 16]))?;
         for key in &held {
-            let block = keys::listed_block(key).ok_or(DirectoryError::Unreadable("list"))?;
+            let block = keys::listed_block(key).ok_or(DirectoryError::Unreadable("index entry"))?;
             self.count_down(node, &block)?;
             self.set_location(&block, node, None)?;
         }
@@ -74,7 +74,7 @@ impl WriteBatch<'_> {
         let due = self.list(Space::Lists, after, &keys::due_from(self.now_ms))?;
         let mut locations = 0;
         for key in &due {
-            match keys::due_what(key).ok_or(DirectoryError::Unreadable("list"))? {
+            match keys::due_what(key).ok_or(DirectoryError::Unreadable("index entry"))? {
                 Due::Mark(location) => self.tidy_mark(&location)?,
                 Due::Forgotten(cluster, block) => self.drop_forgotten(cluster, &block)?,
                 Due::Block(block) => locations += self.tidy_block(&block, MAX_STEP_ENTRIES - locations)?,

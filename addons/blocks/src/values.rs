@@ -156,7 +156,7 @@ impl Record {
     }
 
     pub(crate) fn block_id(&self) -> Result<BlockId, DirectoryError> {
-        self.id.parse().map_err(|_| DirectoryError::Unreadable("block's id"))
+        self.id.parse().map_err(|_| DirectoryError::Unreadable("block ID"))
     }
 
     /// The number of nodes that should have the block.

@@ -143,7 +143,9 @@ impl<'a> WriteBatch<'a> {
 
     /// A node that exists in the store, to be changed in place.
     pub(crate) fn known_node(&mut self, number: u32) -> Result<&mut Node, DirectoryError> {
-        self.node_by_number(number)?.as_mut().ok_or(DirectoryError::Unreadable("number of an unknown node"))
+        self.node_by_number(number)?
+            .as_mut()
+            .ok_or(DirectoryError::Unreadable("reference to an unknown node"))
     }
 
     pub(crate) fn remove_node(&mut self, number: u32) -> Result<(), DirectoryError> {
@@ -216,7 +218,7 @@ impl<'a> WriteBatch<'a> {
 
     fn known_cluster(&mut self, number: u32) -> Result<&mut Cluster, DirectoryError> {
         let cluster = self.cluster_by_number(number)?.as_mut();
-        cluster.ok_or(DirectoryError::Unreadable("number of an unknown cluster"))
+        cluster.ok_or(DirectoryError::Unreadable("reference to an unknown cluster"))
     }
 
     /// Writes the clusters and nodes that have changed. Returns them, for [`Names`](crate::names::Names).

@@ -36,17 +36,20 @@ pub struct AddressPattern(String);
 #[non_exhaustive]
 #[allow(missing_docs, reason = "the messages say it")]
 pub enum AddressError {
-    #[error("expected a name such as www.example.com, without https://, port or path")]
+    #[error("expected a host name such as www.example.com, without a scheme, port or path")]
     Url,
-    #[error("write a name with other letters than a to z in its xn-- form")]
+    #[error("host name contains non-ASCII characters; use its Punycode form (xn--...)")]
     NotAscii,
-    #[error("each part of a name has 1 to 63 letters, digits and '-', and neither begins nor ends with '-'")]
+    #[error(
+        "invalid host name: each label must be 1 to 63 letters, digits or hyphens, and must not start \
+         or end with a hyphen"
+    )]
     Label,
-    #[error("a name has at most 253 characters")]
+    #[error("host name is too long (limit 253 characters)")]
     TooLong,
-    #[error("expected a name, and not an IP address or a number")]
+    #[error("expected a host name, not an IP address or a number")]
     Numeric,
-    #[error("a port is a number from 1 to 65535")]
+    #[error("invalid port: expected a number from 1 to 65535")]
     Port,
 }
 

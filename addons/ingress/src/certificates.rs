@@ -236,9 +236,11 @@ impl Certificates {
 
     async fn query_renewal(&self, name: HostName, chain: String) {
         let advice = renewal::ask(self.settings.directory.as_deref().unwrap_or_default(), &chain).await;
-        let advice = advice.inspect_err(|error| debug!(%name, %error, "no renewal information")).ok();
+        let advice = advice
+            .inspect_err(|error| debug!(%name, %error, "failed to fetch certificate renewal information"))
+            .ok();
         if advice.as_ref().is_some_and(|advice| advice.renewal_s <= unix_s()) {
-            info!(%name, "the authority asks to renew a certificate now");
+            info!(%name, "certificate authority requested immediate renewal");
         }
         self.plan.lock().advised(unix_s(), &name, &chain, advice);
     }
@@ -250,14 +252,14 @@ impl Certificates {
         let issued = timeout(ORDER_TIMEOUT, self.issue(&name, by_http)).await;
         self.challenges.lock().remove(&name);
         match issued
-            .unwrap_or_else(|_| Err("the certificate authority does not answer in time".to_owned().into()))
+            .unwrap_or_else(|_| Err("timed out waiting for the certificate authority".to_owned().into()))
         {
             Ok(issued) => {
-                info!(%name, "a certificate was issued");
+                info!(%name, "certificate issued");
                 self.plan.lock().succeeded(unix_s(), &name, issued);
             }
             Err(error) => {
-                warn!(%name, error = error.text, "ordering a certificate has failed; it is tried again");
+                warn!(%name, error = error.text, "failed to order certificate; will retry");
                 self.plan.lock().failed(unix_s(), &name, error);
             }
         }
@@ -268,9 +270,7 @@ impl Certificates {
         let account_key = self.account_key.get_or_try_init(async || {
             let key = KeyPair::generate().map_err(|error| error.to_string())?.serialize_pem();
             let saved = self.vault.save(ACCOUNT_ENTRY, Some(key.clone())).await;
-            saved
-                .map(|()| key)
-                .map_err(|error| format!("the key of the ACME account can't be stored: {error}"))
+            saved.map(|()| key).map_err(|error| format!("failed to store the ACME account key: {error}"))
         });
         let replaces = self.plan.lock().issued(name).and_then(|issued| renewal::identifier(&issued.chain));
         let order = acme::Order {
@@ -291,7 +291,7 @@ impl Certificates {
     async fn save(&self, name: HostName) {
         let text = self.plan.lock().record(&name).and_then(|record| serde_json::to_string(record).ok());
         if let Err(error) = self.vault.save(name.as_str(), text).await {
-            warn!(%name, %error, "a certificate can't be stored; it is ordered again after a restart");
+            warn!(%name, %error, "failed to store certificate; it will be ordered again after a restart");
         }
     }
 }

@@ -30,7 +30,7 @@ impl Ingress {
     pub fn admit(self: &Arc<Self>, entrypoint: Entrypoint, wire: Wire, ends: Ends) {
         let source = self.front.source(entrypoint, ends);
         let Ok(permit) = self.connections.acquire(source) else {
-            debug!(visitor = %ends.visitor, "too many connections of visitors; one was reset");
+            debug!(visitor = %ends.visitor, "too many visitor connections; resetting new connection");
             return abort(wire);
         };
         let ingress = Arc::clone(self);
@@ -44,7 +44,7 @@ impl Ingress {
                 Entrypoint::Port(port) => ingress.serve_port(port, wire, ends).await,
             };
             if let Err(error) = served {
-                trace!(visitor = %ends.visitor, %error, "a visitor's connection ended");
+                trace!(visitor = %ends.visitor, %error, "visitor connection failed");
             }
             drop(permit);
         });
@@ -63,8 +63,9 @@ impl Ingress {
     /// The permit for a connection that is passed on; `None` if the node is away or a limit is reached.
     fn enter(&self, route: Arc<Route>, ends: Ends) -> Option<(Arc<Route>, Permit)> {
         let permit = self.acquire(&route, ends);
-        let permit =
-            permit.inspect_err(|limit| debug!(address = %route.address, ?limit, "a visitor was refused"));
+        let permit = permit.inspect_err(
+            |limit| debug!(address = %route.address, ?limit, "visitor rejected: connection limit reached"),
+        );
         permit.ok().filter(|_| route.away_since().is_none()).map(|permit| (route, permit))
     }
 

@@ -53,7 +53,8 @@ impl FromStr for Mode {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let mut all = [Self::Https, Self::Sealed, Self::Passthrough, Self::Tcp].into_iter();
-        all.find(|mode| mode.as_str() == text).ok_or("no mode of a publication")
+        all.find(|mode| mode.as_str() == text)
+            .ok_or("unknown publication mode: expected https, sealed, passthrough or tcp")
     }
 }
 
@@ -103,7 +104,8 @@ impl Outcome {
     /// This outcome of a granted address, which is ready only with its certificate.
     #[must_use]
     pub fn with_certificate(self, certificate: CertificateStatus) -> Self {
-        let problem = certificate.error.map(|error| format!("its certificate can't be ordered: {error}"));
+        let problem =
+            certificate.error.map(|error| format!("its certificate could not be obtained: {error}"));
         Self { is_ready: certificate.is_ready, problem, ..self }
     }
 }

@@ -81,7 +81,7 @@ impl Tunnel {
         });
         let Some((generation, _)) = tunnel.attach(peer_received) else {
             tunnel.close();
-            return Err(io::Error::other("the tunnel can't be continued"));
+            return Err(io::Error::other("failed to resume the tunnel"));
         };
         Ok(Link::new(tunnel, generation, stream))
     }

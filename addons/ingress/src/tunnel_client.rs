@@ -183,7 +183,7 @@ impl TunnelClient {
                 Some(service) => self.sealed.tasks.spawn("visitor", async move {
                     let _ = service.serve(stream, visit).await;
                 }),
-                None => debug!("the server asks for an offer that is not published"),
+                None => debug!("server requested an offer that is not published"),
             }
         }
     }
@@ -218,8 +218,9 @@ impl Origin for Service {
         Box::pin(async move {
             let opened =
                 timeout(CONNECT_TIMEOUT, self.open(&visit)).await.unwrap_or_else(|late| Err(late.into()));
-            opened
-                .inspect_err(|error| warn!(offer = visit.offer, %error, "a published offer can't be reached"))
+            opened.inspect_err(
+                |error| warn!(offer = visit.offer, %error, "failed to connect to published offer"),
+            )
         })
     }
 }

@@ -259,7 +259,7 @@ impl LogConnection {
 
     fn reader(&self, id: u64) -> Result<&Reader, Refusal> {
         self.role.term()?;
-        self.readers.get(&id).ok_or_else(|| Refusal::Invalid("the reader is in no group".to_owned()))
+        self.readers.get(&id).ok_or_else(|| Refusal::Invalid("the reader has not joined a group".to_owned()))
     }
 
     async fn submit(&mut self, id: u64, is_change: bool, command: Command) -> Result<(), Refusal> {

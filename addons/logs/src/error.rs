@@ -9,18 +9,18 @@ use thiserror::Error;
 /// A failure of the store or of replication. A write that fails changes nothing.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
-    #[error("the database of the logs: {0}")]
+    #[error("log database error: {0}")]
     Sqlite(rusqlite::Error),
     #[error(
-        "the database of the logs is damaged ({}). Stop this server, {}. A replicated server then fetches the logs from \
-         the others; on a single server, restore the backup",
+        "the log database is corrupt ({}). Stop this server, {}. A replicated server then fetches the \
+         logs from the other servers. On a single server, restore from a backup",
         .0,
         MoveAside("`entries` in the data directory")
     )]
     Damaged(rusqlite::Error),
-    #[error("the folder of the logs: {0}")]
+    #[error("failed to access the log storage directory: {0}")]
     Folder(io::Error),
-    #[error("the logs were written by a newer release, or are damaged")]
+    #[error("the logs are corrupt or were written by a newer Meetpoint version")]
     Format,
     #[error("the disk is nearly full")]
     NoRoom,

@@ -64,7 +64,8 @@ impl Leader<'_> {
             }
             if std::mem::replace(&mut has_room, self.replica.has_room()) && !has_room {
                 warn!(
-                    "the disk is nearly full: this server takes no new entries and no messages to keep. Free space, or copy the logs that you need elsewhere and then delete them"
+                    "disk is nearly full; rejecting new log entries and kept messages. Free up disk \
+                     space, or delete logs after copying any that you still need"
                 );
             }
             let bytes = items.iter().map(Queued::len).sum::<usize>() as f64;

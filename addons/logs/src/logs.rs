@@ -45,7 +45,7 @@ impl Caller {
         let by = match change {
             Change::Keep(_) | Change::Taken { .. } => self.member.clone().map(Box::new),
             Change::DeleteMailboxes { .. } if self.member.is_some() => {
-                return Err(Refusal::Invalid("only an operator deletes kept messages".to_owned()));
+                return Err(Refusal::Invalid("only an operator can delete kept messages".to_owned()));
             }
             _ => None,
         };
@@ -68,7 +68,7 @@ pub enum ChangeError {
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The change may have been made.
-    #[error("this server stopped leading before a majority had confirmed the change")]
+    #[error("this server lost leadership before a majority confirmed the change")]
     Unknown,
 }
 
@@ -103,10 +103,10 @@ impl Role {
     pub(crate) fn term(&self) -> Result<&Arc<Term>, Refusal> {
         match self {
             Self::Leading(term) => Ok(term),
-            Self::TakingOver => {
-                Err(Refusal::Unavailable("this server is getting them from the others".to_owned()))
-            }
-            Self::Following => Err(Refusal::Unavailable("another server leads".to_owned())),
+            Self::TakingOver => Err(Refusal::Unavailable(
+                "this server is still catching up with the other servers".to_owned(),
+            )),
+            Self::Following => Err(Refusal::Unavailable("this server is not the leader".to_owned())),
             Self::Reading(reason) => Err(Refusal::Unavailable(reason.clone())),
         }
     }
@@ -172,7 +172,7 @@ impl Logs {
         loop {
             let Err(error) = self.lead_term().await;
             if !matches!(*self.role.borrow(), Role::Reading(_)) {
-                warn!(%error, "the logs can only be read; trying again");
+                warn!(%error, "logs are read-only; retrying");
             }
             self.only_read(&error.to_string());
             sleep(RETRY_INTERVAL).await;
@@ -189,7 +189,7 @@ impl Logs {
         }
         let (term, queue) = Term::new(replica.read(standing).await?.0.number);
         if matches!(self.role.send_replace(Role::Leading(term.clone())), Role::Reading(_)) {
-            info!("the logs can be changed again");
+            info!("logs are writable again");
         }
         Leader { replica, replication, quota: self.quota, counters: &self.counters, term: &term }
             .run(queue)
@@ -344,7 +344,9 @@ impl Logs {
                 Err(_) if !is_confirmed => (age_ms, is_confirmed) = (self.catch_up().await?, true),
                 Err(_) if age_ms.is_some() => {
                     return Err(Refusal::Unavailable(
-                        "no majority answers, and this server's copy lacks what was asked for".to_owned(),
+                        "a majority of the servers is unreachable, and this server's copy does not \
+                         contain the requested data"
+                            .to_owned(),
                     ));
                 }
                 Err(refusal) => return Err(refusal),

@@ -42,7 +42,7 @@ impl Reader {
         settings.as_ref().map_or(Ok(()), GroupSettings::check)?;
         let (key, name) = (LogKey::log(cluster, &log), group.clone());
         let create = settings.map(|settings| Action::ConfigureGroup { cluster, log, group, settings }.into());
-        let ended = |_| Refusal::Unavailable("this server has stopped leading".to_owned());
+        let ended = |_| Refusal::Unavailable("this server is no longer the leader".to_owned());
         term.submit(lane, create).await.await.map_err(ended)??;
         let asked = (key.clone(), name.clone());
         let stored = logs.query(move |db| read::group(db, &asked.0, &asked.1)).await??;
@@ -97,7 +97,7 @@ impl Reader {
         let overdue = self.group.claims().held_by(Instant::now(), self.id, limit);
         overdue
             .into_iter()
-            .filter_map(|number| self.fail(number, format!("not done within {limit:?}"), false))
+            .filter_map(|number| self.fail(number, format!("processing timed out after {limit:?}"), false))
             .collect()
     }
 
@@ -105,7 +105,7 @@ impl Reader {
     /// which may not have started on the others.
     pub(crate) fn lose(self) -> Option<Action> {
         let oldest = *self.group.claims().held_by(Instant::now(), self.id, Duration::ZERO).first()?;
-        self.fail(oldest, "its reader was lost".to_owned(), false)
+        self.fail(oldest, "the reader disconnected".to_owned(), false)
     }
 }
 

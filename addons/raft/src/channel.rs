@@ -85,7 +85,7 @@ fn configure(stream: &TcpStream) -> io::Result<()> {
 }
 
 fn secret_mismatch() -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, "the secret of the servers differs")
+    io::Error::new(io::ErrorKind::PermissionDenied, "the servers' shared secret does not match")
 }
 
 impl Channel {
@@ -221,7 +221,7 @@ impl<S: AsyncWrite + Unpin> Channel<S> {
     /// Sends bytes as one frame.
     pub async fn send_frame(&mut self, body: &[u8]) -> io::Result<()> {
         let len = u32::try_from(body.len()).ok().filter(|len| *len <= MAX_FRAME_LEN);
-        let len = len.ok_or_else(|| failed(format!("a frame of {} bytes is too long", body.len())))?;
+        let len = len.ok_or_else(|| failed(format!("frame is too large: {} bytes", body.len())))?;
         let mut frame = Vec::with_capacity(4 + body.len());
         frame.extend_from_slice(&len.to_le_bytes());
         frame.extend_from_slice(body);
@@ -248,7 +248,7 @@ impl<S: AsyncRead + Unpin> Channel<S> {
     async fn frame_len(&mut self, max_len: u32) -> io::Result<u32> {
         let len = self.stream.read_u32_le().await?;
         if len > max_len {
-            return Err(failed(format!("a frame of {len} bytes is too long")));
+            return Err(failed(format!("frame is too large: {len} bytes")));
         }
         Ok(len)
     }

@@ -112,7 +112,9 @@ impl Confirmations {
             .await
             .ok()
             .and_then(|own| own.ok()?.clone());
-        known.ok_or_else(|| failed("it does not know yet what it had confirmed before it was started"))
+        known.ok_or_else(|| {
+            failed("the server has not yet determined which changes it acknowledged before it restarted")
+        })
     }
 
     /// Whether a log that ends at `last` has all entries that this server had confirmed.
@@ -123,7 +125,8 @@ impl Confirmations {
     /// Whether this server may ask for votes.
     pub(crate) async fn may_campaign(&self, rpc: &VoteRequest<Types>) -> Result<(), NetworkError<Types>> {
         self.ready().await.map_err(|error| NetworkError::new(&error))?;
-        let lacks = || NetworkError::new(&failed("this server lacks changes that it had confirmed"));
+        let lacks =
+            || NetworkError::new(&failed("this server is missing changes that it previously acknowledged"));
         if self.is_met_by(rpc.last_log_id) { Ok(()) } else { Err(lacks()) }
     }
 

@@ -193,7 +193,7 @@ impl Consensus {
             _ = self.registry.loss.wait() => return Ended::Diverged,
             () = self.second_service.detected.cancelled() => return Ended::SecondService,
         };
-        error!(%reason, "the consensus has ended");
+        error!(%reason, "Raft stopped unexpectedly");
         Ended::Failed
     }
 
@@ -249,7 +249,7 @@ impl Consensus {
         self.groups
             .iter()
             .find(|group| group.settings.name == store)
-            .ok_or_else(|| failed("it has no such store"))
+            .ok_or_else(|| failed("the server does not have this store"))
     }
 
     /// Makes the proposer of this server's changes. A server needs only one.
@@ -307,7 +307,10 @@ impl Consensus {
     ) -> io::Result<Channel> {
         let mut channel = self.network.reach(leader, address).await?;
         if !channel.takes_terminated_clients() {
-            return Err(io::Error::new(io::ErrorKind::Unsupported, "it is of an earlier release"));
+            return Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "the leader runs an older Meetpoint version",
+            ));
         }
         channel.send(&Request::Control { via: self.id, site }).await?;
         Ok(channel)
@@ -333,7 +336,9 @@ async fn open(
     let Settings { folder, address, advertise, join, tls, .. } = settings;
     let own = advertise.as_ref().unwrap_or(&address.raft);
     let path = folder.join(LOG_FILE);
-    let log = Log::open(&path).await.map_err(|error| failed(format!("{}: {error}", path.display())))?;
+    let log = Log::open(&path)
+        .await
+        .map_err(|error| failed(format!("failed to open {}: {error}", path.display())))?;
     let network = Network::new(tls.clone(), credentials, registry.clone(), log.clone(), join);
     let mut machine = StateMachine::new(log, registry, folder);
     let id = own_id(&machine.log).await?;

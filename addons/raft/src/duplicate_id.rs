@@ -31,16 +31,13 @@ pub(crate) async fn resolve(
     }
     if !can_join {
         let why = format!(
-            "this is a copy of the data directory of the server at {}, which is running. Add --join to join it as a new \
-             server, which replaces the copied data",
+            "this data directory is a copy of the one used by the running server at {}. Add --join to \
+             join as a new server, which replaces the copied data",
             known.raft
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
-    warn!(
-        of = known.raft,
-        "--data is a copy of that of another server, which runs: this one joins as a new server"
-    );
+    warn!(of = known.raft, "data directory was copied from another running server; joining as a new server");
     let id = getrandom::u64()?;
     machine.writer.lock().await.forget_position().await?;
     machine.log.begin_anew(&[(ID, to_bytes(&id)?)]).await?;

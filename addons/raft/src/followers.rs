@@ -123,12 +123,12 @@ impl Followers {
                 let (name, addr) = (&address.name, &address.raft);
                 if self.answers(*id) {
                     if silent.remove(id) {
-                        info!(name, addr, "a server answers again");
+                        info!(name, addr, "server is responding again");
                     }
                 } else if silent.insert(*id) {
                     let failure = self.0.lock().get(id).and_then(|follower| follower.failure.clone());
-                    let reason = failure.unwrap_or_else(|| "no answer in time".to_owned());
-                    warn!(name, addr, reason, "a server does not answer");
+                    let reason = failure.unwrap_or_else(|| "request timed out".to_owned());
+                    warn!(name, addr, reason, "server is not responding");
                 }
             }
         }

@@ -108,7 +108,7 @@ impl Group {
         loop {
             if let Err(error) = self.run_instance().await {
                 if self.recent_failure().is_none() {
-                    warn!(store = self.settings.name, %error, "this server's copy has failed; trying again");
+                    warn!(store = self.settings.name, %error, "local replica failed; retrying");
                 }
                 *self.failure.lock() = Some((Instant::now(), error.to_string()));
                 sleep(RESTART_DELAY).await;
@@ -188,10 +188,7 @@ impl Group {
             return machine.enter(self.id, generation).await;
         }
         if machine.generation != Generation::default() {
-            warn!(
-                store,
-                "too few of the servers that had all changes remain: the service goes on from this one's copy"
-            );
+            warn!(store, "too few up-to-date servers remain; continuing from this server's replica");
         }
         machine.found(generation, self.servers()).await?;
         loss.map_or(Ok(()), |loss| loss.report(&self.diverged, store).map(drop))
@@ -225,7 +222,9 @@ impl Group {
             instances.wait_for(|now| now.as_ref().is_some_and(|now| now.machine.generation >= generation));
         let instance = timeout(ELECTION_TIMEOUT, started).await.ok().and_then(|now| now.ok()?.clone());
         instance.ok_or_else(|| {
-            failed(self.recent_failure().unwrap_or_else(|| "it is opening its copy".to_owned()))
+            failed(
+                self.recent_failure().unwrap_or_else(|| "the server is still opening its replica".to_owned()),
+            )
         })
     }
 

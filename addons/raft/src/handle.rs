@@ -23,7 +23,7 @@ pub(crate) async fn until(
     within: Option<Duration>,
     wanted: impl Fn(&Metrics) -> bool + Send,
 ) -> io::Result<Metrics> {
-    raft.wait(within).metrics(wanted, "the state that is wanted").await.map_err(failed)
+    raft.wait(within).metrics(wanted, "expected Raft state").await.map_err(failed)
 }
 
 /// Waits until the leader's id meets a condition. Unlike [`until`], this is not woken by each entry and heartbeat.

@@ -58,8 +58,13 @@ impl Consensus {
                 NextStep::Found => {
                     let first = BTreeMap::from([(self.id, self.address())]);
                     match self.raft.initialize(first).await {
-                        Ok(()) => return info!(addr = self.address().raft, "the first of several servers"),
-                        Err(error) => warn!(%error, "founding failed; trying again"),
+                        Ok(()) => {
+                            return info!(
+                                addr = self.address().raft,
+                                "initialized as the first replicated server"
+                            );
+                        }
+                        Err(error) => warn!(%error, "failed to initialize replication; retrying"),
                     }
                 }
                 NextStep::Follow => return,
@@ -92,9 +97,9 @@ impl Consensus {
                     self.rejoin(&now).await
                 };
                 match corrected {
-                    Ok(()) => info!(addr = address.raft, "the other servers know this one as it is"),
+                    Ok(()) => info!(addr = address.raft, "updated this server's membership entry"),
                     Err(error) => {
-                        warn!(%error, "the other servers do not know this one as it is yet; trying again");
+                        warn!(%error, "failed to update this server's membership entry; retrying");
                     }
                 }
             }
@@ -104,7 +109,7 @@ impl Consensus {
 
     /// Asks one server after the other until one has updated this server's entry.
     async fn rejoin(&self, now: &Metrics) -> io::Result<()> {
-        let mut last = failed("there are no others");
+        let mut last = failed("no other servers are known");
         for (_, other) in now.membership_config.nodes().filter(|(id, _)| **id != self.id) {
             match self.ask_to_join(other.clone()).await {
                 Ok(_) => return Ok(()),
@@ -121,7 +126,7 @@ impl Consensus {
         }
         let ResolvedList { others, is_first, is_whole } = self.resolve_list().await;
         if others.is_empty() {
-            warn!("--join leads to no other server; waiting for one");
+            warn!("--join does not resolve to any other server; waiting");
             return NextStep::Wait;
         }
         let mut are_new = is_whole;
@@ -129,12 +134,12 @@ impl Consensus {
             let other = Address { raft: addr.to_string(), ..Address::default() };
             match self.ask_to_join(other).await {
                 Ok(JoinAnswer::Joined) => {
-                    info!(by = %addr, "joined the other servers");
+                    info!(by = %addr, "joined the replicated servers");
                     return NextStep::Follow;
                 }
                 Ok(JoinAnswer::New) => {}
                 Err(error) => {
-                    warn!(by = %addr, %error, "joining the other servers failed; trying again");
+                    warn!(by = %addr, %error, "failed to join the replicated servers; retrying");
                     are_new = false;
                 }
             }
@@ -145,8 +150,9 @@ impl Consensus {
             (true, _) => {
                 info!(
                     first = self.join.first(),
-                    "the other servers are new too; waiting for the first one of --join to found the service. All servers need the same list, \
-                     with their own address in it"
+                    "no server is initialized yet; waiting for the first server in --join to \
+                     initialize replication. All servers must use the same --join list, and it must \
+                     include their own address"
                 );
                 NextStep::Wait
             }
@@ -162,12 +168,12 @@ impl Consensus {
                 _ if is_advertised => BTreeSet::new(),
                 Ok(Ok(found)) => found.collect(),
                 Ok(Err(error)) => {
-                    warn!(server = entry, %error, "--join: the name does not resolve; trying again");
+                    warn!(server = entry, %error, "failed to resolve --join address; retrying");
                     listed.is_whole = false;
                     continue;
                 }
                 Err(_) => {
-                    warn!(server = entry, "--join: the name server does not answer; trying again");
+                    warn!(server = entry, "DNS lookup of --join address timed out; retrying");
                     listed.is_whole = false;
                     continue;
                 }
@@ -187,7 +193,7 @@ impl Consensus {
                 Ok(channel) => channel,
                 Err(error) if is_http(&to.raft).await => {
                     return Err(failed(format!(
-                        "this is an address of --http, not of --raft-addr ({error})"
+                        "this is the server's --http address; use its --raft-addr address instead ({error})"
                     )));
                 }
                 Err(error) => return Err(error),
@@ -199,11 +205,11 @@ impl Consensus {
                 Response::NotLeading(None) if !is_named && is_new(&mut channel).await? => {
                     return Ok(JoinAnswer::New);
                 }
-                Response::NotLeading(None) => return Err(failed("no server leads at the moment")),
+                Response::NotLeading(None) => return Err(failed("no leader is currently elected")),
                 answer => return Err(answer.refusal()),
             }
         }
-        Err(failed("the leading server has just changed"))
+        Err(failed("the leader has just changed"))
     }
 }
 

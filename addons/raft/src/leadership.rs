@@ -149,11 +149,11 @@ impl Consensus {
         match timeout(limit, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => {
-                info!(%error, "not enough other servers answer to lead");
+                info!(%error, "cannot become leader: too few servers are responding");
                 return false;
             }
             Err(_) => {
-                warn!("too few servers take the first change of this one, so it does not lead");
+                warn!("cannot become leader: too few servers accepted this server's first change");
                 self.hand_over().await;
                 return false;
             }
@@ -162,7 +162,7 @@ impl Consensus {
         let last = state(&self.raft).last_log_index;
         let has_all = |now: &Metrics| now.last_applied.map(|log_id| log_id.index) >= last;
         if let Err(error) = until(&self.raft, Some(APPLY_TIMEOUT), has_all).await {
-            info!(%error, "not enough other servers have the newest changes to lead");
+            info!(%error, "cannot become leader: too few servers have the latest changes");
             return false;
         }
         true
@@ -195,7 +195,8 @@ impl Consensus {
                 && let Some(other) = self.first_fit(&now, &self.network.followers.of(&now)).await
             {
                 warn!(
-                    "this server's disk is nearly full or fails, or its copies are far behind: another server leads"
+                    "transferring leadership: this server's disk is nearly full or failing, or its \
+                     replicas are far behind"
                 );
                 self.hand_over_to(other).await;
             }
@@ -205,7 +206,10 @@ impl Consensus {
     /// The first of these servers to answer that it could lead all stores.
     async fn first_fit(&self, now: &Metrics, servers: &[u64]) -> Option<u64> {
         let ask = async |id: &u64| {
-            let address = now.membership_config.get_node(id).ok_or_else(|| failed("it is gone"))?;
+            let address = now
+                .membership_config
+                .get_node(id)
+                .ok_or_else(|| failed("the server is no longer a member"))?;
             timeout(FITNESS_ANSWER_TIMEOUT, self.network.ask(*id, address, &Request::IsFit)).await??;
             io::Result::Ok(*id)
         };
@@ -229,7 +233,7 @@ impl Consensus {
         let is_asked = self.raft.trigger().transfer_leader(other).await.is_ok();
         let is_done = is_asked && until(&self.raft, Some(TRANSFER_TIMEOUT), is_given).await.is_ok();
         if is_asked && !is_done {
-            warn!("no other server took over in time; they elect one");
+            warn!("leadership transfer timed out; the other servers will hold an election");
         }
         is_done
     }

@@ -101,7 +101,7 @@ impl RaftStateMachine<Types> for Machine {
         match (self, content) {
             (Self::Registry(machine), Content::File(file)) => machine.install_snapshot(meta, file).await,
             (Self::Store(machine), Content::Store(store)) => machine.save(Some(store.1)).await.map(drop),
-            _ => Err(failed("the snapshot is of another group")),
+            _ => Err(failed("the snapshot belongs to a different replication group")),
         }
     }
 

@@ -85,7 +85,8 @@ impl Consensus {
     /// The server was removed, or does not answer in time.
     pub async fn ask_process(&self, server: u64, path: &str) -> io::Result<ProcessResponse> {
         let now = state(&self.raft);
-        let address = now.membership_config.get_node(&server).ok_or_else(|| failed("it is removed"))?;
+        let address =
+            now.membership_config.get_node(&server).ok_or_else(|| failed("the server has been removed"))?;
         match timeout(ANSWER_TIMEOUT, self.network.ask(server, address, &Request::Process(path.to_owned())))
             .await??
         {
@@ -112,7 +113,9 @@ impl Consensus {
                 && error.kind() != io::ErrorKind::Unsupported
             {
                 let name = group.settings.name;
-                return Err(RemoveError::Refused(format!("the others may not have all {name} yet: {error}")));
+                return Err(RemoveError::Refused(format!(
+                    "the other servers may not have replicated all {name} yet: {error}"
+                )));
             }
         }
         remove_member(&self.raft, &now, id).await
@@ -187,10 +190,10 @@ async fn remove_member(raft: &Raft, now: &Metrics, id: u64) -> Result<(), Remove
 fn refused(error: &RaftError<Types, ClientWriteError<Types>>) -> RemoveError {
     use ChangeMembershipError::InProgress;
     RemoveError::Refused(match error.api_error() {
-        Some(ClientWriteError::ForwardToLeader(_)) => "no server leads at the moment".to_owned(),
+        Some(ClientWriteError::ForwardToLeader(_)) => "no leader is currently elected".to_owned(),
         Some(
             ClientWriteError::ChangeMembershipError(InProgress(_)) | ClientWriteError::PreconditionFailed(_),
-        ) => "another server joins or leaves at the moment".to_owned(),
+        ) => "another server is currently joining or leaving".to_owned(),
         _ => error.to_string(),
     })
 }

@@ -139,7 +139,10 @@ impl Network {
         request: &Request,
     ) -> io::Result<Response> {
         if !channel.speaks(request.since()) {
-            return Err(io::Error::new(io::ErrorKind::Unsupported, "it is of an earlier release"));
+            return Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "the server runs an older Meetpoint version",
+            ));
         }
         let mut converted = None;
         if let Request::Append(rpc) = request
@@ -217,7 +220,7 @@ impl Network {
 
     /// Asks all servers of `--join` whether they have this id.
     async fn search(&self, server: u64) -> io::Result<Channel> {
-        let not_found = || failed("no server of --join is this one");
+        let not_found = || failed("the server was not found at any --join address");
         {
             let mut searched = self.searched.lock();
             if searched.get(&server).is_some_and(|last| last.elapsed() < SEARCH_INTERVAL) {

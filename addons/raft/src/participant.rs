@@ -88,15 +88,15 @@ impl Participant {
     pub(crate) async fn failure(&self) -> io::Error {
         // Only that end ends this wait.
         let _ = until_leader(&self.raft, |_| false).await;
-        state(&self.raft).running_state.err().map_or_else(|| failed("the consensus has ended"), failed)
+        state(&self.raft).running_state.err().map_or_else(|| failed("Raft has stopped"), failed)
     }
 
     pub(crate) async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            warn!(%error, "the consensus did not end cleanly");
+            warn!(%error, "Raft did not shut down cleanly");
         }
         if let Err(error) = self.log().flush().await {
-            warn!(%error, "the last writes to the Raft log failed");
+            warn!(%error, "failed to flush the Raft log");
         }
     }
 
@@ -123,7 +123,7 @@ impl Participant {
         if self.log().history(entry).await?.diverges(entry, leader, is_newest) {
             // Another connection may have found it too.
             let _ = self.loss.set(Loss::new(entry, leader.applied));
-            return Err(failed("it has applied changes that the leader lacks"));
+            return Err(failed("the server has applied changes that the leader does not have"));
         }
         *self.compared.lock() = Some(vote);
         Ok(Response::Done)
@@ -153,7 +153,7 @@ impl Participant {
             }
             Request::Confirmed(server) => Ok(confirmations.tell(server, &state(raft))),
             Request::History { vote, entry, history } => self.compare(vote, entry, &history).await,
-            _ => Err(failed("this group takes no such request")),
+            _ => Err(failed("request is not supported by this replication group")),
         }
     }
 

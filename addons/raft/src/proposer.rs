@@ -21,7 +21,7 @@ const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// No majority has confirmed a change. The change may still take effect later.
 #[derive(Debug, Error)]
-#[error("this server does not lead")]
+#[error("this server is not the leader")]
 pub struct NotLeading;
 
 /// Proposes the leader's transactions to the other servers, one at a time, and waits for a majority.
@@ -75,10 +75,10 @@ impl Proposer {
             Ok(agreed) = agreed => return Ok(agreed),
             outcome = write => {
                 if let Err(error) = outcome {
-                    warn!(%error, "the other servers did not take a change");
+                    warn!(%error, "failed to replicate change");
                 }
             }
-            () = sleep(AGREEMENT_TIMEOUT) => warn!("too few other servers answer: this one stops leading"),
+            () = sleep(AGREEMENT_TIMEOUT) => warn!("too few servers are responding; stepping down as leader"),
         }
         self.handover.forget();
         self.has_failed.send_replace(true);

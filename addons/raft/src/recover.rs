@@ -94,7 +94,8 @@ impl Recovery {
                     self.machine.writer.lock().await.replace(&newer.snapshot).await?;
                     last = newer.meta.last_log_id;
                 }
-                _ => left_out.push("changes that are neither in the registry nor in the log".to_owned()),
+                _ => left_out
+                    .push("changes that are missing from both the registry and the Raft log".to_owned()),
             }
         }
         for entry in std::mem::take(&mut self.entries) {
@@ -125,7 +126,7 @@ impl Recovery {
         let last = self.log.newest().await?.max(applied);
         let vote: Option<VoteOf<Types>> = self.log.read_vote().await?;
         let leader = last.map(|last| last.leader_id).max(vote.map(|vote| vote.leader_id));
-        let leader = leader.ok_or_else(|| failed("the log is empty"))?;
+        let leader = leader.ok_or_else(|| failed("the Raft log is empty"))?;
         let log_id = LogId::new(leader, last.map_or(0, |last| last.index + 1));
         let alone = Members::from(BTreeMap::from([(self.id, self.address.clone())]));
         self.machine.begin_alone(log_id, alone, &self.abandoned).await?;

@@ -89,7 +89,7 @@ impl Writer {
     pub(crate) async fn apply(&mut self, log_id: &LogId, changeset: &Changeset) -> io::Result<()> {
         self.0.apply(&to_bytes(log_id)?, changeset).await.map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => {
-                let what = format!("change {} does not fit the registry: {error}", log_id.index);
+                let what = format!("failed to apply change {} to the registry: {error}", log_id.index);
                 io::Error::new(io::ErrorKind::InvalidData, what)
             }
             _ => error,

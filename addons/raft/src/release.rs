@@ -57,7 +57,9 @@ impl Release {
         Err(io::Error::new(
             io::ErrorKind::Unsupported,
             format!(
-                "the other server is of release {other}, this one of release {self}: {newer} can't talk with {older} any more. Upgrade the older one first to a release between them"
+                "incompatible Meetpoint versions: the other server runs {other} and this server runs \
+                 {self}. {newer} no longer supports {older}, so upgrade the older server to an \
+                 intermediate version first"
             ),
         ))
     }
@@ -65,7 +67,7 @@ impl Release {
 
 impl fmt::Display for Release {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (messages {} to {})", self.version, self.oldest, self.newest)
+        write!(f, "{} (protocol versions {} to {})", self.version, self.oldest, self.newest)
     }
 }
 

@@ -54,8 +54,9 @@ impl Participant {
                     store,
                     newest = has.map(|log_id| log_id.index),
                     confirmed = heard.had.last.map(|log_id| log_id.index),
-                    "this server's disk is older than what it had confirmed to the others, for example because it comes from a backup: it \
-                     waits for a majority of the others, gets the changes that it lacks, and can't lead before"
+                    "this server's disk is missing changes that it previously acknowledged, for \
+                     example because it was restored from a backup. It cannot become leader until it \
+                     has reached a majority of the other servers and caught up"
                 );
             }
             if is_enough(id, &servers, &heard.by, has_forgotten) {
@@ -85,13 +86,13 @@ impl Participant {
         loop {
             sleep(POLL_INTERVAL).await;
             if let Err(error) = self.log().store_confirmed().await {
-                warn!(%error, "what other servers have confirmed can't be stored; trying again");
+                warn!(%error, "failed to store acknowledgments from other servers; retrying");
             }
             if lacks && confirmations.is_met_by(state(&self.raft).last_applied) {
                 lacks = false;
                 info!(
                     store = self.network.store.map(|(name, _)| name),
-                    "this server has all changes again that it had confirmed"
+                    "recovered all previously acknowledged changes"
                 );
             }
         }

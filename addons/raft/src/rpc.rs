@@ -243,7 +243,7 @@ impl Response {
     pub(crate) fn refusal(self) -> io::Error {
         match self {
             Self::Failed(why) => failed(why),
-            _ => failed("the server's answer does not fit"),
+            _ => failed("unexpected response from the server"),
         }
     }
 }

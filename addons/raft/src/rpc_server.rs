@@ -61,12 +61,12 @@ impl Consensus {
         self.tasks.spawn("connection", async move {
             match stop.run_until_cancelled(server.serve(stream, unproven)).await.unwrap_or(Ok(())) {
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    warn!(from = %from.ip(), "refused: the secret of the servers differs");
+                    warn!(from = %from.ip(), "rejected server connection: shared secret does not match");
                 }
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => {
-                    warn!(from = %from.ip(), %error, "refused");
+                    warn!(from = %from.ip(), %error, "rejected server connection");
                 }
-                Err(error) => debug!(%from, %error, "a connection of another server ended"),
+                Err(error) => debug!(%from, %error, "connection from another server failed"),
                 Ok(()) => {}
             }
         });
@@ -114,7 +114,7 @@ impl RpcServer {
                 Request::For(id) if id == state(raft).id => Ok(Response::Here(restart.started_ms)),
                 Request::For(_) => {
                     self.consensus.second_service.suspect(registry).await?;
-                    Err(failed("another server has this address now"))
+                    Err(failed("this address now belongs to a different server"))
                 }
                 Request::Join { id, address } => {
                     let schema = channel.release().schema;
@@ -134,7 +134,7 @@ impl RpcServer {
                 Request::Blocks | Request::Logs => return Ok(()),
                 Request::Lag(server) => self.consensus.report_lag(server).map(Response::Lag),
                 Request::IsFit if self.consensus.is_fit() => Ok(Response::Done),
-                Request::IsFit => Err(failed("it could not lead all stores")),
+                Request::IsFit => Err(failed("the server is not ready to lead all stores")),
                 Request::Order { store, order } => self.consensus.group(&store)?.obey(order).await,
                 Request::Group { store, generation } => {
                     let Err(error) = self.consensus.group(&store)?.serve(&mut channel, generation).await
@@ -185,7 +185,7 @@ impl RpcServer {
         }
         self.consensus.network.registry.check_joiner(schema).await?;
         self.ensure_snapshot().await?;
-        info!(name = address.name, addr = address.raft, "a server joins");
+        info!(name = address.name, addr = address.raft, "server is joining");
         membership::add_or_update(&self.consensus.raft, id, address).await.map_err(failed)?;
         Ok(Response::Done)
     }

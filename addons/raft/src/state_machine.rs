@@ -117,7 +117,7 @@ impl StateMachine {
         }
         match committed.await {
             Ok(true) => Ok(true),
-            Ok(false) => Err(failed("the registry did not take a change that other servers have")),
+            Ok(false) => Err(failed("failed to commit a replicated change to the local registry")),
             Err(_) => Ok(false),
         }
     }
@@ -191,7 +191,8 @@ impl StateMachine {
         match current {
             Some(current) if applied > last_log_id.max(current.meta.last_log_id) => {
                 warn!(
-                    "the registry is newer than the log of changes: this server gets the newest changes from the others again"
+                    "registry is ahead of the Raft log; fetching the latest changes from the other \
+                     servers again"
                 );
                 self.log.set_note(HAD, &Confirmed { leader: None, last: applied }).await?;
                 self.install_snapshot(&current.meta, current.snapshot).await
@@ -202,8 +203,9 @@ impl StateMachine {
             None if applied < last_purged_log_id => Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
                 format!(
-                    "the registry lacks changes that are no longer in the Raft log. If this is the last server, run \
-                     `meetpoint servers recover`. To rejoin the others with an empty data directory, {}",
+                    "the registry is missing changes that are no longer in the Raft log. If this is \
+                     the only remaining server, run `meetpoint servers recover`. To rejoin the other \
+                     servers with an empty data directory, {}",
                     MoveAside("the current one")
                 ),
             )),
@@ -237,8 +239,9 @@ fn advise(error: io::Error) -> io::Error {
         return error;
     }
     failed(format!(
-        "{error}. No server can apply this change. Stop all servers, run `meetpoint servers recover` on the one with the \
-         newest changes, and start it. The others must rejoin with empty data directories: on each, {}",
+        "{error}. No server can apply this change. Stop all servers, run `meetpoint servers recover` \
+         on the server with the latest changes, and start it. The other servers must rejoin with \
+         empty data directories. On each of them, {}",
         MoveAside("the data directory")
     ))
 }

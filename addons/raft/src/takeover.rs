@@ -35,10 +35,10 @@ pub(crate) async fn campaign_if_leader_exited(raft: &Raft, vote: VoteOf<Types>) 
     if now.vote != vote {
         return;
     }
-    info!("the leading server has ended: this one takes over");
+    info!("leader has exited; taking over");
     let to_itself = TransferLeaderRequest::new(vote, now.id, now.last_applied);
     if let Err(error) = raft.handle_transfer_leader(to_itself).await {
-        debug!(%error, "the consensus has ended");
+        debug!(%error, "failed to take over leadership: Raft has stopped");
     }
 }
 

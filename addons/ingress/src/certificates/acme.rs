@@ -69,7 +69,7 @@ impl Issued {
             )?;
             Ok(CertifiedKey::from_der(chain, key, &default_provider())?)
         };
-        load().map(Arc::new).map_err(|error| format!("the certificate can't be used: {error}"))
+        load().map(Arc::new).map_err(|error| format!("failed to load the certificate: {error}"))
     }
 }
 
@@ -103,7 +103,7 @@ impl Order<'_> {
         let account_key = (Key::from_pkcs8_der(account_key.clone_key())?, account_key.into());
         let builder = Account::builder_with_http(Box::new(client.clone()));
         let (account, _) = builder.create_from_key(account_key, self.directory.to_owned()).await?;
-        info!(name = %self.name, account = account.id(), "ordering a certificate");
+        info!(name = %self.name, account = account.id(), "ordering certificate");
         let mut order = self.begin(&account, client).await?;
         self.answer_challenges(&mut order, present).await?;
         match order.poll_ready(&POLLING).await {
@@ -115,7 +115,7 @@ impl Order<'_> {
         let chain = order.poll_certificate(&POLLING).await?;
         let validity = Validity::of(&CertificateDer::from_pem_slice(chain.as_bytes())?);
         let Validity { not_before_s, not_after_s } =
-            validity.ok_or("the authority's certificate is never valid")?;
+            validity.ok_or("the issued certificate has an invalid validity period")?;
         let key = self.fixed_key.is_none().then(|| key.serialize_pem());
         Ok(Issued { chain, key, directory: self.directory.to_owned(), not_before_s, not_after_s })
     }
@@ -147,7 +147,7 @@ impl Order<'_> {
                 continue;
             }
             let kind = if self.by_http { ChallengeType::Http01 } else { ChallengeType::TlsAlpn01 };
-            let missing = format!("the authority does not validate at port {}", self.port());
+            let missing = format!("the certificate authority offers no challenge for port {}", self.port());
             let mut challenge = authorization.challenge(kind).ok_or(missing)?;
             let answer = challenge.key_authorization();
             present(match self.by_http {
@@ -179,8 +179,8 @@ impl Order<'_> {
         }
         match (problem, error) {
             (Some(problem), _) | (None, Some(instant_acme::Error::Api(problem))) => self.explain(&problem),
-            (None, Some(error)) => format!("the authority has not finished its validation: {error}"),
-            (None, None) => "the authority has refused the order, and gives no reason".to_owned(),
+            (None, Some(error)) => format!("the certificate authority did not finish validation: {error}"),
+            (None, None) => "the certificate authority rejected the order without giving a reason".to_owned(),
         }
     }
 
@@ -188,13 +188,19 @@ impl Order<'_> {
     fn explain(&self, problem: &Problem) -> String {
         let name = self.name;
         let cause = match problem.r#type.as_deref().and_then(|kind| kind.rsplit(':').next()) {
-            Some("caa") => format!("a CAA record for {name} forbids this authority or account; correct it"),
-            Some("dns") => format!("the authority can't look up {name}; check its DNS records"),
+            Some("caa") => format!(
+                "a CAA record for {name} does not allow this certificate authority or account; update \
+                 the record"
+            ),
+            Some("dns") => {
+                format!("the certificate authority failed to resolve {name}; check its DNS records")
+            }
             Some("connection" | "tls" | "unauthorized" | "incorrectResponse") => format!(
-                "the authority has not found this server at {name}, port {}; check DNS and firewall",
+                "the certificate authority could not reach this server at {name} on port {}; check \
+                 your DNS records and firewall",
                 self.port()
             ),
-            _ => format!("the authority has refused to validate {name}"),
+            _ => format!("the certificate authority refused to validate {name}"),
         };
         format!("{cause} ({})", problem.detail.as_deref().unwrap_or("no reason given"))
     }

@@ -40,7 +40,7 @@ impl Client {
         );
         if roots.is_empty() {
             return Err(io::Error::other(
-                "this machine has no root certificates: install ca-certificates, or set SSL_CERT_FILE",
+                "no root certificates found on this machine; install ca-certificates or set SSL_CERT_FILE",
             ));
         }
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
@@ -77,7 +77,9 @@ impl HttpClient for Client {
         Box::pin(async move {
             let response = client.send(request).await;
             let failed = |error| {
-                instant_acme::Error::Other(format!("no answer of the authority {host}: {error}").into())
+                instant_acme::Error::Other(
+                    format!("request to the certificate authority at {host} failed: {error}").into(),
+                )
             };
             response.map(|response| response.map(Full::new).into()).map_err(failed)
         })

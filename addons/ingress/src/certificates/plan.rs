@@ -150,7 +150,9 @@ impl Plan {
             entry.and_then(|entry| entry.record.issued.as_ref()).map(|issued| issued.not_after_s);
         let error = match self.directory {
             Some(_) => entry.and_then(|entry| entry.record.attempts.error.clone()),
-            None => Some("--acme-directory is off, and no given certificate covers this name".to_owned()),
+            None => Some(
+                "no configured certificate covers this name, and --acme-directory is set to `off`".to_owned(),
+            ),
         };
         let keeps_failing = self.names.contains(name)
             && entry.is_some_and(|entry| entry.record.attempts.failures >= REPEATED_FAILURES);
@@ -201,7 +203,8 @@ impl Plan {
                 return Some((name, attempts.failures));
             }
             let error = format!(
-                "{MAX_NEW_NAMES_PER_WEEK} new names have got one within a week; a wildcard certificate has no such limit"
+                "reached the limit of {MAX_NEW_NAMES_PER_WEEK} certificates for new names within a \
+                 week; use a wildcard certificate to avoid this limit"
             );
             self.failed(now_s, &name, error.into());
         }
@@ -225,7 +228,8 @@ impl Plan {
         if let Some(delay_s) = error.retry_after_s {
             let delay_s = delay_s.clamp(RETRY_DELAYS_S[0], WEEK_S);
             attempts.retry_s = now_s + delay_s;
-            attempts.error = Some(format!("{}; the authority asks to wait {delay_s} s", error.text));
+            attempts.error =
+                Some(format!("{}; the certificate authority asked to retry after {delay_s} s", error.text));
         } else {
             entry.not_before_s = now_s + RETRY_DELAYS_S[attempts.failures.min(RETRY_DELAYS_S.len() - 1)];
             attempts.error = Some(error.text);

@@ -28,15 +28,19 @@ pub(super) struct Advice {
 
 /// Asks about the first certificate of a chain in PEM.
 pub(super) async fn ask(directory: &str, chain: &str) -> Result<Advice, Failure> {
-    let id = identifier(chain).ok_or("the certificate does not name its authority's key")?;
+    let id = identifier(chain).ok_or("the certificate has no authority key identifier")?;
     let client = Client::new().await?;
     let directory: Value = serde_json::from_slice(client.get(directory).await?.body())?;
-    let url = directory["renewalInfo"].as_str().ok_or("the authority offers none")?;
+    let url = directory["renewalInfo"]
+        .as_str()
+        .ok_or("the certificate authority does not provide renewal information")?;
     let response = client.get(&format!("{}/{id}", url.trim_end_matches('/'))).await?;
     let random = getrandom::u64().unwrap_or_default();
     let renewal_s = time_in_window(&serde_json::from_slice(response.body())?, random);
     Ok(Advice {
-        renewal_s: renewal_s.ok_or_else(|| format!("the answer has no window: {}", response.status()))?,
+        renewal_s: renewal_s.ok_or_else(|| {
+            format!("the response contains no renewal window (status {})", response.status())
+        })?,
         retry_after_s: retry_after(response.headers(), SystemTime::now()).map(|delay| delay.as_secs()),
     })
 }

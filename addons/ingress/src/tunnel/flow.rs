@@ -135,7 +135,7 @@ impl Flow {
 
     pub(super) fn receive(&mut self, data: &[u8]) -> Result<(), Violation> {
         self.peer_credit =
-            self.peer_credit.checked_sub(data.len()).ok_or(Violation("data without credit"))?;
+            self.peer_credit.checked_sub(data.len()).ok_or(Violation("flow control limit exceeded"))?;
         self.is_peer_blocked = false;
         if !self.is_released && !self.is_broken && !self.has_peer_ended {
             self.incoming.extend_from_slice(data);

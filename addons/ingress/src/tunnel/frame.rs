@@ -39,7 +39,7 @@ impl Kind {
 
 /// The peer has broken the protocol, in this way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the other end of the tunnel has sent {0}")]
+#[error("tunnel protocol violation by the peer: {0}")]
 pub(super) struct Violation(pub(super) &'static str);
 
 pub(super) struct Frame<'a> {
@@ -56,7 +56,7 @@ pub(super) fn parse(mut input: &[u8]) -> Result<Option<Frame<'_>>, Violation> {
     }
     let (kind, number, len) = (Kind::of(input.get_u8()), input.get_u64(), input.get_u32() as usize);
     if len > MAX_PAYLOAD_BYTES {
-        return Err(Violation("too long a frame"));
+        return Err(Violation("frame too large"));
     }
     Ok(input.get(..len).map(|payload| Frame { kind, number, payload }))
 }

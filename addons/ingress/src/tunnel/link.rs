@@ -98,7 +98,10 @@ impl Attachment {
         loop {
             sleep(KEEPALIVE_INTERVAL).await;
             if silent_intervals.fetch_add(1, Relaxed) >= MAX_SILENT_INTERVALS {
-                return io::Error::new(ErrorKind::TimedOut, "the other end of the tunnel is silent");
+                return io::Error::new(
+                    ErrorKind::TimedOut,
+                    "tunnel timed out: no data received from the peer",
+                );
             }
             self.tunnel.lock().mux.acknowledge();
         }

@@ -103,7 +103,7 @@ impl Mux {
             self.acknowledge();
         }
         if self.replay.unacknowledged_bytes() > 2 * MAX_UNACKNOWLEDGED_BYTES {
-            return Err(Violation("no acknowledgements"));
+            return Err(Violation("too much unacknowledged data"));
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl Mux {
         // A stream that this side has dropped may still get frames.
         match (kind, self.flows.get_mut(&number)) {
             (Kind::Ack, _) => {
-                self.replay.acknowledge(number).then_some(()).ok_or(Violation("a wrong acknowledgement"))?;
+                self.replay.acknowledge(number).then_some(()).ok_or(Violation("invalid acknowledgment"))?;
                 if !self.urgent.is_empty() || !self.bulk.is_empty() {
                     wake(&mut self.transmitter);
                 }
@@ -127,7 +127,7 @@ impl Mux {
             (_, None) => {}
             (Kind::Credit, Some(flow)) => {
                 flow.add_credit(u32::from_be_bytes(
-                    payload.try_into().map_err(|_| Violation("a wrong credit"))?,
+                    payload.try_into().map_err(|_| Violation("malformed credit frame"))?,
                 ));
                 wake(&mut flow.writer);
             }
@@ -156,9 +156,9 @@ impl Mux {
             || self.flows.contains_key(&id)
             || self.flows.len() >= MAX_ACCEPTED_STREAMS
         {
-            return Err(Violation("a stream that it may not open"));
+            return Err(Violation("not allowed to open this stream"));
         }
-        let visit = serde_json::from_slice(payload).map_err(|_| Violation("a stream without a purpose"))?;
+        let visit = serde_json::from_slice(payload).map_err(|_| Violation("malformed stream header"))?;
         self.flows.insert(id, Flow::new(visit, Signal::Unneeded));
         self.unaccepted.push_back(id);
         wake(&mut self.acceptor);

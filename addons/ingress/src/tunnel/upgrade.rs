@@ -66,11 +66,12 @@ pub async fn upgrade(
 fn reason(status: StatusCode, body: &[u8]) -> String {
     match serde_json::from_slice(body) {
         _ if status == StatusCode::NOT_FOUND => {
-            "the server is too old to publish offers: upgrade it".to_owned()
+            "the server is too old to support publishing offers; upgrade it".to_owned()
         }
-        Ok(Problem { detail, hint }) => format!("{detail}: {hint}"),
+        Ok(Problem { detail, hint }) => format!("{detail}; {hint}"),
         Err(_) => format!(
-            "a proxy before the server answers {status}: it has to pass on `Upgrade: {TUNNEL_PROTOCOL}`"
+            "a proxy in front of the server responded with {status}; configure it to forward \
+             `Upgrade: {TUNNEL_PROTOCOL}`"
         ),
     }
 }

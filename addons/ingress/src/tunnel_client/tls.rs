@@ -15,8 +15,9 @@ use tokio_rustls::TlsConnector;
 
 use crate::wire::{Wire, boxed};
 
-const REMEDY: &str = "the option `https` needs TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20; \
-                      otherwise publish the service's port for plain HTTP, or use `passthrough`";
+const REMEDY: &str = "the `https` option requires TLS 1.3, or TLS 1.2 with ECDHE and either AES-GCM or \
+                      ChaCha20. If the service supports neither, publish its plain HTTP port or use \
+                      `passthrough`";
 
 pub(super) async fn connect(wire: Wire, name: ServerName<'static>, protocol: &[u8]) -> io::Result<Wire> {
     let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
@@ -25,7 +26,7 @@ pub(super) async fn connect(wire: Wire, name: ServerName<'static>, protocol: &[u
         builder.dangerous().with_custom_certificate_verifier(Arc::new(Unchecked)).with_no_client_auth();
     config.alpn_protocols = vec![protocol.to_vec()];
     let tls = TlsConnector::from(Arc::new(config)).connect(name, wire).await;
-    let (reader, writer) = split(tls.map_err(|error| io::Error::other(format!("{error}: {REMEDY}")))?);
+    let (reader, writer) = split(tls.map_err(|error| io::Error::other(format!("{error}; {REMEDY}")))?);
     Ok(boxed(join(OptionalAlert(reader), writer)))
 }
 

@@ -42,44 +42,46 @@ impl Page {
         let busy = StatusCode::SERVICE_UNAVAILABLE;
         let (status, text) = match self {
             Self::Moved(_) => (StatusCode::PERMANENT_REDIRECT, "This site uses HTTPS."),
-            Self::NoHost => (StatusCode::BAD_REQUEST, "The request names no host."),
-            Self::NoVisitor => (StatusCode::BAD_REQUEST, "X-Forwarded-For names no valid address."),
+            Self::NoHost => (StatusCode::BAD_REQUEST, "The request does not specify a host."),
+            Self::NoVisitor => {
+                (StatusCode::BAD_REQUEST, "The X-Forwarded-For header does not contain a valid address.")
+            }
             Self::UnknownProxy => (
                 StatusCode::BAD_GATEWAY,
-                "A proxy has ended TLS. The server needs --public-proxy http and --trusted-proxy for that.",
+                "TLS was terminated by a proxy. To allow this, start the server with --public-proxy \
+                 http and --trusted-proxy.",
             ),
-            Self::Unknown => (StatusCode::NOT_FOUND, "Nothing is published under this name."),
+            Self::Unknown => (StatusCode::NOT_FOUND, "No site is published at this address."),
             Self::Misdirected => {
-                (StatusCode::MISDIRECTED_REQUEST, "This name needs a connection of its own.")
+                (StatusCode::MISDIRECTED_REQUEST, "This host name requires a separate connection.")
             }
-            Self::Connect => (StatusCode::METHOD_NOT_ALLOWED, "This server is no forward proxy."),
+            Self::Connect => (StatusCode::METHOD_NOT_ALLOWED, "This server is not a forward proxy."),
             Self::Denied(Denial::PasswordNeeded) => {
-                (StatusCode::UNAUTHORIZED, "This site needs its password. The user name does not matter.")
+                (StatusCode::UNAUTHORIZED, "This site requires a password. You can enter any user name.")
             }
             Self::Denied(Denial::LinkNeeded) => (
                 StatusCode::FORBIDDEN,
-                "This site needs a valid link. If yours has ended, ask for a new one.",
+                "This site requires a valid access link. If your link has expired or was revoked, ask \
+                 for a new one.",
             ),
             Self::Denied(Denial::TooManyAttempts) => {
-                (StatusCode::TOO_MANY_REQUESTS, "Too many passwords were wrong. Try again in a minute.")
+                (StatusCode::TOO_MANY_REQUESTS, "Too many incorrect passwords. Try again in a minute.")
             }
             Self::Full(Full::Visitor) => {
-                (StatusCode::TOO_MANY_REQUESTS, "Your address has too many open requests.")
+                (StatusCode::TOO_MANY_REQUESTS, "Too many concurrent requests from your IP address.")
             }
-            Self::Full(Full::Offer) => (busy, "This site has as many visitors as its owner allows."),
-            Self::Full(Full::Node) => {
-                (busy, "This site's machine has as many visitors as the server allows it.")
-            }
-            Self::Full(Full::Ingress) => (busy, "The server has as many visitors as it can take."),
+            Self::Full(Full::Offer) => (busy, "This site has reached the visitor limit set by its owner."),
+            Self::Full(Full::Node) => (busy, "The machine hosting this site has reached its visitor limit."),
+            Self::Full(Full::Ingress) => (busy, "The server has reached its visitor limit."),
             Self::ServiceFailed => (
                 StatusCode::BAD_GATEWAY,
-                "This site's machine is online, but its service gives no valid answer.",
+                "The machine hosting this site is online, but the service did not return a valid response.",
             ),
             Self::Away(since) => {
                 let since = httpdate::fmt_http_date(*since);
                 return (
                     busy,
-                    format!("This site's machine has been offline since {since}. Try again later."),
+                    format!("The machine hosting this site has been offline since {since}. Try again later."),
                 );
             }
         };

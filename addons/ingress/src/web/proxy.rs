@@ -65,7 +65,7 @@ async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<R
     let upgrade = head.extensions.remove::<OnUpgrade>().filter(|_| head.headers.contains_key(UPGRADE));
     let exchange = visitor.begin(route, ends).map_err(Page::Full)?;
     let (response, upstream) = send(&exchange, head, body).await.map_err(|error| {
-        debug!(address = %name, %error, "a request of a visitor has failed");
+        debug!(address = %name, %error, "visitor request failed");
         exchange.route.away_since().map_or(Page::ServiceFailed, Page::Away)
     })?;
     let (mut head, body) = response.into_parts();

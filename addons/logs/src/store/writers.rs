@@ -43,7 +43,12 @@ impl Writer {
     pub(super) fn earlier(&self, ticket: Ticket) -> Option<Decision> {
         (ticket.id < self.outcomes.next).then(|| {
             let open = &self.outcomes.open;
-            let overtaken = |_| Err(Refusal::Invalid("a later request of this writer came first".to_owned()));
+            let overtaken = |_| {
+                Err(Refusal::Invalid(
+                    "request arrived out of order: a later request from this writer was already processed"
+                        .to_owned(),
+                ))
+            };
             open.binary_search_by_key(&ticket.id, |(id, _)| *id)
                 .map_or_else(overtaken, |at| open[at].1.clone())
         })

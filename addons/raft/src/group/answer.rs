@@ -46,7 +46,7 @@ impl Group {
                     |later: &Metrics| later.vote != now.vote && later.state != ServerState::Candidate;
                 until(raft, Some(ELECTION_TIMEOUT), is_over)
                     .await
-                    .map_err(|_| failed("too few servers vote"))?;
+                    .map_err(|_| failed("election timed out: not enough votes"))?;
             }
             Order::Found { generation, leader } if generation.number > instance.machine.generation.number => {
                 // The first renewal counts.
@@ -67,7 +67,7 @@ impl Group {
         }
         let instance = self.started(generation).await?;
         if instance.machine.generation > generation {
-            return Err(failed("the group was founded anew"));
+            return Err(failed("the replication group has been recreated"));
         }
         channel.send(&Response::Done).await?;
         let answer_all = async {
@@ -100,7 +100,7 @@ impl Group {
             Request::ReadIndex => instance.read_index().await.map(Response::ReadIndex),
             Request::Checkpoint { vote, checkpoint } => {
                 if instance.machine.import(&checkpoint, |parts| receive_parts(channel, parts)).await? {
-                    info!(store = self.settings.name, "this server has got a snapshot");
+                    info!(store = self.settings.name, "snapshot received");
                 }
                 instance.participant.install(vote, of_store(&instance.machine, checkpoint)).await
             }
@@ -113,7 +113,10 @@ impl Instance {
     /// The index up to which a server has to apply entries before it reads. Only the leader knows it, once a majority has confirmed it.
     pub(super) async fn read_index(&self) -> io::Result<u64> {
         let confirmed = self.participant.raft.get_read_log_id(ReadPolicy::ReadIndex).await;
-        Ok(confirmed.map_err(|_| failed("too few servers confirm the leader"))?.0.index())
+        Ok(confirmed
+            .map_err(|_| failed("failed to confirm leadership with a majority of the servers"))?
+            .0
+            .index())
     }
 }
 

@@ -93,11 +93,12 @@ impl Group {
             && answers.values().all(|answer| answer.generation == Generation::default())
         {
             let why = format!(
-                "all voting servers have to answer once, with this release: upgrade or start these{failures}"
+                "replication cannot start until every voting server has responded once with this \
+                 Meetpoint version; upgrade or start the following servers{failures}"
             );
             return Err(io::Error::new(io::ErrorKind::Unsupported, why));
         }
-        Err(failed(format!("too few servers with all changes answer{failures}")))
+        Err(failed(format!("too few up-to-date servers are responding{failures}")))
     }
 
     async fn order(&self, server: u64, order: Order) -> io::Result<Response> {
@@ -122,7 +123,7 @@ impl Group {
         }
         failed(
             self.recent_failure()
-                .unwrap_or_else(|| "the servers are bringing their copies up to date".to_owned()),
+                .unwrap_or_else(|| "the servers are still synchronizing their replicas".to_owned()),
         )
     }
 
@@ -156,7 +157,7 @@ impl Instance {
                 let causes =
                     followers.refusals(&now).into_iter().map(|(name, why)| format!("; {name}: {why}"));
                 return Err(failed(format!(
-                    "too few servers store the changes{}",
+                    "too few servers are storing changes{}",
                     causes.collect::<String>()
                 )));
             }
@@ -168,7 +169,7 @@ impl Instance {
         until(&self.participant.raft, within, has_all)
             .await
             .map(drop)
-            .map_err(|_| failed("this server's copy is behind"))
+            .map_err(|_| failed("this server's replica is lagging behind"))
     }
 }
 
@@ -210,7 +211,7 @@ impl Replication for Group {
             let instance = self.started(Generation::default()).await?;
             let now = state(&instance.participant.raft);
             let (id, address) =
-                now.current_leader.zip(leader(&now)).ok_or_else(|| failed("no server leads"))?;
+                now.current_leader.zip(leader(&now)).ok_or_else(|| failed("no leader is elected"))?;
             match instance.participant.network.ask(id, &address, &Request::ReadIndex).await? {
                 Response::ReadIndex(index) => instance.applied(index, Some(WAIT_TIMEOUT)).await,
                 answer => Err(answer.refusal()),

@@ -50,7 +50,7 @@ impl Group {
             let refusals =
                 instance.participant.network.followers.refusals(&state(&instance.participant.raft));
             for (name, reason) in refusals.iter().filter(|(name, _)| !logged.contains_key(*name)) {
-                warn!(store = self.settings.name, name, reason, "a server does not store the changes");
+                warn!(store = self.settings.name, name, reason, "server is failing to store changes");
             }
             logged = refusals;
         }
@@ -66,7 +66,7 @@ impl Group {
                 match raft.change_membership(change, true).await {
                     Ok(_) => continue,
                     Err(error) => {
-                        debug!(store = self.settings.name, %error, "the group's servers stay for now");
+                        debug!(store = self.settings.name, %error, "failed to change group membership");
                     }
                 }
             }

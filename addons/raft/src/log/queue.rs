@@ -149,7 +149,7 @@ impl Log {
             return;
         }
         let outcome = AssertUnwindSafe(write).catch_unwind().await;
-        if let Err(error) = outcome.unwrap_or_else(|_| Err(failed("writing the Raft log panicked"))) {
+        if let Err(error) = outcome.unwrap_or_else(|_| Err(failed("Raft log write panicked"))) {
             self.queue.0.send_modify(|state| state.failure = Some(error.to_string()));
         }
     }
