@@ -46,7 +46,7 @@ async fn start(args: StartArgs) -> Result<(), Failure> {
     let name = args.name.clone().or_else(|| std::env::var("NODE_NAME").ok()).unwrap_or_default();
     if name.is_empty() {
         return Err(Failure::usage(
-            "the member needs a name: give --name, or set MEETPOINT_NAME or NODE_NAME",
+            "a member name is required; pass --name, or set MEETPOINT_NAME or NODE_NAME",
         ));
     }
     let cluster = tokio::select! {
@@ -60,17 +60,19 @@ async fn start(args: StartArgs) -> Result<(), Failure> {
     described.await.map_err(Failure::usage)?;
     if let Some(addr) = args.health {
         let served = cluster.serve_health(addr).await;
-        served.map_err(|error| Failure::usage(format!("--health {addr}: {error}")))?;
+        served.map_err(|error| Failure::usage(format!("failed to listen on --health {addr}: {error}")))?;
     }
     let socket = args.socket.unwrap_or_else(|| PathBuf::from(format!("meetpoint-{name}.sock")));
     let served = cluster.serve_control(&socket).await;
-    served.map_err(|error| Failure::usage(format!("--socket {}: {error}", socket.display())))?;
+    served.map_err(|error| {
+        Failure::usage(format!("failed to listen on --socket {}: {error}", socket.display()))
+    })?;
     let own = Socket::new(&SocketArgs { socket: Some(socket.clone()) })?;
     let outcome = tokio::select! {
         outcome = members::follow_own(&own, args.json) => outcome,
         _ = stop.wait() => Ok(()),
         ending = cluster.ending_requested() => match ending {
-            Ok(Ending::Restart) => Err(Failure::restart("another member wants this one to be started again")),
+            Ok(Ending::Restart) => Err(Failure::restart("restart requested by another member")),
             _ => Ok(()),
         },
     };
@@ -99,7 +101,8 @@ fn builder(name: &str, args: &StartArgs) -> Result<Builder, Failure> {
     }
     if let Some(file) = &args.cluster_secret_file {
         let text = secret_file::read("--cluster-secret-file", file)?;
-        let wrong = |error| Failure::usage(format!("--cluster-secret-file {}: {error}", file.display()));
+        let wrong =
+            |error| Failure::usage(format!("invalid --cluster-secret-file {}: {error}", file.display()));
         builder = builder.secret_file_text(&text).map_err(wrong)?;
     }
     if args.heartbeat_interval.is_some() || args.heartbeat_misses.is_some() {
@@ -137,7 +140,8 @@ fn refused(error: StartError) -> Failure {
         // The server's own hint names a join token, which this command does not take.
         StartError::Node(meetpoint::StartError::Rejected(refusal)) if refusal.code == Code::TokenRequired => {
             Failure::rejected(
-                "rejected: token_required: the cluster has a secret: give it by --cluster-secret-file or CLUSTER_SECRET",
+                "rejected: token_required: this cluster requires a secret; pass --cluster-secret-file \
+                 or set CLUSTER_SECRET",
             )
         }
         StartError::NameTaken(_) | StartError::Node(meetpoint::StartError::Rejected(_)) => {

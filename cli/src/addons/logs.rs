@@ -50,17 +50,17 @@ pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
         LogCommand::Configure(args) => configure(&args).await,
         LogCommand::Trim { of, before } => {
             let path = format!("{}/entries?before={before}", log_path(&of));
-            let done = format!("removing the entries of {} before number {before}", of.log);
+            let done = format!("removing entries before number {before} from log {}", of.log);
             change(&of.at, Method::DELETE, &path, json!({ "log": of.log, "before": before }), done).await
         }
         LogCommand::Delete(of) => {
             let result = json!({ "log": of.log, "deleted": true });
-            change(&of.at, Method::DELETE, &log_path(&of), result, format!("deleted {}", of.log)).await
+            change(&of.at, Method::DELETE, &log_path(&of), result, format!("deleted log {}", of.log)).await
         }
         LogCommand::DeleteGroup(args) => {
             let GroupArgs { of, group } = &args;
             let result = json!({ "log": of.log, "group": group, "deleted": true });
-            let done = format!("deleted the group {group} of {}", of.log);
+            let done = format!("deleted group {group} from log {}", of.log);
             change(&of.at, Method::DELETE, &group_path(&args), result, done).await
         }
         // These three use the former path, because earlier servers do not have `dead-letters`.
@@ -79,7 +79,8 @@ pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
         }) => {
             let path = cluster_path(&at, &format!("mailboxes/{}", segment(&member)));
             let result = json!({ "member": member, "deleted": true });
-            change(&at, Method::DELETE, &path, result, format!("nothing is kept for {member} any more")).await
+            change(&at, Method::DELETE, &path, result, format!("deleted all kept messages for {member}"))
+                .await
         }
     }
 }
@@ -143,7 +144,8 @@ async fn configure(args: &ConfigureArgs) -> Result<(), Failure> {
 fn warn_if_old(log: &Log) {
     if let Some(age_ms) = log.age_ms.and_then(|age| i64::try_from(age).ok()) {
         output::warn(format_args!(
-            "no majority of the servers confirms this state: this server has heard of no change for {}",
+            "this data may be stale: it is not confirmed by a majority of the servers, and this \
+             server has received no updates for {}",
             date::span(age_ms / 1000)
         ));
     }

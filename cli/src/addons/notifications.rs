@@ -11,7 +11,8 @@ use crate::commands::operator::{or_dash, show, show_answer};
 use crate::exit::Failure;
 use crate::output::table::Table;
 
-const NO_CHANNEL: &str = "the server has no channel for notifications: `meetpoint serve --help` lists the flags that begin with --notify";
+const NO_CHANNEL: &str = "no notification channels are configured on the server; see the --notify flags \
+                          in `meetpoint serve --help`";
 
 #[derive(Deserialize)]
 struct Overview {
@@ -73,7 +74,7 @@ fn overview(view: Overview) -> String {
         channels.row([channel, receiver]);
     }
     if view.deliveries.is_empty() {
-        return format!("{channels}\nnothing has been sent yet");
+        return format!("{channels}\nno notifications have been sent yet");
     }
     let mut deliveries = Table::new(&["TIME", "CHANNEL", "TITLE", "STATE", "ATTEMPTS", "ERROR"]);
     // The newest is last, where a terminal shows it.

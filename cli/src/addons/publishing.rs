@@ -64,7 +64,7 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
         Some(PublishingCommand::Deny { publisher }) => {
             client.delete(&item("publishers", &publisher)).await?;
             show(&server, &json!({ "publisher": publisher, "denied": true }), || {
-                format!("took back the grant of {publisher}")
+                format!("revoked the publishing grant for {publisher}")
             })
         }
         Some(PublishingCommand::Release { address }) => {
@@ -86,14 +86,14 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
 fn warn_if_off(ingress: &Ingress) {
     if !ingress.https && ingress.ports.is_none() {
         output::warn(
-            "the server has no public addresses yet: start it with --public-domain or --public-ports",
+            "publishing is not enabled on the server; start it with --public-domain or --public-ports",
         );
     }
 }
 
 fn allowed(grant: &Grant) -> String {
     match grant.addresses.is_empty() {
-        true => "any free name below the domain, and any free public port".to_owned(),
+        true => "any unused name under the public domain, and any unused public port".to_owned(),
         false => format!("OFFER-MACHINE, {}", grant.addresses.join(", ")),
     }
 }
@@ -102,8 +102,8 @@ fn publication_table(publications: Vec<Publication>) -> String {
     let mut table = Table::new(&["ADDRESS", "MACHINE", "OFFER", "MODE", "CONNECTIONS", "STATE"]);
     for item in publications {
         let state = match (item.away_since_unix_ms, item.certificate_error) {
-            (Some(since), _) => format!("away since {}", date::utc(since)),
-            (None, Some(error)) => format!("online; its certificate can't be ordered: {error}"),
+            (Some(since), _) => format!("offline since {}", date::utc(since)),
+            (None, Some(error)) => format!("online, but failed to obtain a certificate: {error}"),
             (None, None) => "online".to_owned(),
         };
         table.row([item.address, item.name, item.offer, item.mode, item.connections.to_string(), state]);

@@ -23,7 +23,9 @@ pub(super) async fn status(at: &AtMemberArgs) -> Result<(), Failure> {
     let status = Socket::new(&at.member)?.get("/status").await?;
     show(at, &status, status_text)?;
     let is_healthy = status["healthy"] == true;
-    is_healthy.then_some(()).ok_or_else(|| Failure::failed("this member should get no requests"))
+    is_healthy
+        .then_some(())
+        .ok_or_else(|| Failure::failed("this member is unhealthy and should not receive requests"))
 }
 
 /// `meetpoint cluster watch`.
@@ -42,7 +44,7 @@ pub(super) async fn check(at: &AtMemberArgs) -> Result<(), Failure> {
     let found = problems.as_array().map_or(0, Vec::len);
     show(at, &problems, |problems| {
         let lines: Vec<String> = problems.as_array().into_iter().flatten().map(text).collect();
-        if lines.is_empty() { "all is well".to_owned() } else { lines.join("\n") }
+        if lines.is_empty() { "no problems found".to_owned() } else { lines.join("\n") }
     })?;
     if found == 0 { Ok(()) } else { Err(Failure::failed("")) }
 }
@@ -70,11 +72,14 @@ pub(super) async fn restart(args: &RestartArgs) -> Result<(), Failure> {
         show(&args.at, &step, |step| {
             let member = text(&step["member"]);
             match step["step"].as_str().unwrap_or_default() {
-                "asked" => format!("{member} restarts"),
+                "asked" => format!("restarting {member}"),
                 "back" => {
-                    format!("{member} is back after {:.1} s", step["after_ms"].as_f64().unwrap_or(0.0) / 1e3)
+                    format!(
+                        "{member} is back up after {:.1} s",
+                        step["after_ms"].as_f64().unwrap_or(0.0) / 1e3
+                    )
                 }
-                _ => "this member restarts as the last one".to_owned(),
+                _ => "restarting this member last".to_owned(),
             }
         })?;
     }
@@ -84,7 +89,7 @@ pub(super) async fn restart(args: &RestartArgs) -> Result<(), Failure> {
 /// `meetpoint cluster remove`.
 pub(super) async fn remove(name: &str, member: &SocketArgs) -> Result<(), Failure> {
     Socket::new(member)?.call(Method::POST, "/remove", name.to_owned()).await?;
-    output::print(format_args!("{name} has left"))
+    output::print(format_args!("{name} left the cluster"))
 }
 
 /// `meetpoint cluster leave`.
@@ -93,7 +98,7 @@ pub(super) async fn leave(at: &AtMemberArgs) -> Result<(), Failure> {
     // The member's process may exit before it answers the request to leave.
     socket.get("/status").await?;
     let _ = socket.call(Method::POST, "/leave", "").await;
-    show(at, &json!({ "state": "left" }), |_| "the member has left".to_owned())
+    show(at, &json!({ "state": "left" }), |_| "the member left the cluster".to_owned())
 }
 
 /// Prints the members and then all events, until the member ends. Returns the last event.
@@ -167,48 +172,51 @@ fn event_text(event: &Value) -> String {
     let name = text(&event["member"]["name"]);
     match event["event"].as_str().unwrap_or_default() {
         "members" => member_table(&event["members"]),
-        "up" if event["returned"] == true => format!("{name} is back"),
+        "up" if event["returned"] == true => format!("{name} is back up"),
         "up" => format!("{name} is up"),
-        "suspected" => format!("{name} does not answer"),
-        "trusted" => format!("{name} answers again"),
+        "suspected" => format!("{name} is not responding"),
+        "trusted" => format!("{name} is responding again"),
         "down" => format!("{name} is down: {}", text(&event["reason"])),
-        "updated" => format!("{name} tells something else of itself"),
+        "updated" => format!("{name} updated its details"),
         "partition" => {
-            format!("partition: {} members here, {} on the other side", event["here"], event["there"])
+            format!(
+                "network partition detected (members on this side: {}, on the other side: {})",
+                event["here"], event["there"]
+            )
         }
-        "healed" => "the partition has healed".to_owned(),
-        "quorum" if event["quorum"] == true => "this side has the quorum".to_owned(),
-        "quorum" => "this side has no quorum".to_owned(),
+        "healed" => "network partition healed".to_owned(),
+        "quorum" if event["quorum"] == true => "this side of the cluster has quorum".to_owned(),
+        "quorum" => "this side of the cluster does not have quorum".to_owned(),
         "quorum_rule" => match event["previous"].as_str() {
             Some(previous) => {
-                format!("the quorum rule changes from `{previous}` to `{}`", text(&event["rule"]))
+                format!("the quorum rule is changing from `{previous}` to `{}`", text(&event["rule"]))
             }
             None => format!("the quorum rule is `{}`", text(&event["rule"])),
         },
         "recovered" => format!(
-            "the work of {name} is taken over after {} ms, with {} sessions here",
+            "failover from {name} completed after {} ms (sessions moved to this member: {})",
             event["recovered_after_ms"], event["sessions"]
         ),
         "hotspot" => format!(
-            "the key {} of the service {} has {} calls a second: {} members share them",
+            "hot key {} in service {}: {} calls per second, now spread over {} members",
             text(&event["key"]),
             text(&event["service"]),
             event["calls_per_second"],
             event["members"]
         ),
         "expired" => format!(
-            "kept messages {} for {} have expired: {}",
+            "kept {} messages for {} expired before delivery (count: {})",
             event["name"],
             text(&event["to"]),
             event["count"]
         ),
-        "founded_anew" => "the founder has lost its data folder, and has founded the cluster anew".to_owned(),
+        "founded_anew" => "the founder lost its data directory and created a new cluster".to_owned(),
         "rejected" => format!("rejected: {} ({})", text(&event["code"]), text(&event["hint"])),
-        "name_taken" => format!("the member {} has this name already", text(&event["by"])),
+        "name_taken" => format!("this name is already in use by member {}", text(&event["by"])),
         "task_failed" => {
-            format!("the member has ended: the task {} {}", event["task"], text(&event["reason"]))
+            format!("the member stopped because task {} {}", event["task"], text(&event["reason"]))
         }
-        "missed" => format!("{} events were missed", event["count"]),
+        "missed" => format!("missed events: {}", event["count"]),
         _ => event.to_string(),
     }
 }

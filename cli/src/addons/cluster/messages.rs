@@ -40,9 +40,10 @@ pub(super) async fn broadcast(BroadcastArgs { message, keep, json }: BroadcastAr
     }
     match (list("failed").count(), list("reached").count()) {
         (0, _) => printed,
-        (failed, reached) => {
-            Err(Failure::failed(format!("{reached} of {} members have the message", reached + failed)))
-        }
+        (failed, reached) => Err(Failure::failed(format!(
+            "message delivered to only {reached} of {} members",
+            reached + failed
+        ))),
     }
 }
 
@@ -92,16 +93,14 @@ pub(super) async fn listen(
     let socket = Socket::new(&args.at.member)?;
     let mut lines: Lines = socket.lines(path).await?;
     // Messages from now on are not lost.
-    output::warn("listening; Ctrl-C ends it");
+    output::warn("listening; press Ctrl-C to stop");
     for _ in 0..args.count.unwrap_or(u64::MAX) {
         let message = tokio::select! {
-            message = lines.next() => message.ok_or_else(|| Failure::no_server("the member has ended"))?,
+            message = lines.next() => message.ok_or_else(|| Failure::no_server("the member has stopped"))?,
             _ = stop.wait() => return Ok(()),
         };
         if let Some(missed) = message["missed"].as_u64().filter(|_| !args.at.json) {
-            output::warn(format_args!(
-                "{missed} were missed here: they came more quickly than they were read"
-            ));
+            output::warn(format_args!("the subscriber is reading too slowly (messages missed: {missed})"));
         }
         let mut handled = pin!(handle(&socket, message));
         tokio::select! {
@@ -170,7 +169,7 @@ fn state_text(change: &Value) -> String {
     let text = if is_there {
         format!("{key} = {}", String::from_utf8_lossy(&payload_of(change)))
     } else {
-        format!("{key} is deleted")
+        format!("{key} was deleted")
     };
     text.chars().map(|c| if c.is_control() { '\u{FFFD}' } else { c }).collect()
 }

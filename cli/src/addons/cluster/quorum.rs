@@ -26,24 +26,20 @@ fn status_text(status: &Value) -> String {
     let names =
         |field: &str| status[field].as_array().into_iter().flatten().map(text).collect::<Vec<_>>().join(", ");
     let is_agreed = status["agreed"] == true;
-    let source =
-        if is_agreed { "set for the cluster" } else { "this member's own; none is set for the cluster" };
+    let source = if is_agreed { "cluster-wide" } else { "local to this member; no cluster-wide rule is set" };
     let mut lines = vec![
         format!("rule      {} ({source})", text(&status["rule"])),
         format!("quorum    {}", status["quorum"]),
     ];
     if let Some(previous) = status["previous"].as_str() {
-        lines.push(format!("previous  {previous} (needed too, until all members have confirmed the change)"));
-        lines.push(format!("waits for {}", names("waiting_for")));
+        lines.push(format!("previous  {previous} (also required until all members confirm the change)"));
+        lines.push(format!("pending   {} (not yet confirmed)", names("waiting_for")));
     }
     if !names("outdated").is_empty() {
-        lines.push(format!(
-            "outdated  {} (an earlier release, which goes by its own rule)",
-            names("outdated")
-        ));
+        lines.push(format!("outdated  {} (older builds that use their own local rule)", names("outdated")));
     }
     if status["allows_two_sides"] == true {
-        lines.push("warning   both sides of a partition can meet this rule".to_owned());
+        lines.push("warning   both sides of a partition can satisfy this rule".to_owned());
     }
     lines.join("\n")
 }

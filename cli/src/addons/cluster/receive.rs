@@ -69,7 +69,7 @@ async fn answer(
     program.env("MEETPOINT_FROM", message["from"].as_str().unwrap_or_default());
     program.stdin(Stdio::piped()).stdout(if is_request { Stdio::piped() } else { Stdio::inherit() });
     let name = program.get_program().to_string_lossy().into_owned();
-    let failed = |error: io::Error| Failure::usage(format!("{name}: {error}"));
+    let failed = |error: io::Error| Failure::usage(format!("failed to run {name}: {error}"));
     let mut child = program.spawn().map_err(failed)?;
     let (input, printed) = (child.stdin.take(), child.stdout.take());
     let ended = CancellationToken::new();
@@ -93,7 +93,7 @@ async fn answer(
         drains.spawn(async move { tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await });
     }
     if !status.success() {
-        output::warn(format_args!("{name}: {status}"));
+        output::warn(format_args!("{name} failed: {status}"));
     }
     if is_request {
         let path = format!("/answer?request={}", message["request"]);

@@ -22,16 +22,21 @@ impl Socket {
         if let Some(file) = &member.socket {
             return Ok(Self(file.clone()));
         }
-        let entries =
-            std::fs::read_dir(".").map_err(|error| Failure::failed(format!("this folder: {error}")))?;
+        let entries = std::fs::read_dir(".")
+            .map_err(|error| Failure::failed(format!("failed to read the current directory: {error}")))?;
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
         let mut found: Vec<String> =
             names.filter(|name| name.starts_with("meetpoint-") && name.ends_with(".sock")).collect();
         found.sort();
         match found.as_slice() {
             [one] => Ok(Self(one.into())),
-            [] => Err(Failure::usage("no member has its socket file in this folder: name it by --socket")),
-            several => Err(Failure::usage(format!("choose one by --socket: {}", several.join(", ")))),
+            [] => Err(Failure::usage(
+                "no member socket file found in the current directory; specify one with --socket",
+            )),
+            several => Err(Failure::usage(format!(
+                "found several member socket files; choose one with --socket: {}",
+                several.join(", ")
+            ))),
         }
     }
 
@@ -43,7 +48,7 @@ impl Socket {
         body: impl Into<Bytes>,
     ) -> Result<StreamedResponse<local::Stream>, Failure> {
         let stream = local::connect(&self.0).await.map_err(|error| {
-            Failure::no_server(format!("no member answers at {}: {error}", self.0.display()))
+            Failure::no_server(format!("failed to connect to the member at {}: {error}", self.0.display()))
         })?;
         let request = Request::new(method, "member", path).body(body);
         let response = http::send(stream, &request).await.map_err(|error| failure(&error))?;
@@ -79,7 +84,7 @@ impl Socket {
     ) -> Result<Value, Failure> {
         let answer = self.call(method, path, body).await?;
         serde_json::from_slice(&answer)
-            .map_err(|error| Failure::failed(format!("the member's answer: {error}")))
+            .map_err(|error| Failure::failed(format!("invalid response from the member: {error}")))
     }
 
     /// Reads JSON values from the member as they come.
@@ -96,7 +101,7 @@ impl Socket {
 fn failure(error: &http::Error) -> Failure {
     match error {
         http::Error::InvalidRequest => Failure::failed(error),
-        _ => Failure::no_server(format!("the member has ended: {error}")),
+        _ => Failure::no_server(format!("lost connection to the member: {error}")),
     }
 }
 

@@ -34,7 +34,9 @@ pub(super) async fn append(args: &AppendArgs) -> Result<(), Failure> {
     if args.lines {
         return match argument {
             "-" => append_lines(args, &client).await,
-            _ => Err(Failure::usage("--lines reads standard input: leave out the payload")),
+            _ => Err(Failure::usage(
+                "cannot use a payload argument with --lines, which reads from standard input",
+            )),
         };
     }
     let payload = payload::read(argument, MAX_PAYLOAD_LEN)?;
@@ -42,7 +44,7 @@ pub(super) async fn append(args: &AppendArgs) -> Result<(), Failure> {
     let answer = client.post(&format!("{}/entries", log_path(&args.to)), &entry).await?;
     let appended: Appended = parse(&answer)?;
     if appended.repeated && !args.to.at.server.json {
-        output::warn("an earlier append with this id has stored the entry");
+        output::warn("entry not appended again: an earlier append used the same ID");
     }
     show(&args.to.at.server, &answer, || appended.number.to_string())
 }
@@ -93,7 +95,7 @@ impl Lines {
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Failure> {
         let room = (MAX_PAYLOAD_LEN + b"\r\n".len()).saturating_sub(self.line.len());
         let read = (&mut self.input).take(room as u64).read_until(b'\n', &mut self.line).await;
-        read.map_err(|error| Failure::failed(format!("stdin: {error}")))?;
+        read.map_err(|error| Failure::failed(format!("failed to read standard input: {error}")))?;
         let mut line = std::mem::take(&mut self.line);
         if line.is_empty() {
             return Ok(None);
@@ -104,7 +106,7 @@ impl Lines {
         }
         if line.len() > MAX_PAYLOAD_LEN {
             return Err(Failure::failed(format!(
-                "line {} has more than {MAX_PAYLOAD_LEN} bytes",
+                "line {} is too long (limit {MAX_PAYLOAD_LEN} bytes)",
                 self.count
             )));
         }
@@ -199,7 +201,7 @@ impl Writer<'_> {
         };
         self.open_bytes -= self.open.pop_front().map_or(0, |frame| frame.len());
         let line = self.tally.entries + 1;
-        Ok(refused.map(|refused| Failure::failed(format!("line {line} was refused: {}", refused.message()))))
+        Ok(refused.map(|refused| Failure::failed(format!("line {line} was rejected: {}", refused.message()))))
     }
 }
 
@@ -223,13 +225,13 @@ impl Tally {
 
     fn sentence(&self) -> String {
         let mut sentence = match (self.entries, self.first.zip(self.last)) {
-            (_, None) => return "appended no line".to_owned(),
-            (1, Some((number, _))) => format!("appended 1 line as number {number}"),
-            (lines, Some((first, last))) => format!("appended {lines} lines, from number {first} to {last}"),
+            (_, None) => return "no lines appended".to_owned(),
+            (1, Some((number, _))) => format!("appended 1 line as entry {number}"),
+            (lines, Some((first, last))) => format!("appended {lines} lines as entries {first} to {last}"),
         };
         if self.repeated > 0 {
             // Writing to a string does not fail.
-            let _ = write!(sentence, " ({} by an earlier attempt)", self.repeated);
+            let _ = write!(sentence, " ({} already stored by an earlier attempt)", self.repeated);
         }
         sentence
     }

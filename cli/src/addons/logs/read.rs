@@ -155,9 +155,9 @@ impl Reader<'_> {
         }
         let payload = match entry.text {
             Some(text) => text.as_bytes().to_vec(),
-            None => BASE64
-                .decode(entry.base64.unwrap_or_default().as_bytes())
-                .map_err(|error| Failure::failed(format!("entry {}: {error}", entry.number)))?,
+            None => BASE64.decode(entry.base64.unwrap_or_default().as_bytes()).map_err(|error| {
+                Failure::failed(format!("failed to decode entry {}: {error}", entry.number))
+            })?,
         };
         if self.args.raw { output::print_bytes(&payload, b"") } else { output::print_payload(&payload) }
     }

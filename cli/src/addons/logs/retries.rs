@@ -38,7 +38,7 @@ impl Retries {
             return Err(failure);
         }
         if self.outage.replace((since, (delay * 2).min(MAX_DELAY))).is_none() {
-            output::warn(format_args!("{}; trying again", failure.message()));
+            output::warn(format_args!("{}; retrying", failure.message()));
         }
         tokio::time::sleep(delay).await;
         Ok(())

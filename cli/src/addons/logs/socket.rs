@@ -60,11 +60,11 @@ impl Socket {
         loop {
             match timeout(SILENCE_TIMEOUT, self.0.next()).await.map_err(silent)?.transpose().map_err(lost)? {
                 Some(Message::Text(text)) => {
-                    let bad = |error| Failure::failed(format!("the server's message is not JSON: {error}"));
+                    let bad = |error| Failure::failed(format!("invalid JSON from the server: {error}"));
                     return serde_json::from_str(&text).map_err(bad);
                 }
                 Some(Message::Close(Some(close))) => return Err(lost(close.reason)),
-                Some(Message::Close(None)) | None => return Err(lost("the server closed it")),
+                Some(Message::Close(None)) | None => return Err(lost("closed by the server")),
                 Some(_) => {}
             }
         }
@@ -78,9 +78,9 @@ pub(super) fn failure_of(problem: Problem) -> Failure {
 }
 
 fn lost(why: impl Display) -> Failure {
-    Failure::no_server(format!("the connection was lost ({why})"))
+    Failure::no_server(format!("connection lost: {why}"))
 }
 
 fn silent(_: tokio::time::error::Elapsed) -> Failure {
-    lost("the server is silent")
+    lost("timed out waiting for the server")
 }

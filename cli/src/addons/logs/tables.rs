@@ -25,17 +25,23 @@ pub(super) fn logs(logs: Vec<Log>) -> String {
 pub(super) fn log(log: Log) -> String {
     let numbers = match log.first {
         Some(first) => format!("numbers {first} to {}", log.last),
-        None => format!("the next has number {}", log.last + 1),
+        None => format!("next number is {}", log.last + 1),
     };
     let lines = [
         ("name", log.name),
         ("created", date::utc(log.created_unix_ms)),
         ("entries", format!("{} ({numbers})", log.entries)),
         ("size", size(log.bytes)),
-        ("keeps", retention(&log.settings)),
-        ("ids", format!("count once for {}", log.settings.id_window_ms.and_then(span).unwrap_or_default())),
+        ("retention", retention(&log.settings)),
+        (
+            "id window",
+            format!(
+                "{} (appends with the same ID are deduplicated)",
+                log.settings.id_window_ms.and_then(span).unwrap_or_default()
+            ),
+        ),
     ];
-    let details = lines.map(|(what, value)| format!("{what:<8} {value}")).join("\n");
+    let details = lines.map(|(what, value)| format!("{what:<10} {value}")).join("\n");
     if log.groups.is_empty() { details } else { format!("{details}\n\n{}", groups(log.groups)) }
 }
 
@@ -57,15 +63,15 @@ fn groups(groups: Vec<Group>) -> String {
 }
 
 fn retention(settings: &Settings) -> String {
-    let when_full = if settings.refuse_when_full { ", then refuses appends" } else { "" };
+    let when_full = if settings.refuse_when_full { " (rejects appends when full)" } else { "" };
     let rules = [
-        settings.compacted.then(|| "the newest entry of each key".to_owned()),
-        settings.until_read.then(|| "until all groups have read".to_owned()),
-        settings.max_age_ms.and_then(span).map(|age| format!("for {age}")),
-        settings.max_bytes.map(|bytes| format!("up to {}{when_full}", size(bytes))),
+        settings.compacted.then(|| "latest entry per key".to_owned()),
+        settings.until_read.then(|| "until read by all groups".to_owned()),
+        settings.max_age_ms.and_then(span).map(|age| format!("max age {age}")),
+        settings.max_bytes.map(|bytes| format!("max size {}{when_full}", size(bytes))),
     ];
     let rules: Vec<String> = rules.into_iter().flatten().collect();
-    if rules.is_empty() { "all entries".to_owned() } else { rules.join("; ") }
+    if rules.is_empty() { "unlimited".to_owned() } else { rules.join("; ") }
 }
 
 pub(super) fn dead_letters(entries: Vec<DeadLetter>) -> String {

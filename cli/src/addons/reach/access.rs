@@ -154,7 +154,7 @@ async fn turn(key: &Path) -> Option<File> {
             return None;
         }
         if !std::mem::replace(&mut is_told, true) {
-            output::warn("waiting for another command that uses this machine's name");
+            output::warn("waiting for another command that is using this machine's name");
         }
         sleep(NAME_POLL_INTERVAL).await;
     }

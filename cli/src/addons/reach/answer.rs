@@ -31,7 +31,7 @@ pub(super) async fn serve_user(
     let user = OfferUser::from(&connection);
     let serve = async |stream| {
         if let Err(error) = answer(&table, &node, &user, Stream::new(framing, stream)).await {
-            tracing::debug!(peer = user.name, %error, "a use of an offer broke off");
+            tracing::debug!(peer = user.name, %error, "offer connection failed");
         }
     };
     let mut uses = InOrder::new();
@@ -92,7 +92,7 @@ async fn take_files(
     });
     let (received, mut send) = receiving.await?;
     wire::finish(&mut send).await;
-    tracing::info!(node = user.name, files = ?received?, "received");
+    tracing::info!(node = user.name, files = ?received?, "received files");
     Ok(())
 }
 
@@ -105,8 +105,8 @@ pub(super) async fn open(
     let (in_use, address) = table.take(user, offer)?;
     let name = table.name();
     let connecting = timeout(ANSWER_TIMEOUT, connect(&address)).await;
-    let local = connecting.map_err(|_| format!("{offer} at {name} does not answer"))?;
-    let local = local.map_err(|error| format!("{offer} at {name} can't be reached: {error}"))?;
+    let local = connecting.map_err(|_| format!("timed out connecting to offer {offer} on {name}"))?;
+    let local = local.map_err(|error| format!("failed to connect to offer {offer} on {name}: {error}"))?;
     Ok((in_use, local))
 }
 

@@ -83,7 +83,7 @@ impl<R: AsyncRead + Unpin> ChunkReader<R> {
         let mut room = ReadBuf::new(room);
         ready!(Pin::new(&mut self.inner).poll_read(cx, &mut room))?;
         Poll::Ready(match room.filled().len() {
-            0 => Err(io::Error::new(io::ErrorKind::ConnectionReset, "the other side has broken off")),
+            0 => Err(io::Error::new(io::ErrorKind::ConnectionReset, "connection aborted by the peer")),
             len => Ok(len),
         })
     }

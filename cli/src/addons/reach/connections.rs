@@ -178,7 +178,7 @@ impl Connections {
     fn explain(&self, node: &str, error: &ConnectError) -> io::Error {
         io::Error::other(match error {
             ConnectError::Handshake(HandshakeError::ProtocolNotAccepted) => {
-                format!("{node} {OFFERS_NOTHING}: run `meetpoint up --offer ...` there")
+                format!("{node} {OFFERS_NOTHING}; run `meetpoint up --offer ...` on that machine")
             }
             ConnectError::Refused(refusal) if is_unknown(refusal) => {
                 return io::Error::new(io::ErrorKind::NotFound, refusal.hint.clone());

@@ -63,7 +63,7 @@ impl ControlSocket {
                 let greeting = Greeting { name: node.current_name(), started_as, id: node.id().to_string() };
                 commands.spawn(async move {
                     if let Err(error) = attend(command, &greeting, connections, &manager).await {
-                        tracing::debug!(%error, "a command has gone");
+                        tracing::debug!(%error, "local command disconnected");
                     }
                 });
             }

@@ -112,7 +112,7 @@ pub(super) enum Reply {
 pub(super) fn write_json(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
     let text = serde_json::to_vec(value)?;
     let len = u32::try_from(text.len()).ok().filter(|len| *len <= MAX_LIST_LEN);
-    let len = len.ok_or_else(|| io::Error::other("these are too many files for one attempt"))?;
+    let len = len.ok_or_else(|| io::Error::other("too many files for a single transfer"))?;
     to.write_all(&len.to_be_bytes())?;
     to.write_all(&text)?;
     to.flush()

@@ -58,11 +58,11 @@ async fn of_all(args: &OffersArgs) -> Result<(), Failure> {
         return output::print(Value::from_iter(machines.iter().map(of)));
     }
     if machines.is_empty() {
-        return output::print("no machine offers anything now: run `meetpoint up --offer ...` on one");
+        return output::print("no offers found; run `meetpoint up --offer ...` on a machine to add one");
     }
     let mut table = Table::new(&["MACHINE", "OFFERS"]);
     for Machine { name, offers } in &machines {
-        table.row([name.clone(), offers.as_deref().map_or_else(|| "it does not answer".to_owned(), told)]);
+        table.row([name.clone(), offers.as_deref().map_or_else(|| "(not responding)".to_owned(), told)]);
     }
     output::print(table.to_string().trim_end())
 }
@@ -105,8 +105,11 @@ async fn ask(access: &Access, node: &str) -> Result<Vec<Offer>, Failure> {
     };
     match ask.await {
         Ok(OpenResponse::Offers(offers)) => Ok(offers),
-        Ok(answer) => Err(Failure::failed(format!("{node} has answered {answer:?}"))),
-        Err(error) => Err(Failure::failed(format!("{node} has not answered: {error}"))),
+        Ok(OpenResponse::Refused(reason)) => {
+            Err(Failure::failed(format!("{node} rejected the request to list its offers: {reason:?}")))
+        }
+        Ok(_) => Err(Failure::failed(format!("unexpected response from {node} when listing its offers"))),
+        Err(error) => Err(Failure::failed(format!("failed to list the offers on {node}: {error}"))),
     }
 }
 

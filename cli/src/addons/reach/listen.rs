@@ -61,8 +61,8 @@ pub(super) async fn listen(
         failure = join::ended(node.events(), |event| connections.heard(event)) => Err(failure),
         never = outage::report(node.events(), &login) => match never {},
         Some(ended) = serving.join_next() => Err(Failure::failed(match ended {
-            Ok(()) => "a listener has ended".to_owned(),
-            Err(error) => format!("the task of a listener failed: {error}"),
+            Ok(()) => "a listener stopped unexpectedly".to_owned(),
+            Err(error) => format!("listener task failed: {error}"),
         })),
         _ = stop.wait() => Ok(()),
     };
@@ -84,14 +84,12 @@ async fn lend(
         join_all(served).await;
     }
     tracing::info!(
-        "`meetpoint up` on this machine has ended or is of an earlier release, so this command joins by itself"
+        "local `meetpoint up` has exited or is an older build; joining the cluster as a separate node"
     );
     let mut leads = Vec::new();
     for (lead, listener) in lent {
-        leads.push((
-            lead,
-            listener.take_back().await.map_err(|error| unavailable("a port of this command", &error))?,
-        ));
+        leads
+            .push((lead, listener.take_back().await.map_err(|error| unavailable("the local port", &error))?));
     }
     Ok(leads)
 }

@@ -28,9 +28,11 @@ pub(super) async fn connect(address: &Address) -> io::Result<Local> {
         }
         Address::Unix(path) => local::connect(path).await.map(Local::Right),
         Address::Udp(_) => {
-            Err(io::Error::other("it is a UDP port: `meetpoint forward` leads there from udp:PORT"))
+            Err(io::Error::other("the offer is a UDP port; use `meetpoint forward` with udp:PORT"))
         }
-        Address::Network(_) => Err(io::Error::other("it is no port: use it by `meetpoint proxy --via`")),
+        Address::Network(_) => {
+            Err(io::Error::other("the offer is a network, not a port; use it with `meetpoint proxy --via`"))
+        }
     }
 }
 

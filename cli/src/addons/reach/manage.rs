@@ -27,9 +27,9 @@ pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
         changed = client.ask(Question::Publish(publishing)).await.map_err(Failure::failed)?;
     }
     let Changed { summary, is_kept } = changed.map_err(refused)?;
-    output::print(format_args!("{summary}{}", if is_kept { "" } else { ", until `meetpoint up` ends" }))?;
+    output::print(format_args!("{summary}{}", if is_kept { "" } else { " (until `meetpoint up` exits)" }))?;
     if publishes && !print_reports(&client).await {
-        return Err(Failure::failed("not all offers are published yet; `meetpoint up` keeps trying"));
+        return Err(Failure::failed("some offers are not published yet; `meetpoint up` will keep trying"));
     }
     Ok(())
 }
@@ -41,7 +41,7 @@ pub(crate) async fn link(args: LinkArgs) -> Result<(), Failure> {
     let links: Result<Vec<String>, String> =
         running(&join).await?.ask(question).await.map_err(Failure::failed)?;
     let links = links.map_err(Failure::failed)?;
-    output::print(if revoke_all { "all links have ended".to_owned() } else { links.join("\n") })
+    output::print(if revoke_all { "revoked all links".to_owned() } else { links.join("\n") })
 }
 
 /// Prints the public addresses of this machine's `meetpoint up`, if that runs.
@@ -61,8 +61,8 @@ async fn print_reports(client: &Client) -> bool {
 async fn running(join: &JoinArgs) -> Result<Client, Failure> {
     Client::running(&join::resolve(join)?).await.ok_or_else(|| {
         Failure::failed(
-            "`meetpoint up` does not run on this machine for this user: start it with --offer. If it is a service of the system, run this \
-             command as root",
+            "`meetpoint up` is not running for this user on this machine; start it with --offer. If \
+             it runs as a system service, run this command as root",
         )
     })
 }
@@ -75,7 +75,8 @@ fn texts(values: &[impl ToString]) -> Vec<String> {
 fn refused(reason: String) -> Failure {
     if reason.starts_with("expected NAME=ADDRESS") {
         return Failure::failed(
-            "`meetpoint up` on this machine is of an earlier release, which lacks this offer: start it again",
+            "the running `meetpoint up` is an older build that does not support this kind of offer; \
+             restart it",
         );
     }
     Failure::usage(reason)

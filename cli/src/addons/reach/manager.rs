@@ -77,7 +77,7 @@ impl Manager {
         let is_kept = service::update(before, &self.flags()).unwrap_or_else(|failure| {
             tracing::warn!(
                 error = failure.message(),
-                "the service does not keep its offers for the next start"
+                "failed to save the offers; the change will be lost when the service restarts"
             );
             false
         });

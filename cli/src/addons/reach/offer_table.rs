@@ -72,11 +72,11 @@ fn add(offers: &mut Offers, added: &[args::Offer], allowed: &[Allowed]) -> Resul
     for allowed in allowed {
         let mut named = offers.iter_mut().filter(|(name, _)| is_same_name(name, &allowed.offer));
         let offer = named.next().map(|(_, offer)| offer);
-        let unknown = || format!("--allow: there is no offer called {}", allowed.offer);
+        let unknown = || format!("--allow: no offer named {}", allowed.offer);
         offer.ok_or_else(unknown)?.allowed.insert(allowed.node.clone());
     }
     if network(offers, Network::Lan).is_some() && network(offers, Network::Internet).is_none() {
-        return Err("the offer `lan` adds to the offer `internet`: offer both, or remove both".to_owned());
+        return Err("the `lan` offer requires the `internet` offer; offer both or remove both".to_owned());
     }
     Ok(())
 }
@@ -110,14 +110,15 @@ impl OfferTable {
             args.offers[..*at].iter().any(|other| is_same_name(&other.name, &offer.name))
         };
         if let Some((_, twice)) = args.offers.iter().enumerate().find(is_twice) {
-            return Err(Failure::usage(format!("--offer: there are two called {}", twice.name)));
+            return Err(Failure::usage(format!("--offer: duplicate offer name {}", twice.name)));
         }
         let mut offers = Offers::new();
         add(&mut offers, &args.offers, &args.allowed).map_err(Failure::usage)?;
         let inbox = args.inbox.clone().map(|folder| Inbox { folder, replaces: args.force });
         if inbox.is_some() && args.accepted.is_empty() && (args.install || !terminal::can_ask()) {
             return Err(Failure::usage(
-                "--inbox: without a terminal nobody can be asked: say whose files are taken by --accept-from",
+                "--inbox: cannot prompt for incoming files without a terminal; list the allowed \
+                 senders with --accept-from",
             ));
         }
         let accepted = args.accepted.iter().cloned().collect();
@@ -157,7 +158,7 @@ impl OfferTable {
     ) -> Result<(), String> {
         let mut offers = self.offers.lock().clone();
         for name in removed {
-            remove(&mut offers, name).ok_or_else(|| format!("{} offers no {name}", self.name()))?;
+            remove(&mut offers, name).ok_or_else(|| format!("{} has no offer named {name}", self.name()))?;
         }
         add(&mut offers, added, allowed)?;
         *self.offers.lock() = offers;
@@ -220,13 +221,17 @@ impl OfferTable {
         let sender = &user.name;
         if !user.may_use(INBOX) {
             return Err(format!(
-                "no access rule allows {sender} offer:{INBOX} at {name}: ask the operator for one"
+                "no access rule grants {sender} the permission offer:{INBOX} on {name}; ask the \
+                 operator to add one"
             ));
         }
         let is_accepted = user.is_in(&self.accepted);
         let inbox = self.inbox.clone().filter(|_| is_accepted || terminal::can_ask());
         let inbox = inbox.ok_or_else(|| {
-            format!("{name} takes no files from {sender}: start `meetpoint up` there with --inbox and --accept-from")
+            format!(
+                "{name} does not accept files from {sender}; start `meetpoint up` on that machine \
+                 with --inbox and --accept-from"
+            )
         })?;
         Ok((inbox, if is_accepted { Sender::Accepted } else { Sender::Asking(sender.clone()) }))
     }
@@ -245,20 +250,20 @@ impl OfferTable {
         let found = named.or_else(|| allowed().find(|(_, offered)| offered.is_at(offer)));
         let Some((offer, offered)) = found else {
             let known: Vec<&str> = allowed().map(|(known, _)| known.as_str()).collect();
-            let known = if known.is_empty() { "nothing".to_owned() } else { known.join(", ") };
-            return Err(format!("{name} offers {user_name} no {offer}, but {known}"));
+            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+            return Err(format!("{name} does not offer {offer} to {user_name} (available offers: {known})"));
         };
         let of = (offer.clone(), user_name.clone());
         let in_use = {
             let mut uses = self.uses.lock();
             if uses.len() >= MAX_USES {
-                return Err(format!("{name} serves {MAX_USES} connections already"));
+                return Err(format!("{name} has reached its limit of {MAX_USES} connections"));
             }
             uses.push(of.clone());
             self.changed.notify_one();
             UseGuard { table: self.clone(), of, offers: vec![offer.clone()] }
         };
-        tracing::info!(node = user_name, offer, "in use");
+        tracing::info!(node = user_name, offer, "offer in use");
         Ok((in_use, offered.address.clone()))
     }
 
@@ -271,7 +276,8 @@ impl OfferTable {
             let name = self.name();
             let user_name = &user.name;
             return Err(Cause::NotAllowed.because(format!(
-                "{name} does not offer {user_name} the internet: its owner can run `meetpoint offer internet --allow internet=NODE` there"
+                "{name} does not offer internet access to {user_name}; its owner can allow it by \
+                 running `meetpoint offer internet --allow internet=NODE` on that machine"
             )));
         }
         Ok(if has(Network::Lan) { Network::Lan } else { Network::Internet })
@@ -285,14 +291,14 @@ impl OfferTable {
         if uses.len() >= MAX_USES || uses.iter().filter(|(offer, _)| *offer == of.0).count() >= MAX_EXIT_USES
         {
             return Err(Cause::Busy.because(format!(
-                "{} serves {} connections already",
+                "{} has reached its connection limit ({} open)",
                 self.name(),
                 uses.len()
             )));
         }
         // Report only a node's first use of an offer: one web page may open a hundred connections.
         if !uses.contains(&of) {
-            tracing::info!(node = of.1, offer = of.0, "in use");
+            tracing::info!(node = of.1, offer = of.0, "offer in use");
             self.changed.notify_one();
         }
         uses.push(of.clone());

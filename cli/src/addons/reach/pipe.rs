@@ -51,7 +51,7 @@ async fn join(access: &Access, target: &Target) -> Result<(), Failure> {
         // Like other programs whose reader has gone, the command exits silently.
         Ok(Ended::Unread { has_sent_all: false }) => Err(Failure::failed("")),
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err(Failure::failed(error)),
-        Err(error) => Err(Failure::failed(format!("the connection to {target} broke off: {error}"))),
+        Err(error) => Err(Failure::failed(format!("connection to {target} lost: {error}"))),
     }
 }
 

@@ -43,12 +43,12 @@ impl Listener {
 /// The failure for a port that can't be bound, with a remedy.
 pub(super) fn unavailable(port: impl Display, error: &io::Error) -> Failure {
     let remedy = match error.kind() {
-        io::ErrorKind::AddrInUse => ": another program uses this port, so choose another one",
-        io::ErrorKind::PermissionDenied => ": ports below 1024 are for root, so choose a higher one",
-        io::ErrorKind::AddrNotAvailable => ": this machine does not have this address",
+        io::ErrorKind::AddrInUse => "; another process is using this port, so choose a different one",
+        io::ErrorKind::PermissionDenied => "; ports below 1024 require root, so choose a higher one",
+        io::ErrorKind::AddrNotAvailable => "; this address is not assigned to this machine",
         _ => "",
     };
-    Failure::usage(format!("{port}: {error}{remedy}"))
+    Failure::usage(format!("failed to listen on {port}: {error}{remedy}"))
 }
 
 /// The destination of a listener's connections.

@@ -76,7 +76,9 @@ pub(super) async fn serve(routes: Routes<'_>, mut tcp: TcpStream) -> io::Result<
     };
     match first[0] {
         socks::VERSION => socks::serve(routes, tcp).await,
-        socks::FORMER_VERSION => Err(io::Error::other("a program speaks SOCKS4: use socks5h")),
+        socks::FORMER_VERSION => {
+            Err(io::Error::other("SOCKS4 is not supported; configure the client to use socks5h"))
+        }
         _ => match http_method(&mut tcp).await? {
             method if method == CONNECT => connect(routes, tcp).await,
             method => requests::serve(routes, method, tcp).await,
@@ -126,8 +128,10 @@ fn target(asked: &str) -> io::Result<Target> {
         Some((node.filter(|node| !node.is_empty())?, port))
     });
     let (node, port) = parts.ok_or_else(|| {
-        let why =
-            format!("{asked:?}: this proxy leads to NODE{HOST_SUFFIX}:PORT only, unless it runs with --via");
+        let why = format!(
+            "cannot connect to {asked:?}: without --via, this proxy only connects to \
+                 NODE{HOST_SUFFIX}:PORT"
+        );
         io::Error::new(io::ErrorKind::PermissionDenied, why)
     })?;
     Ok(Target { node: node.to_owned(), offer: port.to_owned() })
@@ -153,13 +157,13 @@ async fn http_target(tcp: &mut TcpStream) -> io::Result<String> {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             if head.len() >= MAX_HEAD_LEN {
-                return Err(io::Error::other("the head of the request is too long"));
+                return Err(io::Error::other("request headers are too large"));
             }
             head.push(tcp.read_u8().await?);
         }
         let head = String::from_utf8_lossy(&head).into_owned();
         let target = head.split_whitespace().next();
-        Ok(target.ok_or_else(|| io::Error::other("CONNECT wants HOST:PORT"))?.to_owned())
+        Ok(target.ok_or_else(|| io::Error::other("invalid CONNECT request: expected HOST:PORT"))?.to_owned())
     };
     timeout(REQUEST_TIMEOUT, read).await?
 }

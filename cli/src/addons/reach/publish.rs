@@ -143,9 +143,9 @@ impl Publisher {
         match self.table.address(offer) {
             Some(args::Address::Tcp(_) | args::Address::Unix(_)) => Ok(()),
             Some(_) => Err(format!("--publish {offer}: only a TCP port or a Unix socket can be published")),
-            None => {
-                Err(format!("--publish {offer}: there is no such offer; add it, as in --offer {offer}=8080"))
-            }
+            None => Err(format!(
+                "--publish {offer}: no such offer; add it first, for example with --offer {offer}=8080"
+            )),
         }
     }
 
@@ -168,8 +168,9 @@ impl Publisher {
     /// A link to each name of an offer.
     pub(super) async fn links(&self, offer: &str, lifetime: Duration) -> Result<Vec<String>, String> {
         let keys = self.client.access_keys(&offer.to_lowercase()).filter(|keys| keys.takes_links());
-        let keys = keys
-            .ok_or_else(|| format!("{offer} takes no links: publish it with --publish-with {offer}=links"))?;
+        let keys = keys.ok_or_else(|| {
+            format!("links are not enabled for {offer}; publish it with --publish-with {offer}=links")
+        })?;
         self.settled().await;
         let until_s = (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() + lifetime).as_secs();
         let link = |outcome: &Outcome| {
@@ -182,7 +183,7 @@ impl Publisher {
             State::Asking(_) | State::Refused(_) => Vec::new(),
         };
         if links.is_empty() {
-            Err(format!("{offer} has no public address now; the log of `meetpoint up` says why"))
+            Err(format!("{offer} currently has no public address; see the `meetpoint up` log for the reason"))
         } else {
             Ok(links)
         }
@@ -216,10 +217,10 @@ impl Publisher {
         match &*self.state.borrow() {
             _ if self.flags.borrow().published.is_empty() => Vec::new(),
             State::Asking(_) => {
-                vec![Report::Waiting("the server has not answered yet what is published".to_owned())]
+                vec![Report::Waiting("waiting for the server to confirm the published offers".to_owned())]
             }
             State::Refused(reason) => {
-                vec![Report::Failed(printable(&format!("nothing is published: {reason}")))]
+                vec![Report::Failed(printable(&format!("failed to publish offers: {reason}")))]
             }
             State::Answered(server, outcomes) => {
                 outcomes.iter().map(|outcome| report(server, self.client.complete(outcome))).collect()
@@ -313,13 +314,13 @@ fn report(server: &str, outcome: Outcome) -> Report {
     };
     match (place, problem) {
         (Some(place), Some(problem)) => {
-            Report::Failed(printable(&format!("{offer} has the address {place}, but {problem}")))
+            Report::Failed(printable(&format!("{offer} was assigned {place}, but {problem}")))
         }
         (Some(place), None) if is_ready => {
             Report::Published(printable(&format!("{offer} is published at {place}")))
         }
         (Some(place), None) => {
-            Report::Waiting(printable(&format!("{offer} waits for the certificate of {place}")))
+            Report::Waiting(printable(&format!("{offer} is waiting for a certificate for {place}")))
         }
         (None, reason) => {
             Report::Failed(printable(&format!("{offer} is not published: {}", reason.unwrap_or_default())))

@@ -34,11 +34,11 @@ const MAX_FORMER_NAME_LEN: usize = 249;
 /// Sends files and folders to the inbox of a node.
 pub(crate) async fn send(args: SendFilesArgs) -> Result<(), Failure> {
     let mut stop = Stop::new()?;
-    let stopped = |signal| Failure::stopped(signal, "interrupted: the same command goes on from here");
+    let stopped = |signal| Failure::stopped(signal, "interrupted; run the same command again to resume");
     let List { files, mut left_out } = list(&args.paths);
     let count = files.len() + left_out;
     if files.is_empty() {
-        return Err(Failure::usage("there are no files to send"));
+        return Err(Failure::usage("no files to send"));
     }
     let access = tokio::select! {
         access = Access::as_machine(&args.temporary, "send", &args.node) => access?,
@@ -55,14 +55,15 @@ pub(crate) async fn send(args: SendFilesArgs) -> Result<(), Failure> {
     left_out += sent.left_out;
     if left_out < count {
         let (size, seconds) = (sent.bytes as f64 / 1e6, begun.elapsed().as_secs_f64());
+        let sent_count = count - left_out;
+        let noun = if sent_count == 1 { "file" } else { "files" };
         output::print(format_args!(
-            "{} files: {size:.1} MB sent in {seconds:.1} s, {:.1} MB/s",
-            count - left_out,
+            "sent {sent_count} {noun} ({size:.1} MB) in {seconds:.1} s, {:.1} MB/s",
             size / seconds
         ))?;
     }
     if left_out > 0 {
-        Err(Failure::failed(format!("{left_out} of {count} files were not sent")))
+        Err(Failure::failed(format!("failed to send {left_out} of {count} files")))
     } else {
         Ok(())
     }
@@ -97,7 +98,7 @@ impl From<io::Error> for Stopped {
 
 fn leave_out(count: &mut usize, name: impl Display, why: impl Display) {
     *count += 1;
-    output::warn(format_args!("{name} is not sent: {why}"));
+    output::warn(format_args!("failed to send {name}: {why}"));
 }
 
 /// Sends the files in as many lists as necessary.
@@ -156,10 +157,13 @@ async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) 
 /// The reason why a node that has accepted this request can't take an entry.
 fn unsupported(accepted: &Ask, path: &Path, entry: &Entry) -> Option<&'static str> {
     if entry.special.is_some() && *accepted != Ask::Tree {
-        return Some("the program there takes no links or empty folders: update it");
+        return Some(
+            "the receiver's Meetpoint version does not support symlinks or empty directories; upgrade it",
+        );
     }
     let is_long = path.file_name().is_some_and(|name| name.len() > MAX_FORMER_NAME_LEN);
-    (is_long && *accepted == Ask::Files).then_some("its name is too long for the program there: update it")
+    (is_long && *accepted == Ask::Files)
+        .then_some("the file name is too long for the receiver's Meetpoint version; upgrade the receiver")
 }
 
 /// Opens a stream for files, and returns it with the request that the other node has accepted.
@@ -193,7 +197,7 @@ fn list(paths: &[PathBuf]) -> List {
             // Prefer the name as given, so that a link keeps its own. `.` and `..` get the name of the
             // resolved path.
             let name = path.file_name().or(whole.file_name()).map(OsStr::to_owned);
-            Ok((name.ok_or_else(|| io::Error::other("it has no name"))?, whole))
+            Ok((name.ok_or_else(|| io::Error::other("the path has no file name"))?, whole))
         });
         match found {
             Ok((name, whole)) => list.add(&whole, &[], name),
@@ -233,7 +237,7 @@ impl List {
             let entry = Entry { modified_s: modified.map(|at| at.as_secs()), ..entry(&names, found.len()) };
             self.files.push((path.to_owned(), entry));
         } else {
-            return Err(io::Error::other("it is no regular file, folder or link"));
+            return Err(io::Error::other("not a regular file, directory or symlink"));
         }
         Ok(())
     }
@@ -243,7 +247,9 @@ impl List {
 fn link(path: &Path) -> io::Result<Special> {
     let target = path.read_link()?;
     if target.has_root() {
-        return Err(io::Error::other("the link has an absolute target: make it relative"));
+        return Err(io::Error::other(
+            "the symlink has an absolute target; only relative symlinks can be sent",
+        ));
     }
     let portable = |byte: &u8| if is_separator(char::from(*byte)) { b'/' } else { *byte };
     Ok(Special::Link(target.as_os_str().as_encoded_bytes().iter().map(portable).collect()))
@@ -372,7 +378,7 @@ fn send_file(
 /// Explains the error of a file that has become shorter since it was listed.
 fn shorter(error: io::Error) -> io::Error {
     match error.kind() {
-        ErrorKind::UnexpectedEof => io::Error::other("it has become shorter meanwhile"),
+        ErrorKind::UnexpectedEof => io::Error::other("the file was truncated during the transfer"),
         _ => error,
     }
 }

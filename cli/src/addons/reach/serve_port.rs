@@ -47,7 +47,7 @@ impl Destination {
     async fn serve_each(&self, listener: TcpListener, connections: &Connections, warn: impl Fn(String)) {
         let serve = async |tcp| {
             if let Err(error) = self.connect(tcp, connections, &warn).await {
-                warn(format!("a connection broke off: {error}"));
+                warn(format!("connection failed: {error}"));
             }
         };
         let mut uses = InOrder::new();
@@ -89,7 +89,7 @@ async fn forward(
     if let Err(error) = &opened
         && error.kind() == io::ErrorKind::NotFound
     {
-        warn(format!("a connection waits for {}: {error}", target.node));
+        warn(format!("waiting for {} to come online: {error}", target.node));
         opened = connections.open(target, WaitFor::Anybody).await;
     }
     match opened {

@@ -24,7 +24,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure> {
     if args.join.right.join_token.is_some() {
         return Err(Failure::usage(
-            "--install: the files of a service are no place for a join token: remember it by `meetpoint login URL`, and leave it out here",
+            "--install does not store join tokens in service files; save the token with `meetpoint \
+             login URL`, then run this command without it",
         ));
     }
     // A service that knows no server would be restarted forever.
@@ -33,7 +34,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     let manager = manager()?;
     if Client::id_of(&login, name).await.is_some() && !manager.is_running() {
         return Err(Failure::usage(format!(
-            "`meetpoint up` runs on this machine as {name} already: end it first"
+            "`meetpoint up` is already running on this machine as {name}; stop it first"
         )));
     }
     let program = program::path()?;
@@ -48,9 +49,11 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     };
     let log = manager.log();
     if timeout(JOIN_TIMEOUT, joined).await.is_err() {
-        output::warn(format_args!("the service runs, but has not joined the cluster yet: `{log}` says why"));
+        output::warn(format_args!(
+            "the service is running but has not joined the cluster yet; see `{log}` for details"
+        ));
     }
-    output::print(format_args!("{summary}, also after a restart of this machine: see {log}"))?;
+    output::print(format_args!("{summary}; the service starts automatically after a reboot (see {log})"))?;
     if !args.published.is_empty() {
         manage::print_published(&login).await;
     }

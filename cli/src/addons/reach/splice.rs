@@ -135,7 +135,7 @@ async fn send_all(
         Ok(()) => io::ErrorKind::ConnectionReset.into(),
         Err(Broken::Source(error)) => error,
         Err(Broken::Target(_)) => {
-            return Err(io::Error::other("the other side has not taken all that was sent"));
+            return Err(io::Error::other("the peer stopped reading before all data was delivered"));
         }
     };
     sleep(reset_delay).await;

@@ -66,18 +66,19 @@ pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
     write(&file, &format!("{block}{rest}")).map_err(unusable)?;
     let hosts: Vec<String> = hosts.iter().map(|host| format!("`ssh {host}`")).collect();
     output::print(if hosts.is_empty() {
-        format!("{} has no lines of this command any more", file.display())
+        format!("{} no longer contains any Meetpoint entries", file.display())
     } else {
-        format!("{} works from now on, by {}", hosts.join(", "), file.display())
+        format!("updated {}; you can now run {}", file.display(), hosts.join(", "))
     })
 }
 
 /// Checks that OpenSSH can read a name, and that the user does not lead it elsewhere.
 fn check(host: &str, own: &OwnEntries) -> Result<(), String> {
-    host.parse::<NodeName>().map_err(|error| format!("{host:?} gets no entry: {error}"))?;
+    host.parse::<NodeName>().map_err(|error| format!("cannot add an entry for {host:?}: {error}"))?;
     if own.claim(host) == Claim::Route {
         return Err(format!(
-            "{host} gets no entry, because your own entry says where that name leads: remove yours, or rename the machine"
+            "cannot add an entry for {host}: your SSH config already sets HostName, ProxyJump or \
+             ProxyCommand for it; remove that setting or rename the machine"
         ));
     }
     Ok(())
@@ -86,13 +87,13 @@ fn check(host: &str, own: &OwnEntries) -> Result<(), String> {
 /// Checks that a machine which the user has not named can't be mistaken for another host.
 fn check_unnamed(host: &str, own: &OwnEntries) -> Result<(), String> {
     let reason = if own.claim(host) != Claim::None {
-        "you have your own entry for that name"
+        "your SSH config already has an entry for that name"
     } else if host.contains('.') || is_same_name(host, "localhost") {
-        "a host outside the cluster may have that name"
+        "the name may also refer to a host outside the cluster"
     } else {
         return Ok(());
     };
-    Err(format!("{host} gets no entry, because {reason}: `meetpoint ssh-config {host}` adds one"))
+    Err(format!("skipped {host} because {reason}; run `meetpoint ssh-config {host}` to add it anyway"))
 }
 
 /// Whether a check has passed. A failure is reported.
@@ -108,7 +109,8 @@ async fn offered(args: &SshConfigArgs) -> Result<BTreeSet<String>, Failure> {
         machines.into_iter().filter(is_offered).map(|machine| machine.name).collect();
     if found.is_empty() {
         return Err(Failure::failed(
-            "no machine offers `ssh` now: run `meetpoint up --offer ssh=22` on one, or give its name here",
+            "no machine currently offers `ssh`; run `meetpoint up --offer ssh=22` on a machine, or \
+             pass a machine name to this command",
         ));
     }
     Ok(found)

@@ -66,7 +66,7 @@ impl Stream {
         let receipt = send.stopped().map(move |stopped| match (stopped?, framing) {
             (None, Framing::Plain) => Ok(()),
             (Some(code), Framing::Chunks) if code == TAKEN.into() => Ok(()),
-            _ => Err(io::Error::other("not all that was sent has been taken")),
+            _ => Err(io::Error::other("the peer did not accept all of the data")),
         });
         let (send, recv): (Sending, Box<dyn Receiving>) = match framing {
             Framing::Plain => (Box::new(PlainSending { send, is_finished: false }), Box::new(recv)),

@@ -71,11 +71,7 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
             outcome => return outcome,
         };
         let wait = next_wait(last_wait, begun.elapsed());
-        output::warn(format_args!(
-            "{}; the next attempt is in {} min",
-            failure.message(),
-            wait.as_secs() / 60
-        ));
+        output::warn(format_args!("{}; retrying in {} min", failure.message(), wait.as_secs() / 60));
         tokio::select! {
             () = tokio::time::sleep(wait) => last_wait = Some(wait),
             _ = stop.wait() => return Ok(()),
@@ -112,7 +108,8 @@ async fn stay(
     match &key {
         Some(file) => builder = builder.key_file(file),
         None => tracing::warn!(
-            "this user has no home that can take the machine's key, so its name may be taken after a restart: give a file by --key"
+            "no usable home directory to store this machine's key, so its name may be unavailable \
+             after a restart; specify a key file with --key"
         ),
     }
     let node = tokio::select! {
@@ -132,7 +129,7 @@ async fn stay(
         restart: Notify::new(),
     });
     let control_socket = ControlSocket::open(&login).await.unwrap_or_else(|error| {
-        tracing::warn!(%error, "other commands can't use this node, and join by themselves");
+        tracing::warn!(%error, "failed to open control socket; other commands will join as separate nodes");
         None
     });
     follow_name(&node, table, &connections);
@@ -141,14 +138,14 @@ async fn stay(
         if matches!(event, Event::Joined { .. } | Event::Missed(_)) {
             follow_name(&node, table, &connections);
             if let Err(failure) = known_servers::store(&login, node.known_servers()) {
-                tracing::warn!(error = failure.message(), "the cluster's servers can't be remembered");
+                tracing::warn!(error = failure.message(), "failed to save the cluster's server list");
             }
         }
     };
     output::print(table.summary())?;
     let mut publishing = AbortOnDropHandle::new(tokio::spawn(publisher.clone().run(node.clone())));
     let outcome = tokio::select! {
-        _ = &mut publishing => Err(Failure::failed("the task that publishes offers has failed")),
+        _ = &mut publishing => Err(Failure::failed("the publishing task failed")),
         outcome = serve(&connections.streams, |user| answer::serve_user(table.clone(), node.clone(), user, Framing::Chunks)) => outcome,
         outcome = serve(&connections.first_streams, |user| answer::serve_user(table.clone(), node.clone(), user, Framing::Plain)) => outcome,
         outcome = serve(&connections.datagrams, |user| udp::serve_user(table.clone(), user)) => outcome,
@@ -156,7 +153,7 @@ async fn stay(
         never = outage::report(node.events(), &login) => match never {},
         never = tell(&node, table) => match never {},
         failure = join::ended(node.events(), heard) => Err(failure),
-        () = manager.restart.notified() => Err(Failure::restart("ending, so that the service starts with the new program")),
+        () = manager.restart.notified() => Err(Failure::restart("exiting so that the service restarts with the new binary")),
         _ = stop.wait() => Ok(()),
     };
     drop(control_socket);
@@ -177,7 +174,7 @@ fn follow_name(node: &Node, table: &OfferTable, connections: &Connections) {
     let name = node.current_name();
     if table.set_name(&name) {
         connections.forget_all();
-        output::warn(format_args!("the operator has named this machine {name}"));
+        output::warn(format_args!("the operator renamed this machine to {name}"));
     }
 }
 
@@ -185,7 +182,8 @@ fn follow_name(node: &Node, table: &OfferTable, connections: &Connections) {
 async fn check_alone(login: &Login, name: &str) -> Result<(), Failure> {
     match Client::id_of(login, name).await {
         Some(_) => Err(Failure::rejected(format!(
-            "`meetpoint up` runs on this machine as {name} already, perhaps as a service: change what it offers by `meetpoint offer`"
+            "`meetpoint up` is already running on this machine as {name}, possibly as a service; use \
+             `meetpoint offer` to change its offers"
         ))),
         None => Ok(()),
     }
@@ -194,10 +192,10 @@ async fn check_alone(login: &Login, name: &str) -> Result<(), Failure> {
 /// Keeps the machine's name for commands that run without this one.
 fn remember(name: &str, key: Option<&Path>) {
     if let Err(failure) = stored_login::rename(name) {
-        tracing::warn!(error = failure.message(), "the machine's name can't be remembered");
+        tracing::warn!(error = failure.message(), "failed to save the machine name");
     }
     if let Some(Err(error)) = key.map(config_dir::give) {
-        tracing::warn!(%error, "the key belongs to root, and not to whom its folder belongs");
+        tracing::warn!(%error, "key file is owned by root, but its directory is not");
     }
 }
 
@@ -214,7 +212,7 @@ fn refused(args: &UpArgs, error: StartError) -> Failure {
     }
     match former_key(args.name()).filter(|_| is_unknown && args.key.is_none()) {
         Some(key) => Failure::rejected(format!(
-            "{}. If this machine had another name before, give it the key of then: --key {}",
+            "{}. If this machine previously used a different name, reuse its old key with --key {}",
             failure.message(),
             key.display()
         )),

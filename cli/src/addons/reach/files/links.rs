@@ -15,7 +15,7 @@ fn folders<'a>(inbox: &Path, place: &'a Path) -> Option<(Vec<&'a Path>, &'a Path
 
 /// Checks a link that is to be created. Its folders must exist, so that no other transfer can put a link in their place.
 pub(super) fn check_new(inbox: &Path, place: &Path, target: &Path) -> io::Result<()> {
-    let outside = || io::Error::other("the link may lead out of the folder that is sent");
+    let outside = || io::Error::other("the symlink may point outside the directory being sent");
     let (inner, _) = folders(inbox, place).ok_or_else(outside)?;
     let steps = || target.components().filter(|step| *step != Component::CurDir);
     let ups = steps().take_while(|step| *step == Component::ParentDir).count();
@@ -25,7 +25,9 @@ pub(super) fn check_new(inbox: &Path, place: &Path, target: &Path) -> io::Result
         return Err(outside());
     }
     if is_partial(place) {
-        return Err(io::Error::other("the link has the name of a partial file: rename it"));
+        return Err(io::Error::other(
+            "the symlink's name is reserved for partially received files; rename it",
+        ));
     }
     Ok(())
 }
@@ -39,7 +41,7 @@ pub(super) fn check_path(inbox: &Path, place: &Path) -> io::Result<()> {
         if folder.read_link().is_ok_and(|target| target.is_relative())
             && !folder.canonicalize()?.starts_with(top.canonicalize()?)
         {
-            return Err(io::Error::other("a relative link on its path leads out of the folder"));
+            return Err(io::Error::other("a relative symlink in the path points outside the directory"));
         }
     }
     Ok(())

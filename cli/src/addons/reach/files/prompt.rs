@@ -23,9 +23,9 @@ pub(super) fn ask(sender: &str, entries: &[Entry]) -> io::Result<bool> {
     if !terminal::can_ask() {
         return Ok(false);
     }
-    let prompt = || writeln!(io::stderr().lock(), "{}: take them? [y/N]", describe(sender, entries));
+    let prompt = || writeln!(io::stderr().lock(), "{}. Accept? [y/N]", describe(sender, entries));
     let Some(line) = terminal::ask(prompt, ANSWER_TIMEOUT)? else {
-        writeln!(io::stderr().lock(), "no answer, so no")?;
+        writeln!(io::stderr().lock(), "no response; declining the transfer")?;
         return Ok(false);
     };
     Ok(matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
@@ -38,7 +38,9 @@ fn describe(sender: &str, entries: &[Entry]) -> String {
     let more = if names.len() > MAX_NAMES { ", ..." } else { "" };
     names.truncate(MAX_NAMES);
     let size = entries.iter().map(|entry| entry.len as f64).sum::<f64>() / 1e6;
-    format!("{sender} sends {} files, {size:.1} MB ({}{more})", entries.len(), names.join(", "))
+    let count = entries.len();
+    let files = if count == 1 { "file" } else { "files" };
+    format!("{sender} wants to send {count} {files}, {size:.1} MB ({}{more})", names.join(", "))
 }
 
 #[cfg(test)]

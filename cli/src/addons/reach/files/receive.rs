@@ -136,9 +136,9 @@ impl Inbox {
     fn find(&self, entry: Entry, places: &mut BTreeSet<OsString>) -> io::Result<Target> {
         let name = entry.label();
         let place = place(&self.folder, &entry.names())
-            .ok_or_else(|| io::Error::other(format!("{name:?} can't be the name of a file")))?;
+            .ok_or_else(|| io::Error::other(format!("invalid file name {name:?}")))?;
         if !places.insert(folded(&place)) {
-            return Err(io::Error::other(format!("two files are called {name:?}")));
+            return Err(io::Error::other(format!("duplicate file name {name:?}")));
         }
         system::check_links(&self.folder, &place)?;
         if entry.special.is_some() {
@@ -232,7 +232,7 @@ impl Inbox {
         let part = partial(place);
         let mut file = self.open(target, &part).map_err(named)?;
         if !is_free(&file, &part)? {
-            return Err(io::Error::other(format!("{name:?} is being received already")));
+            return Err(io::Error::other(format!("{name:?} is already being received")));
         }
         let mut hasher = if start == 0 { Sha256::new() } else { hash_start(&mut file, start)? };
         file.set_len(start)?;
@@ -249,7 +249,7 @@ impl Inbox {
         if hash != Hash::from(hasher.finalize()) {
             fs::remove_file(&part)?;
             return Err(io::Error::other(format!(
-                "{name:?} has arrived damaged, or was changed meanwhile: send it again"
+                "{name:?} was corrupted or modified during the transfer; send it again"
             )));
         }
         if entry.executable {
@@ -342,7 +342,7 @@ impl Inbox {
 fn agreed(sender: &Sender, entries: &[Entry]) -> io::Result<()> {
     match sender {
         Sender::Asking(name) if !prompt::ask(name, entries)? => {
-            Err(io::Error::other("the user did not take the files"))
+            Err(io::Error::other("the recipient declined the files"))
         }
         _ => Ok(()),
     }
@@ -367,7 +367,7 @@ fn named(name: &str, error: io::Error) -> io::Error {
 }
 
 fn exists(name: &str) -> io::Error {
-    io::Error::other(format!("{name:?} is there already, and is another file: rename one of them"))
+    io::Error::other(format!("a different file named {name:?} already exists; rename one of them"))
 }
 
 fn known(path: &Path, most: u64) -> io::Result<ExistingPart> {

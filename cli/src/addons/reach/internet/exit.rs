@@ -71,7 +71,7 @@ pub(in crate::addons::reach) async fn open(
     let (name, host) = (table.name(), &to.host);
     let dial = async {
         let found = resolve(to.clone(), node.observed_addrs().await).await.map_err(|error| {
-            Cause::HostUnreachable.because(format!("{name} finds no address of {host}: {error}"))
+            Cause::HostUnreachable.because(format!("{name} failed to resolve {host}: {error}"))
         })?;
         let addresses = allowed(&found, widest);
         if addresses.is_empty() {
@@ -79,9 +79,9 @@ pub(in crate::addons::reach) async fn open(
         }
         connect(addresses)
             .await
-            .map_err(|error| Cause::of(&error).because(format!("{name} can't connect to {to}: {error}")))
+            .map_err(|error| Cause::of(&error).because(format!("{name} failed to connect to {to}: {error}")))
     };
-    let late = |_| Cause::TimedOut.because(format!("{name} gets no answer from {to}"));
+    let late = |_| Cause::TimedOut.because(format!("{name} timed out connecting to {to}"));
     Ok((in_use, timeout(DIAL_TIMEOUT, dial).await.map_err(late)??))
 }
 
@@ -113,9 +113,11 @@ fn allowed(found: &[(SocketAddr, Zone)], widest: Network) -> Vec<SocketAddr> {
 fn refusal(name: &str, user: &OfferUser, host: &str, found: &[(SocketAddr, Zone)]) -> String {
     if found.iter().any(|(_, zone)| *zone == Zone::Lan) {
         let user_name = &user.name;
-        format!("{host} is in a private network of {name}, which does not offer {user_name} `lan`")
+        format!(
+            "{host} is on a private network behind {name}, and {name} does not offer `lan` to {user_name}"
+        )
     } else {
-        format!("at {name}, {host} is a loopback, link-local or reserved address, to which no exit leads")
+        format!("{name} does not forward to {host}, because it is a loopback, link-local or reserved address")
     }
 }
 

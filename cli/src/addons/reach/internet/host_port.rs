@@ -21,17 +21,17 @@ impl FromStr for HostPort {
     /// Brackets around an IPv6 address are optional, because SOCKS clients send it as a name in both forms.
     fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-        let (host, port) = parts
-            .filter(|(_, port)| *port > 0)
-            .ok_or_else(|| format!("{text:?}: expected HOST:PORT, with a port from 1 to 65535"))?;
+        let (host, port) = parts.filter(|(_, port)| *port > 0).ok_or_else(|| {
+            format!("invalid address {text:?}: expected HOST:PORT, with a port from 1 to 65535")
+        })?;
         let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         let is_name = (1..=MAX_NAME_LEN).contains(&host.len())
             && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
         if is_name || bare.parse::<Ipv6Addr>().is_ok() {
             return Ok(Self { host: bare.to_owned(), port });
         }
-        let remedy = if host.is_ascii() { "" } else { ": write it in Punycode (xn--...)" };
-        Err(format!("{host:?} is no host name or IP address{remedy}"))
+        let remedy = if host.is_ascii() { "" } else { "; use its Punycode form (xn--...)" };
+        Err(format!("invalid host {host:?}: expected a host name or IP address{remedy}"))
     }
 }
 

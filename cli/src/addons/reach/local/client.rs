@@ -90,8 +90,11 @@ impl Client {
         let mut ours = handover::send_with_stream(&mut asked, Request::Ask(question)).await?;
         let mut answer = Vec::new();
         ours.read_to_end(&mut answer).await?;
-        let unknown =
-            || io::Error::other("`meetpoint up` on this machine is of an earlier release: start it again");
+        let unknown = || {
+            io::Error::other(
+                "the running `meetpoint up` is an older build that does not support this request; restart it",
+            )
+        };
         if answer.is_empty() { Err(unknown()) } else { Ok(serde_json::from_slice(&answer)?) }
     }
 
@@ -144,7 +147,7 @@ impl StreamOutcome {
             Ok(Reply::Ended) => Ok(()),
             Ok(Reply::Failed(reason)) => Err(io::Error::other(reason)),
             Ok(Reply::Begun | Reply::Warning(_)) => Err(io::ErrorKind::InvalidData.into()),
-            Err(_) => Err(io::Error::other("`meetpoint up` has ended on this machine")),
+            Err(_) => Err(io::Error::other("the local `meetpoint up` process has exited")),
         }
     }
 }

@@ -157,7 +157,7 @@ fn asked(uri: &Uri) -> io::Result<String> {
         }
         (Some("http"), Some(_)) => Ok(authority(uri).to_owned()),
         _ => Err(io::Error::other(
-            "this is a proxy: expected the method CONNECT, or a URL that begins with http://",
+            "invalid proxy request: expected the CONNECT method or an absolute http:// URL",
         )),
     }
 }

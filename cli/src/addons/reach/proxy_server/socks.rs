@@ -85,7 +85,9 @@ async fn read_request(
     tcp.read_exact(&mut offered).await?;
     if !offered.contains(&NO_AUTHENTICATION) {
         tcp.write_all(&[VERSION, NO_ACCEPTABLE_METHOD]).await?;
-        return Err(io::Error::other("a program wants to give a password: this proxy takes none"));
+        return Err(io::Error::other(
+            "the client requires SOCKS authentication, which this proxy does not support",
+        ));
     }
     tcp.write_all(&[VERSION, NO_AUTHENTICATION]).await?;
     let [version, command, _, kind] = tcp.read_u32().await?.to_be_bytes();
@@ -103,10 +105,15 @@ async fn read_request(
         (VERSION, CONNECT, NAME) => Ok(Ok(format!("{}:{port}", String::from_utf8_lossy(&name)))),
         (VERSION, CONNECT, _) => match address(&name).filter(|_| takes_addresses) {
             Some(ip) => Ok(Ok(SocketAddr::new(ip, port).to_string())),
-            None => refused(Reply::AddressTypeNotSupported, "expected a name: use socks5h instead of socks5"),
+            None => refused(
+                Reply::AddressTypeNotSupported,
+                "expected a host name, not an IP address; use socks5h instead of socks5",
+            ),
         },
-        (VERSION, _, _) => refused(Reply::CommandNotSupported, "this proxy only connects"),
-        _ => refused(Reply::GeneralFailure, "that is no request of SOCKS5"),
+        (VERSION, _, _) => {
+            refused(Reply::CommandNotSupported, "unsupported SOCKS command: only CONNECT is supported")
+        }
+        _ => refused(Reply::GeneralFailure, "invalid SOCKS5 request"),
     }
 }
 

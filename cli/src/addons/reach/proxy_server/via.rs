@@ -36,7 +36,10 @@ pub(in crate::addons::reach) async fn check(connections: &Connections, exit: &st
 /// An absent exit is not waited for: all pages of a browser would hang, without a reason.
 async fn ask(connections: &Connections, exit: &str, to: &str) -> io::Result<Stream> {
     let unreachable = |error| {
-        io::Error::new(io::ErrorKind::NetworkUnreachable, format!("no internet by way of {exit}: {error}"))
+        io::Error::new(
+            io::ErrorKind::NetworkUnreachable,
+            format!("cannot reach the internet via {exit}: {error}"),
+        )
     };
     let asking = async {
         let mut stream = connections.stream(exit).await?;
@@ -44,14 +47,18 @@ async fn ask(connections: &Connections, exit: &str, to: &str) -> io::Result<Stre
         Ok((wire::read(&mut stream.recv).await?, stream))
     };
     let late = |_| {
-        io::Error::new(io::ErrorKind::TimedOut, format!("no internet by way of {exit}: it does not answer"))
+        io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("cannot reach the internet via {exit}: the machine is not responding"),
+        )
     };
     let answered: io::Result<_> = timeout(ANSWER_TIMEOUT, asking).await.map_err(late)?;
     match answered.map_err(unreachable)? {
         (OpenResponse::Opened, stream) => Ok(stream),
         (OpenResponse::Failed(error), _) => Err(error.into()),
         (OpenResponse::Refused(_), _) => Err(unreachable(io::Error::other(
-            "its `meetpoint up` is of an earlier release: upgrade it, and start it with --offer internet",
+            "that machine runs an older build of `meetpoint up`; upgrade it and start it with --offer \
+             internet",
         ))),
         (OpenResponse::Offers(_), _) => Err(io::ErrorKind::InvalidData.into()),
     }

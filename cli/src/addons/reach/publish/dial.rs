@@ -44,7 +44,7 @@ pub(super) async fn keep_linked(publisher: &Publisher, node: &Node) {
             Ok(None) => {}
             Err(UpgradeError::Refused(reason)) => drop(publisher.state.send_replace(State::Refused(reason))),
             Err(UpgradeError::Io(error)) => {
-                tracing::info!(%error, "the tunnel for published offers can't be opened");
+                tracing::info!(%error, "failed to open the tunnel for published offers");
             }
         }
         if publisher.stop.is_cancelled() {
@@ -79,7 +79,11 @@ async fn dial(node: &Node, former: Option<&Tunnel>) -> Result<Option<(Link, Stri
 async fn carry(link: Link, events: &mut Events) {
     let mut running = AbortOnDropHandle::new(tokio::spawn(link.run()));
     tokio::select! {
-        ended = &mut running => tracing::debug!(?ended, "the connection of the tunnel has ended"),
+        ended = &mut running => {
+            let error = ended.map_or_else(|error| Some(io::Error::other(error)), Result::err);
+            let error = error.map(tracing::field::display);
+            tracing::debug!(ended = error, "tunnel connection closed");
+        }
         () = rejoined(events) => {
             running.abort();
             // The next link must know exactly what this one has received.

@@ -67,7 +67,7 @@ impl Flags {
             ));
         }
         if self.published.len() > MAX_PUBLICATIONS {
-            return Err(format!("--publish: a machine has at most {MAX_PUBLICATIONS} addresses"));
+            return Err(format!("--publish: too many addresses (limit {MAX_PUBLICATIONS} per machine)"));
         }
         let offered = |published: &Published| {
             let options = self.options_of(&published.offer);
@@ -124,12 +124,14 @@ impl Options<'_> {
             || self.host.is_some();
         match published.address {
             Some(Address::Port(_)) if needs_http || self.is_passed_through => {
-                Err("a port passes bytes on as they are, and takes only the options proxy-protocol and limit")
+                Err("a public port forwards raw TCP, so it only supports the `proxy-protocol` and \
+                     `limit` options")
             }
             Some(Address::Port(_)) => Ok(Mode::Tcp),
-            _ if self.is_passed_through && needs_http => Err(
-                "with passthrough only the service reads the requests, so no option but proxy-protocol and limit works",
-            ),
+            _ if self.is_passed_through && needs_http => {
+                Err("with `passthrough`, only the service reads the requests, so the only other supported \
+                 options are `proxy-protocol` and `limit`")
+            }
             _ if self.is_passed_through => Ok(Mode::Passthrough),
             _ if self.is_sealed => Ok(Mode::Sealed),
             _ => Ok(Mode::Https),
@@ -141,7 +143,7 @@ fn read_password(file: &Path) -> Result<String, String> {
     let password =
         secret_file::read("--publish-with", file).map_err(|failure| failure.message().to_owned())?;
     if password.is_empty() || password.contains('\n') {
-        return Err(format!("--publish-with: {} has to have the password, in one line", file.display()));
+        return Err(format!("--publish-with: {} must contain the password on a single line", file.display()));
     }
     Ok(password)
 }
@@ -162,7 +164,7 @@ mod tests {
             ("Web=photos", "web=Sealed WEB=links", Ok(Mode::Sealed)),
             ("web", "web=passthrough web=proxy-protocol", Ok(Mode::Passthrough)),
             ("ssh=2222", "ssh=limit:5", Ok(Mode::Tcp)),
-            ("web=2222", "web=links", Err("a port passes bytes on")),
+            ("web=2222", "web=links", Err("a public port forwards raw TCP")),
             ("web", "web=passthrough web=links", Err("only the service reads")),
             ("web", "wbe=links", Err("wbe is not published")),
             ("web", "web=password-file:/no/such/file", Err("such")),

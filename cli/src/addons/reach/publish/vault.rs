@@ -32,7 +32,8 @@ impl FileVault {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 tracing::warn!(
                     error = config_dir::unusable(path, &error),
-                    "earlier links to this machine's offers have ended"
+                    "failed to load publishing state; existing links to this machine's offers are no \
+                     longer valid"
                 );
                 None
             }
@@ -53,7 +54,7 @@ impl FileVault {
 
     pub(super) fn replace_secret(&self) -> Result<String, String> {
         let mut bytes = [0; 32];
-        getrandom::fill(&mut bytes).map_err(|error| format!("the system gives no randomness: {error}"))?;
+        getrandom::fill(&mut bytes).map_err(|error| format!("failed to generate random bytes: {error}"))?;
         let secret = HEXLOWER.encode(&bytes);
         self.set(SECRET_ENTRY, Some(secret.clone())).map_err(|error| error.to_string())?;
         Ok(secret)

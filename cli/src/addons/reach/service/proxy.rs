@@ -33,6 +33,8 @@ pub(in crate::addons::reach) fn restore() {
     match serde_json::from_slice(&text) {
         Ok(variables) => Variables(variables).use_by_default(),
         // The parser's message may have the password.
-        Err(_) => tracing::warn!("proxy.json is damaged, so no proxy is used: install the service again"),
+        Err(_) => {
+            tracing::warn!("proxy.json is corrupt, so no proxy will be used; reinstall the service to fix it")
+        }
     }
 }

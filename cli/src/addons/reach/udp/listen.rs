@@ -30,14 +30,16 @@ pub(in crate::addons::reach) async fn listen(
         let carried = async {
             // The socket's buffer holds the datagrams until there is a connection.
             socket.readable().await?;
-            let late = |_| io::Error::other(format!("no path to {} in {CONNECT_TIMEOUT:?}", target.node));
+            let late = |_| {
+                io::Error::other(format!("timed out connecting to {} after {CONNECT_TIMEOUT:?}", target.node))
+            };
             let connection = timeout(CONNECT_TIMEOUT, open(&protocol, &target)).await.map_err(late)??;
             let ended = carry(&socket, &connection).await;
-            connection.close(0, "no flow is left");
+            connection.close(0, "no active flows");
             ended
         };
         if let Err(error) = carried.await {
-            warn(format!("no way for datagrams to {target}: {error}"));
+            warn(format!("failed to forward datagrams to {target}: {error}"));
             sleep(RETRY_DELAY).await;
             while socket.try_recv_from(&mut [0]).is_ok() {}
         }
@@ -110,7 +112,7 @@ impl Senders {
     fn all_silent(&mut self, now: Instant) -> bool {
         self.flows.end_silent(now);
         self.numbers.retain(|_, number| self.flows.has(*number));
-        debug_assert!(self.numbers.len() <= MAX_FLOWS, "each number is of a flow");
+        debug_assert!(self.numbers.len() <= MAX_FLOWS, "every number must belong to a flow");
         self.next > 0 && self.flows.is_empty()
     }
 }

@@ -22,22 +22,23 @@ use crate::args::Address;
 /// Serves a connection, which uses one offer.
 pub(in crate::addons::reach) async fn serve_user(table: Arc<OfferTable>, connection: Connection) {
     if let Err(error) = serve(&table, &connection).await {
-        tracing::debug!(peer = connection.peer_name(), %error, "a use of a UDP port has ended");
+        tracing::debug!(peer = connection.peer_name(), %error, "UDP offer connection closed");
     }
 }
 
 async fn serve(table: &Arc<OfferTable>, connection: &Connection) -> io::Result<()> {
     let (mut send, mut recv) = timeout(ANSWER_TIMEOUT, connection.accept_bi()).await??;
     let Ask::Open(offer) = timeout(ANSWER_TIMEOUT, wire::read(&mut recv)).await?? else {
-        return refuse(&mut send, "only an offer can be asked for here".to_owned()).await;
+        return refuse(&mut send, "unsupported request: expected a request to open an offer".to_owned())
+            .await;
     };
     let user = OfferUser::from(connection);
     let opened = match table.take(&user, &offer) {
         Ok((in_use, Address::Udp(address))) => match Addresses::resolve(&address).await {
             Some(found) => Ok((in_use, found)),
-            None => Err(format!("{offer} can't be reached: no address is known of {address}")),
+            None => Err(format!("failed to connect to offer {offer}: could not resolve {address}")),
         },
-        Ok(_) => Err(format!("{offer} is no UDP port: leave out `udp:`")),
+        Ok(_) => Err(format!("{offer} is not a UDP port; remove the `udp:` prefix")),
         Err(reason) => Err(reason),
     };
     match opened {

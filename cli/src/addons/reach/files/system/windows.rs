@@ -33,14 +33,14 @@ pub(in crate::addons::reach) fn is_folder_of_settings(name: &[u8]) -> bool {
 /// Refuses a path through a link or a junction. Any user may make a junction, and a service would follow it with the rights of the system.
 pub(in crate::addons::reach) fn check_links(inbox: &Path, place: &Path) -> io::Result<()> {
     match place.ancestors().take_while(|path| *path != inbox).find(|path| path.is_symlink()) {
-        Some(_) => Err(io::Error::other("a folder on its path is a link")),
+        Some(_) => Err(io::Error::other("a directory in the path is a symlink or junction")),
         None => Ok(()),
     }
 }
 
 /// Refuses a received link: only privileged users can create one.
 pub(in crate::addons::reach) fn link_target(_bytes: &[u8]) -> io::Result<PathBuf> {
-    Err(io::Error::other("an inbox on Windows takes no links"))
+    Err(io::Error::other("an inbox on Windows does not accept symlinks"))
 }
 
 /// A service's private files could be the system's alone, so they take the access list of the inbox.

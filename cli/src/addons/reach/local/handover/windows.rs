@@ -33,7 +33,7 @@ pub(in crate::addons::reach) async fn send_with_stream(
     let acceptor = Acceptor::new()?;
     wire::write(control, &(request, Attachment::Stream(acceptor.address().to_string()))).await?;
     let accepted = timeout(CONNECT_TIMEOUT, acceptor.accept()).await;
-    accepted.map_err(|_| io::Error::other("`meetpoint up` on this machine does not answer"))?
+    accepted.map_err(|_| io::Error::other("the local `meetpoint up` process is not responding"))?
 }
 
 /// A port of a command, while `meetpoint up` serves it. The command has closed its socket, so that `up` can bind the address.
