@@ -219,7 +219,7 @@ impl Builder {
         cluster.state().keep_first_changes();
         if timeout(JOIN_TIMEOUT, cluster.joined()).await.is_err() {
             tracing::warn!(
-                "no other member has answered yet: is the network open for UDP? This one goes on trying"
+                "no other member has responded yet; still trying. Check that the network allows UDP"
             );
         }
         Ok(cluster)
@@ -279,7 +279,7 @@ impl Builder {
         seed: SocketAddr,
         secrets: &[ClusterSecret],
     ) -> Result<Cluster, StartError> {
-        tracing::warn!("no seed is given, so the member tries {seed}, the default one on this machine");
+        tracing::warn!("no seed configured; trying the default seed on this machine at {seed}");
         // A seed of the member's own name would stand for the member itself.
         let name = if is_same_name(&self.name, "default") { "local" } else { "default" };
         self.join(ip, &parse_seeds(&[format!("{name}@{seed}")])?, secrets).await
@@ -327,7 +327,9 @@ impl Builder {
         let mut node = with_secrets(self.bound_node(ip, port, is_seed), secrets).name(&self.name);
         if secrets.is_empty() && !self.has_token {
             if !seeds.iter().all(is_here) {
-                tracing::warn!("NO SECRET IS SET: ANYONE CAN JOIN THIS CLUSTER, AND POSE AS ITS SEED");
+                tracing::warn!(
+                    "NO CLUSTER SECRET IS SET: ANYONE CAN JOIN THIS CLUSTER OR IMPERSONATE ITS SEED"
+                );
             }
             node = node.insecure_http(true);
         }

@@ -51,6 +51,10 @@ pub struct ClockError {
 impl std::fmt::Display for ClockError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let side = if self.is_ahead { "ahead of" } else { "behind" };
-        write!(f, "this machine's clock is {} s {side} the server's: set the wrong one", self.by.as_secs())
+        write!(
+            f,
+            "this machine's clock is {} s {side} the server's; correct whichever clock is wrong",
+            self.by.as_secs()
+        )
     }
 }

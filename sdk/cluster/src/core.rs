@@ -270,8 +270,8 @@ async fn follow_clock(core: Weak<Core>) {
     while let Some(core) = core.upgrade() {
         if core.clock.compare(&core.node) {
             match core.clock.error() {
-                Some(error) => tracing::warn!("{error}. Until then this member goes by the server's time"),
-                None => tracing::info!("this machine's clock is right again"),
+                Some(error) => tracing::warn!("{error}. Until then, this member uses the server's time"),
+                None => tracing::info!("local clock is in sync with the server again"),
             }
         }
         drop(core);

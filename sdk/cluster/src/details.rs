@@ -30,7 +30,7 @@ impl Details {
 
 /// The metadata is too long; nothing has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("the metadata has {len} bytes, and a member can tell {MAX_DETAILS}")]
+#[error("metadata is too large: {len} bytes (limit {MAX_DETAILS})")]
 pub struct MetadataError {
     /// The encoded length in bytes.
     pub len: usize,

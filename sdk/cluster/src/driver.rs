@@ -104,7 +104,7 @@ impl Driver {
         let tasks = self.tasks.clone();
         if let Err(failure) = tasks.supervise("membership", self.event_loop()).await {
             // No goodbye: the panic may have been the machine's own.
-            tracing::error!(%failure, "this member ends");
+            tracing::error!(%failure, "background task failed; stopping member");
             self.emit(Event::TaskFailed(failure));
         }
     }
@@ -178,7 +178,7 @@ impl Driver {
                 return true;
             }
             NodeEvent::GivenUp(reason) => {
-                tracing::warn!(reason, "this member ends: its node has found no server");
+                tracing::warn!(reason, "no server is reachable; stopping member");
             }
             _ => {}
         }
@@ -194,11 +194,11 @@ impl Driver {
         self.is_following = true;
         self.emit(Event::FoundedAnew);
         let (does, leaves) = match self.new_founder {
-            Some(NewFounder::Join) => ("this member joins that one", false),
-            Some(NewFounder::Leave) => ("this member leaves", true),
-            None => ("start this member anew to join that one", false),
+            Some(NewFounder::Join) => ("joining the new cluster", false),
+            Some(NewFounder::Leave) => ("leaving the cluster", true),
+            None => ("restart this member to join the new cluster", false),
         };
-        tracing::warn!("the founder has lost its data folder, and has founded the cluster anew: {does}");
+        tracing::warn!("the founder lost its data directory and created a new cluster; {does}");
         if leaves {
             self.handle(Input::Leave);
             self.carry_out();
@@ -207,7 +207,7 @@ impl Driver {
     }
 
     fn rejected(&mut self, refusal: Refusal) {
-        tracing::warn!(%refusal.code, "the server does not take this member any more: {}", refusal.hint);
+        tracing::warn!(%refusal.code, "member rejected by the server: {}", refusal.hint);
         if refusal.code == Code::Removed {
             let own = self.machine.lock().id();
             self.handle(Input::Removed(own));

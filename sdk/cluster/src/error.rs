@@ -15,10 +15,12 @@ pub enum StartError {
     #[error(transparent)]
     Protocol(#[from] ProtocolError),
     /// The system gave no random number.
-    #[error("the system gave no random number: {0}")]
+    #[error("failed to generate random bytes: {0}")]
     Random(String),
     /// A seed is not in the right form.
-    #[error("seed {given}: {source}. A seed is name@host:port, for example seed1@192.168.1.10:4369")]
+    #[error(
+        "invalid seed {given:?}: {source}. The format is name@host:port, for example seed1@192.168.1.10:4369"
+    )]
     Seed {
         /// The text that was given.
         given: String,
@@ -26,20 +28,24 @@ pub enum StartError {
         r#source: ParseSeedError,
     },
     /// The host is no address of an interface.
-    #[error("host {0}: give the IP address of one of this machine's interfaces, for example 192.168.1.10")]
+    #[error(
+        "invalid host {0:?}: expected the IP address of a local network interface, for example 192.168.1.10"
+    )]
     Host(String),
     /// A secret is damaged.
-    #[error("cluster secret: {0}")]
+    #[error("invalid cluster secret: {0}")]
     Secret(ParseSecretError),
     /// A secret is empty.
     #[error("the cluster secret is empty")]
     EmptySecret,
     /// More secrets than a member may have.
-    #[error("cluster secrets: at most 2, the newer one and the one that it replaces")]
+    #[error("too many cluster secrets: expected at most 2 (the new secret and the one it replaces)")]
     TooManySecrets,
     /// A file has a secret with a line break in it, which would count as several.
     #[error(
-        "the file with the cluster secret has {lines} lines, and the secret seems to have line breaks. Remove them, as with `tr -d '\\n'`, or make a secret by `meetpoint secrets create`. Only while one secret replaces another there are two, one a line"
+        "the cluster secret file has {lines} lines, so the secret appears to contain line breaks. \
+         Remove them, for example with `tr -d '\\n'`, or generate a secret with `meetpoint secrets \
+         create`. The file should only have two lines during a rotation, with one secret per line"
     )]
     BrokenSecret {
         /// Lines that are not empty.
@@ -47,7 +53,8 @@ pub enum StartError {
     },
     /// A secret in a file can be guessed at once.
     #[error(
-        "the cluster secret has only {chars} characters: make one by `meetpoint secrets create`, or `openssl rand -hex 32`"
+        "the cluster secret is too short (only {chars} characters); generate one with `meetpoint \
+         secrets create` or `openssl rand -hex 32`"
     )]
     ShortSecret {
         /// The secret's length in characters.
@@ -63,18 +70,18 @@ pub enum StartError {
     },
     /// This member names itself as the first seed, and this program can't be one.
     #[error(
-        "this member is the first seed, but this program can't found a cluster: name another seed first, as name@host:port, or build it with the feature \
-         `seed` of meetpoint-cluster"
+        "this member is the first seed, but this build cannot create a cluster; list another seed \
+         first (as name@host:port), or enable the `seed` feature of meetpoint-cluster"
     )]
     NoSeed,
     /// A handler of the builder can't be registered.
     #[error(transparent)]
     Handler(#[from] OfferError),
     /// The server of a seed does not start.
-    #[error("the seed's server: {0}")]
+    #[error("seed server error: {0}")]
     Server(String),
     /// A living member has this name. Says its address, and when it joined.
-    #[error("the name is taken: {0}")]
+    #[error("the member name is already in use: {0}")]
     NameTaken(String),
     /// The node can't join.
     #[error(transparent)]

@@ -60,53 +60,62 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotJoined => f.write_str(
-                "no other member has answered yet: is another one running, and the network open for UDP?",
+                "no other member has responded yet; check that another member is running and that the \
+                 network allows UDP",
             ),
             Self::Leaving => f.write_str("this member is leaving the cluster"),
             Self::NoQuorum { alive } => {
                 write!(
                     f,
-                    "this side has no quorum with {alive} of the members, so work that needs it has stopped: start the others, or remove those that are gone for good"
+                    "no quorum (reachable members: {alive}), so work that requires quorum has \
+                     stopped; start the other members, or remove any that are permanently gone"
                 )
             }
             Self::QuorumRuleUnknown => f.write_str(
-                "neither a member nor the server has told this member the quorum rule, so it has no quorum: is the server running?",
+                "no quorum, because this member has not received the quorum rule from the server or \
+                 another member; check that the server is running",
             ),
             Self::QuorumRuleUnconfirmed(members) => write!(
                 f,
-                "a change of the quorum rule waits for {}: start, upgrade or remove each. Until then a side needs both rules",
+                "a quorum rule change is waiting for {}; start, upgrade or remove the listed members. \
+                 Until then, quorum requires both the old and the new rule",
                 listed(members)
             ),
             Self::QuorumRuleIgnored(members) => write!(
                 f,
-                "an earlier release ignores the cluster's quorum rule, so two sides may have the quorum: upgrade {}",
+                "older builds ignore the cluster's quorum rule, so both sides of a partition could \
+                 have quorum; upgrade {}",
                 listed(members)
             ),
             Self::Parted(members) => {
                 write!(
                     f,
-                    "{members} members can't be reached since the same moment: the network between them and this one has failed"
+                    "network partition: several members became unreachable at the same time \
+                     ({members} still unreachable)"
                 )
             }
-            Self::Suspect(member) => write!(f, "{member} does not answer, and may be dead"),
-            Self::Dead(member) => write!(f, "{member} is dead: start it again, or remove it"),
+            Self::Suspect(member) => write!(f, "{member} is not responding and may be down"),
+            Self::Dead(member) => write!(f, "{member} is down; restart it or remove it"),
             Self::Clock(error) => error.fmt(f),
             Self::PoorLink { member, health } => write!(
                 f,
-                "the connection to {member} is poor: 99 of 100 round trips take up to {} ms, and {} of 1,000 packets get lost",
+                "poor connection to {member}: p99 round-trip time is {} ms, and {} of every 1,000 \
+                 packets are lost",
                 health.p99.as_millis(),
                 health.lost_per_mille
             ),
             Self::NoConnection(member) => {
                 write!(
                     f,
-                    "messages don't reach {member}, though others do: does a firewall between the two stop UDP?"
+                    "this member cannot send messages to {member}, although other members can reach \
+                     it; check whether a firewall blocks UDP between the two"
                 )
             }
             Self::Busy(service) => {
                 write!(
                     f,
-                    "the service {service} has as many calls as this member takes: start more members, or raise its limit"
+                    "service {service} has reached its limit of concurrent calls on this member; \
+                     start more members or raise the limit"
                 )
             }
         }

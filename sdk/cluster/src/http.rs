@@ -136,7 +136,7 @@ impl FromRequestParts<Weak<Inner>> for CurrentMember {
     type Rejection = (StatusCode, &'static str);
 
     async fn from_request_parts(_: &mut Parts, member: &Weak<Inner>) -> Result<Self, Self::Rejection> {
-        let member = member.upgrade().ok_or((StatusCode::SERVICE_UNAVAILABLE, "the member has ended\n"))?;
+        let member = member.upgrade().ok_or((StatusCode::SERVICE_UNAVAILABLE, "the member has stopped\n"))?;
         Ok(Self(Cluster(member)))
     }
 }

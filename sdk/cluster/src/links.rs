@@ -112,7 +112,7 @@ impl Links {
                 Ok(connection) => LinkEvent::Connected(connection, Side::Ours),
                 Err(ConnectError::Handshake(HandshakeError::ProtocolNotAccepted)) => LinkEvent::NoMember(to),
                 Err(error) => {
-                    tracing::debug!(peer = %to, %error, "no connection to a cluster member");
+                    tracing::debug!(peer = %to, %error, "failed to connect to cluster member");
                     LinkEvent::Failed(to)
                 }
             };

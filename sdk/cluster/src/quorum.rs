@@ -39,18 +39,20 @@ pub enum QuorumError {
     Refused(#[from] QuorumRefusal),
     /// The registry did not answer. Nothing has changed.
     #[error(
-        "the rule is kept by the server, which does not answer: try again when the founder or the server is back"
+        "the server that stores the quorum rule is not responding; try again when the founder or the \
+         server is back online"
     )]
     NoServer,
     /// The registry refuses the lease. Nothing has changed.
-    #[error("the rule is kept by the cluster's own server, and this member can't ask it: {0}")]
+    #[error("failed to access the quorum rule on the cluster's home server: {0}")]
     Registry(LeaseError),
     /// The registry may have stored the change, which then takes effect when a member reads it next.
-    #[error("the server has not said whether it has stored the rule: set it again")]
+    #[error("the server did not confirm that it stored the quorum rule; set the rule again")]
     Unknown,
     /// The change has begun, and ends by itself when these members have confirmed it. Until then a side needs both rules.
     #[error(
-        "the change has begun, and waits for {}. Until each has confirmed it or is removed, a side needs the previous rule and the new one",
+        "the rule change has started and is waiting for {}. Until these members confirm it or are \
+         removed, quorum requires both the old and the new rule",
         listed(.0)
     )]
     Unconfirmed(Vec<String>),
@@ -107,7 +109,7 @@ async fn learn(member: &Weak<Core>) -> bool {
                 return has_guessed;
             }
             Err(error) => {
-                tracing::warn!("this member has no quorum until it knows the cluster's rule: {error}");
+                tracing::warn!("failed to fetch the quorum rule, so this member has no quorum yet: {error}");
             }
         }
         sleep(RETRY_DELAY).await;
@@ -160,7 +162,7 @@ async fn read(member: &Weak<Core>) -> Result<Lease, QuorumError> {
     if record.is_none() && !lease.state().is_empty() {
         tracing::warn!(
             lease = QUORUM_LEASE,
-            "the registry has a quorum rule that this release can't read: set it again"
+            "this Meetpoint version cannot read the quorum rule stored in the registry; set the rule again"
         );
     }
     adopt(member, record.unwrap_or_default()).await;

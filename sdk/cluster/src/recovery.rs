@@ -62,13 +62,7 @@ pub(crate) async fn follow(
                     let Some(core) = core.upgrade() else { return };
                     let sessions = keeper.counters().migrations - moved;
                     let recovered_after = since.elapsed();
-                    info!(
-                        member = lost.name,
-                        ?dead_after,
-                        ?recovered_after,
-                        sessions,
-                        "a lost member's work is taken over"
-                    );
+                    info!(member = lost.name, ?dead_after, ?recovered_after, sessions, "failover completed");
                     core.emit(Event::Recovered { member: lost, dead_after, recovered_after, sessions });
                 });
             }

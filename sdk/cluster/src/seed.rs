@@ -111,7 +111,8 @@ impl Server {
         if secrets.is_empty() && !info.http.ip().is_loopback() {
             tracing::warn!(
                 addr = %info.http,
-                "NO SECRET IS SET: ANYONE WHO REACHES THIS ADDRESS CAN JOIN THE CLUSTER. Set the same secret for all members"
+                "NO CLUSTER SECRET IS SET: ANYONE WHO CAN REACH THIS ADDRESS CAN JOIN THE CLUSTER. \
+                 Set the same secret on all members"
             );
         }
         let ip = own_ip(info.http.ip(), settings);
@@ -123,7 +124,7 @@ impl Server {
         let task = tokio::spawn(async move {
             // A member works without its server, like one that is no seed. A panic is logged where it is caught.
             if let Ok(Err(error)) = catch_panic("seed server", Box::pin(running)).await {
-                tracing::error!(%error, "the seed's server has ended; the member goes on");
+                tracing::error!(%error, "seed server stopped; the member keeps running");
             }
             drop(temporary);
         });

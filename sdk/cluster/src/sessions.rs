@@ -46,13 +46,13 @@ pub struct Stored {
 #[non_exhaustive]
 pub enum SessionError {
     /// The key is empty or too long.
-    #[error("the key of a session has 1 to {MAX_KEY_LEN} bytes")]
+    #[error("invalid session key: must be 1 to {MAX_KEY_LEN} bytes long")]
     Key,
     /// The state is too long.
-    #[error("the state of a session has {0} bytes, and {MAX_STATE_LEN} is the limit")]
+    #[error("session state is too large: {0} bytes (limit {MAX_STATE_LEN})")]
     TooLong(usize),
     /// The member that the session belongs to has no room.
-    #[error("the member that the session belongs to keeps as many sessions as it may")]
+    #[error("the member that owns this session has reached its session limit")]
     Full,
     /// This member could not tell the others that it keeps sessions.
     #[error(transparent)]
@@ -62,7 +62,7 @@ pub enum SessionError {
     Left,
     /// The owner of the session has not answered within ten seconds, and no other member took its place. A write may still have
     /// taken effect.
-    #[error("no member has answered for the session within {REQUEST_TIMEOUT:?}")]
+    #[error("session request timed out after {REQUEST_TIMEOUT:?}")]
     Late,
 }
 

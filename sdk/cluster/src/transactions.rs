@@ -41,7 +41,7 @@ pub struct TransactionId {
 
 /// The text is no transaction's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not the name of a transaction: those look like tx-0000000067690f00-89abcdef01234567")]
+#[error("invalid transaction ID: expected a value such as tx-0000000067690f00-89abcdef01234567")]
 pub struct ParseTransactionError;
 
 impl TransactionId {

@@ -66,7 +66,7 @@ impl fmt::Display for Quorum {
 
 /// The text is no quorum rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a quorum rule is `majority`, `members NUMBER`, `with MEMBER` or `always`")]
+#[error("invalid quorum rule: expected `majority`, `members NUMBER`, `with MEMBER` or `always`")]
 pub struct ParseQuorumError;
 
 impl FromStr for Quorum {
@@ -160,19 +160,20 @@ pub struct QuorumStatus {
 #[non_exhaustive]
 pub enum QuorumRefusal {
     /// This member does not know the cluster yet, or has left it.
-    #[error("this member has not joined the cluster, or has left it: ask another one")]
+    #[error("this member has not joined the cluster or has already left; use another member")]
     NotJoined,
     /// These members are suspect or dead.
     #[error(
-        "all members have to confirm a new rule, and there is no answer from {}: start each again, or remove it if it is gone for good",
+        "every member must confirm a new rule, but there is no response from {}; restart unresponsive \
+         members, or remove them if they are permanently gone",
         listed(.0)
     )]
     Absent(Vec<String>),
     /// These members run a release that can't change its rule.
-    #[error("all members have to confirm a new rule, which an earlier release can't: upgrade {}", listed(.0))]
+    #[error("every member must confirm a new rule, which older builds cannot do; upgrade {}", listed(.0))]
     Outdated(Vec<String>),
     /// An earlier change is not complete.
-    #[error("the change to `{rule}` is not complete: it waits for {}", listed(.waiting_for))]
+    #[error("the change to `{rule}` is still in progress; waiting for {}", listed(.waiting_for))]
     Changing {
         /// The rule of that change.
         rule: Quorum,
@@ -180,7 +181,10 @@ pub enum QuorumRefusal {
         waiting_for: Vec<String>,
     },
     /// Not even all members together meet the rule.
-    #[error("the whole cluster does not meet `{rule}`, so all work would stop: its members are {}", listed(.members))]
+    #[error(
+        "`{rule}` cannot be satisfied even by the whole cluster, so all work would stop (members: {})",
+        listed(.members)
+    )]
     NotMet {
         /// The rule.
         rule: Quorum,

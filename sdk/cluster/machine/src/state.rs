@@ -89,10 +89,13 @@ impl Digest {
 #[non_exhaustive]
 pub enum WriteError {
     /// The key is empty or too long.
-    #[error("a key has 1 to {MAX_KEY_LEN} bytes")]
+    #[error("invalid key: must be 1 to {MAX_KEY_LEN} bytes long")]
     Key,
     /// This member has written as much as it may.
-    #[error("a member can write {MAX_WRITTEN_LEN} bytes of shared state, and this would be {0}")]
+    #[error(
+        "shared state limit exceeded: this write would bring the member's total to {0} bytes (limit \
+         {MAX_WRITTEN_LEN})"
+    )]
     Full(usize),
 }
 

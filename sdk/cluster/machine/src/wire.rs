@@ -48,9 +48,9 @@ pub(crate) enum Kind {
 /// Why a frame was not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum FrameError {
-    #[error("not a frame of a cluster member")]
+    #[error("malformed cluster frame")]
     Malformed,
-    #[error("a kind of frame that this version does not know")]
+    #[error("unknown frame type")]
     Unknown,
 }
 

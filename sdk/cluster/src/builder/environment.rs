@@ -64,14 +64,17 @@ impl Builder {
     }
 
     fn of_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, StartError> {
-        let name = find(&variable, NAME).ok_or_else(|| wrong("NODE_NAME", "it is not set".to_owned()))?;
+        let name = find(&variable, NAME)
+            .ok_or_else(|| wrong("NODE_NAME", "required variable is not set".to_owned()))?;
         Self::new(name.1).or_variables(variable)
     }
 
     fn or_variables(mut self, variable: impl Fn(&str) -> Option<String>) -> Result<Self, StartError> {
         let find = |names: &[&'static str]| find(&variable, names);
         if let (None, Some((name, port))) = (self.port, find(PORT)) {
-            let port = port.parse().map_err(|_| wrong(name, format!("{port} is not a port")))?;
+            let port = port.parse().map_err(|_| {
+                wrong(name, format!("invalid port {port:?}: expected a number from 0 to 65535"))
+            })?;
             self = self.port(port);
         }
         if let (None, Some((_, ip))) = (&self.host, find(BIND_IP)) {
@@ -117,7 +120,7 @@ fn wrong(name: &'static str, reason: String) -> StartError {
 }
 
 fn parse<T: FromStr<Err: Display>>(name: &'static str, text: &str) -> Result<T, StartError> {
-    text.parse().map_err(|error| wrong(name, format!("{text}: {error}")))
+    text.parse().map_err(|error| wrong(name, format!("invalid value {text:?}: {error}")))
 }
 
 /// The first of these variables that is set and not empty, with its value.
@@ -156,10 +159,13 @@ fn heartbeat(find: impl Fn(&[&'static str]) -> Variable) -> Result<Option<Config
         return Ok(None);
     }
     let interval = interval.map(|(name, text)| {
-        seconds(&text).ok_or_else(|| wrong(name, format!("{text} is no time: write it as in 500ms or 2s")))
+        seconds(&text).ok_or_else(|| {
+            wrong(name, format!("invalid duration {text:?}: expected a value such as 500ms or 2s"))
+        })
     });
     let misses = misses.map(|(name, text)| {
-        text.parse().map_err(|_| wrong(name, format!("{text} is not a number of heartbeats")))
+        text.parse()
+            .map_err(|_| wrong(name, format!("invalid heartbeat count {text:?}: expected a whole number")))
     });
     let (interval, misses) = (interval.transpose()?, misses.transpose()?);
     let (default_interval, default_misses) = Config::HEARTBEAT;
@@ -200,10 +206,13 @@ mod tests {
         let seeds = r#"["s1@10.0.0.1:4369", "s2@10.0.0.2:4369"]"#;
         check(&all, Ok(&format!(r#"a Some("10.0.0.5") Some(4370) correct, horse {seeds}"#)));
         check(&[("NODE_NAME", "a"), ("MEETPOINT_NAME", "b"), ("CLUSTER_PORT", "")], Ok("b None None  []"));
-        check(&[("NODE_NAME", "a"), ("CLUSTER_PORT", "x")], Err("CLUSTER_PORT: x is not a port"));
+        check(&[("NODE_NAME", "a"), ("CLUSTER_PORT", "x")], Err("CLUSTER_PORT: invalid port \"x\""));
         check(&[("NODE_NAME", "a"), ("CLUSTER_PORT", "tcp://10.0.0.1:4369")], Ok("a None None  []"));
         check(&[("NODE_NAME", "a"), ("CLUSTER_SECRET_FILE", "/nowhere")], Err("/nowhere"));
-        check(&[("NODE_NAME", "a"), ("MEETPOINT_CLUSTER_NETWORK_TYPE", "OPEN")], Err("NETWORK_TYPE: OPEN"));
+        check(
+            &[("NODE_NAME", "a"), ("MEETPOINT_CLUSTER_NETWORK_TYPE", "OPEN")],
+            Err("NETWORK_TYPE: invalid value \"OPEN\""),
+        );
         check(&[("NODE_NAME", "a"), ("CLUSTER_HEARTBEAT_INTERVAL", "soon")], Err("500ms or 2s"));
     }
 

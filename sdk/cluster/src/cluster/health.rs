@@ -39,15 +39,13 @@ impl Cluster {
                 Some(Problem::NoConnection(name.to_string()).to_string())
             }
             Standing::Alive => None,
-            Standing::Suspect => {
-                Some(format!("{name} has not answered for {seconds} s: it is paused, dead or cut off"))
-            }
+            Standing::Suspect => Some(format!(
+                "{name} has not responded for {seconds} s; it may be paused, down or unreachable"
+            )),
             Standing::Dead if machine.is_parted(&id) => {
                 Some(format!("the network between {name} and this member failed {seconds} s ago"))
             }
-            Standing::Dead => {
-                Some(format!("{name} has been dead for {seconds} s: start it again, or remove it"))
-            }
+            Standing::Dead => Some(format!("{name} has been down for {seconds} s; restart it or remove it")),
             Standing::Left | Standing::Removed => Some(format!("{name} left the cluster {seconds} s ago")),
         }
     }

@@ -26,38 +26,49 @@ fn members(text: &mut String, cluster: &Cluster) {
     let (counters, status) = (cluster.counters(), cluster.status());
     for (name, help, value) in [
         ("ping_count", "Pings sent", counters.pings),
-        ("ack_count", "Pings that were answered", counters.acks),
-        ("failed_ping_count", "Probes that nothing answered", counters.failed_probes),
-        ("suspect_count", "Members that became suspect", counters.suspicions),
+        ("ack_count", "Pings that were acknowledged", counters.acks),
+        ("failed_ping_count", "Probes that received no response", counters.failed_probes),
+        ("suspect_count", "Number of times a member was marked as suspect", counters.suspicions),
         ("gossip_sent", "Frames sent to members", counters.frames_sent),
-        ("gossip_sent_bytes", "Bytes of the frames sent", counters.bytes_sent),
+        ("gossip_sent_bytes", "Total size of the frames sent to members, in bytes", counters.bytes_sent),
         ("gossip_received", "Frames received from members", counters.frames_received),
-        ("malformed_frames", "Frames that could not be read", counters.malformed),
-        ("topology_changes", "Members that came or went", counters.topology_changes),
-        ("partition_detections", "Partitions noticed", counters.partitions),
+        ("malformed_frames", "Frames that could not be decoded", counters.malformed),
+        ("topology_changes", "Number of times a member joined or left", counters.topology_changes),
+        ("partition_detections", "Network partitions detected", counters.partitions),
     ] {
         metric(text, &format!("{name}_total"), "counter", help, &[("", value)]);
     }
     let [alive, suspect, dead] = [status.alive, status.suspect, status.dead].map(|count| count as u64);
     let members =
         [("{state=\"alive\"}", alive), ("{state=\"suspect\"}", suspect), ("{state=\"dead\"}", dead)];
-    metric(text, "members", "gauge", "Members known, by state", &members);
+    metric(text, "members", "gauge", "Known members, by state", &members);
     let parted = [("", status.parted as u64)];
     metric(text, "parted_members", "gauge", "Members on the other side of a partition", &parted);
     let quorum = [("", u64::from(status.has_quorum))];
-    metric(text, "has_quorum", "gauge", "1 if this side of the cluster may go on", &quorum);
+    metric(
+        text,
+        "has_quorum",
+        "gauge",
+        "Whether this side of the cluster has quorum (1) or not (0)",
+        &quorum,
+    );
 }
 
 fn messages(text: &mut String, counters: &MessageCounters) {
     for (name, kind, help, values) in [
         ("messages_sent_total", "counter", "Messages sent", counters.sent),
-        ("messages_sent_bytes_total", "counter", "Bytes of their payloads", counters.sent_bytes),
+        ("messages_sent_bytes_total", "counter", "Payload bytes sent in messages", counters.sent_bytes),
         ("messages_received_total", "counter", "Messages received", counters.received),
-        ("messages_received_bytes_total", "counter", "Bytes of their payloads", counters.received_bytes),
+        (
+            "messages_received_bytes_total",
+            "counter",
+            "Payload bytes received in messages",
+            counters.received_bytes,
+        ),
         (
             "messages_waiting",
             "gauge",
-            "Messages that other programs have not taken yet",
+            "Sent messages that the receiving application has not yet accepted",
             counters.waiting.map(|count| count as u64),
         ),
     ] {
@@ -71,15 +82,15 @@ fn messages(text: &mut String, counters: &MessageCounters) {
         metric(text, name, kind, help, &values);
     }
     for (name, kind, help, value) in [
-        ("active_connections", "gauge", "Connections for messages", counters.active_connections as u64),
+        ("active_connections", "gauge", "Open messaging connections", counters.active_connections as u64),
         (
             "connection_errors_total",
             "counter",
-            "Connections that could not be opened",
+            "Failed attempts to open a connection",
             counters.connection_errors,
         ),
-        ("retries_total", "counter", "Streams of messages that had to be opened again", counters.retries),
-        ("failed_sends_total", "counter", "Messages given up", counters.failed),
+        ("retries_total", "counter", "Message streams that had to be reopened", counters.retries),
+        ("failed_sends_total", "counter", "Messages that could not be delivered", counters.failed),
     ] {
         metric(text, name, kind, help, &[("", value)]);
     }
@@ -87,14 +98,26 @@ fn messages(text: &mut String, counters: &MessageCounters) {
 
 fn calls(text: &mut String, counters: &ServiceCounters) {
     for (name, help, value) in [
-        ("queries_routed", "Calls of services sent to a member", counters.queries_routed),
-        ("routing_failures", "Calls of services without an answer", counters.routing_failures),
-        ("locality_hits", "Calls sent to a member in the same rack or data center", counters.locality_hits),
-        ("cross_dc_queries", "Calls sent elsewhere", counters.cross_dc_queries),
-        ("hotspots_detected", "Keys with too many calls for one member", counters.hotspots_detected),
+        ("queries_routed", "Service calls routed to a member", counters.queries_routed),
+        ("routing_failures", "Service calls that received no response", counters.routing_failures),
+        (
+            "locality_hits",
+            "Service calls routed to a member in the same rack or data center",
+            counters.locality_hits,
+        ),
+        (
+            "cross_dc_queries",
+            "Service calls routed to a member outside the local rack and data center",
+            counters.cross_dc_queries,
+        ),
+        (
+            "hotspots_detected",
+            "Keys detected as receiving too many calls for a single member",
+            counters.hotspots_detected,
+        ),
         (
             "rebalance_operations",
-            "Times that keys were spread over more members",
+            "Number of times a hot key was spread over more members",
             counters.rebalance_operations,
         ),
     ] {
@@ -108,26 +131,26 @@ fn recoveries(text: &mut String, cluster: &Cluster) {
     for (name, help, value) in [
         (
             "failover_events",
-            "Lost members whose work others have taken over",
+            "Failed members whose work was taken over by other members",
             recoveries.failovers.load(Relaxed),
         ),
-        ("leader_elections", "Roles that this member was elected for", recoveries.elections.load(Relaxed)),
-        (
-            "session_migrations",
-            "Sessions that this member has taken over",
-            cluster.sessions().counters().migrations,
-        ),
+        ("leader_elections", "Leader elections won by this member", recoveries.elections.load(Relaxed)),
+        ("session_migrations", "Sessions migrated to this member", cluster.sessions().counters().migrations),
         (
             "transaction_recoveries",
-            "Transactions ended as the registry said",
+            "Transactions resolved by looking up their outcome in the registry",
             transactions.recoveries.load(Relaxed),
         ),
-        ("rolling_restarts", "Rolling restarts begun here", recoveries.rolling_restarts.load(Relaxed)),
-        ("health_checks", "Times that the health was asked for", checks),
-        ("failed_health_checks", "Times that there was a problem", failed),
+        (
+            "rolling_restarts",
+            "Rolling restarts started by this member",
+            recoveries.rolling_restarts.load(Relaxed),
+        ),
+        ("health_checks", "Health checks performed", checks),
+        ("failed_health_checks", "Health checks that found a problem", failed),
         (
             "route_optimizations",
-            "Times that a path began to lead through a third member, which is quicker",
+            "Number of times a path was rerouted through a third member for lower latency",
             health.detours_taken(),
         ),
     ] {
@@ -144,9 +167,13 @@ fn links(text: &mut String, cluster: &Cluster) {
     let loss = links.iter().map(|link| f64::from(link.lost_per_mille) / 1e3).fold(0.0, f64::add);
     let bytes: u64 = links.iter().map(|link| link.bytes_per_second).sum();
     for (name, help, value) in [
-        ("average_latency_ms", "Average round trip to other members, in milliseconds", latency / count),
-        ("packet_loss_rate", "Part of the packets to other members that get lost", loss / count),
-        ("bandwidth_mbps", "Megabits a second from and to all other members", bytes as f64 * 8.0 / 1e6),
+        ("average_latency_ms", "Average round-trip time to other members, in milliseconds", latency / count),
+        ("packet_loss_rate", "Fraction of packets to other members that are lost", loss / count),
+        (
+            "bandwidth_mbps",
+            "Combined traffic to and from all other members, in megabits per second",
+            bytes as f64 * 8.0 / 1e6,
+        ),
     ] {
         metric(text, name, "gauge", help, &[("", value)]);
     }

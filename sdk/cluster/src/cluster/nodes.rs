@@ -25,10 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[non_exhaustive]
 pub enum AddError {
     /// The members share no secret, so a new member has to join in the same way as this one.
-    #[error("this member has not joined by a secret: start the new one as this one was started")]
+    #[error("this member did not join with a cluster secret; start the new member the same way as this one")]
     NoSecret,
     /// No member is a seed.
-    #[error("no member is a seed: the new one needs the address of the server")]
+    #[error("the cluster has no seed member; give the new member the server's address instead")]
     NoSeed,
 }
 
@@ -37,10 +37,12 @@ pub enum AddError {
 #[non_exhaustive]
 pub enum RemoveError {
     /// The member was not asked, or its program does not wait for that.
-    #[error("the member was not asked to leave: {0}. Does its program wait for Cluster::ending_requested?")]
+    #[error(
+        "failed to ask the member to leave: {0}; check that its application awaits Cluster::ending_requested"
+    )]
     Refused(RequestError),
     /// The member is still there.
-    #[error("the member was asked to leave and is still there after {0:?}")]
+    #[error("the member was asked to leave but is still in the cluster after {0:?}")]
     StillThere(Duration),
 }
 
@@ -100,7 +102,7 @@ impl Cluster {
     async fn report_removal(&self, member: &str) {
         let report = self.core().node.decide(REMOVAL_DECISION, member.as_bytes(), &[]);
         if !matches!(timeout(REPORT_TIMEOUT, report).await, Ok(Ok(_))) {
-            tracing::info!(member, "no server has confirmed this removal for its audit log");
+            tracing::info!(member, "no server confirmed recording the member's removal in the audit log");
         }
     }
 

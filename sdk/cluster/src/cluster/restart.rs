@@ -66,10 +66,12 @@ pub enum RestartStep {
 #[non_exhaustive]
 pub enum RestartError {
     /// Something is wrong already. No further member was asked.
-    #[error("not all is well, so no further member is restarted: {0}")]
+    #[error("rolling restart stopped because the cluster is unhealthy: {0}")]
     Unhealthy(Problem),
     /// A member does not restart.
-    #[error("{member} was not restarted: {error}. Does its program wait for Cluster::ending_requested?")]
+    #[error(
+        "failed to restart {member}: {error}; check that its application awaits Cluster::ending_requested"
+    )]
     Refused {
         /// The member's name.
         member: String,
@@ -78,7 +80,8 @@ pub enum RestartError {
     },
     /// A member has not come back.
     #[error(
-        "{member} was asked to restart and is not back after {after:?}: it is {state}. Look at its log, and whether its supervisor starts it again"
+        "{member} did not recover within {after:?} of the restart request (state: {state}); check its \
+         log, and that its supervisor restarts it"
     )]
     NotBack {
         /// The member's name.
@@ -236,9 +239,11 @@ async fn is_back(cluster: Cluster, before: Member, patience: Duration) -> Result
             }
             newest if begun.elapsed() > patience => {
                 let state = match newest {
-                    Some(member) if member.state == State::Alive => "back without all of its services",
+                    Some(member) if member.state == State::Alive => {
+                        "running, but missing some of its services"
+                    }
                     Some(member) => member.state.as_str(),
-                    None => "away",
+                    None => "offline",
                 };
                 return Err(RestartError::NotBack { member: before.name, after: patience, state });
             }

@@ -79,7 +79,7 @@ async fn taken(
     Extension(messages): Extension<Messages>,
     Query(Taken { message }): Query<Taken>,
 ) -> Result<(), (StatusCode, &'static str)> {
-    messages.taken(message).ok_or((StatusCode::NOT_FOUND, "this message is not on its way to a script\n"))
+    messages.taken(message).ok_or((StatusCode::NOT_FOUND, "no such message is awaiting acknowledgment\n"))
 }
 
 #[derive(Deserialize)]
@@ -93,7 +93,7 @@ async fn answer(
     payload: Bytes,
 ) -> Result<(), (StatusCode, &'static str)> {
     let received = messages.take_request(request);
-    received.ok_or((StatusCode::NOT_FOUND, "nobody waits for this answer\n"))?.answer(payload);
+    received.ok_or((StatusCode::NOT_FOUND, "no such request is awaiting a response\n"))?.answer(payload);
     Ok(())
 }
 

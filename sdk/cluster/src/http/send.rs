@@ -180,7 +180,7 @@ async fn read_state(
     CurrentMember(cluster): CurrentMember,
     Query(Key { key }): Query<Key>,
 ) -> Result<Bytes, (StatusCode, &'static str)> {
-    cluster.state().get(&key).ok_or((StatusCode::NOT_FOUND, "there is no such key\n"))
+    cluster.state().get(&key).ok_or((StatusCode::NOT_FOUND, "key not found\n"))
 }
 
 async fn write_state(

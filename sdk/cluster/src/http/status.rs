@@ -18,8 +18,9 @@ use tokio::sync::mpsc;
 use super::{CurrentMember, reply};
 use crate::cluster::Inner;
 
-const NOT_FOUND: &str = "there are /health and /metrics. `meetpoint cluster` lists and manages the members, through a member's socket \
-    file; a new member joins by `meetpoint cluster start --seed NAME@HOST:PORT`\n";
+const NOT_FOUND: &str = "not found; the available paths are /health and /metrics. To list and manage members, \
+                         use `meetpoint cluster` with a member's socket file. To add a member, run \
+                         `meetpoint cluster start --seed NAME@HOST:PORT`\n";
 
 pub(super) fn for_anyone() -> Router<Weak<Inner>> {
     Router::new()
@@ -98,7 +99,8 @@ async fn restart(CurrentMember(cluster): CurrentMember, wanted: Bytes) -> Respon
     let wanted: Restart = match serde_json::from_slice(&wanted) {
         Ok(wanted) => wanted,
         Err(error) => {
-            return (StatusCode::BAD_REQUEST, format!("not a rolling restart: {error}\n")).into_response();
+            return (StatusCode::BAD_REQUEST, format!("invalid rolling restart request: {error}\n"))
+                .into_response();
         }
     };
     let (steps, told) = mpsc::unbounded_channel();

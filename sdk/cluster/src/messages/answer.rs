@@ -22,7 +22,7 @@ const MAX_ENVELOPE_LEN: usize = 64;
 
 /// An answer is too long for a message. The requester is told so.
 #[derive(Debug, Error)]
-#[error("the answer has {0} bytes, and {MAX_PAYLOAD_LEN} is the limit: send it in parts, or as a stream")]
+#[error("response is too large: {0} bytes (limit {MAX_PAYLOAD_LEN}); split it up or send it as a stream")]
 pub(super) struct AnswerTooLong(usize);
 
 /// Tells the program how a request has ended.

@@ -141,7 +141,7 @@ impl Connections {
             let Some(slot) = self.slots.lock().remove(&(peer, is_low)) else { continue };
             messenger.tasks().spawn("connection close", async move {
                 if let Some(shared) = slot.lock().await.take() {
-                    shared.connection.close(0, "the member is gone");
+                    shared.connection.close(0, "member left or is down");
                 }
             });
         }

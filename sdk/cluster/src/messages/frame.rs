@@ -105,11 +105,11 @@ pub(super) enum FrameError {
     Read(#[from] quinn::ReadError),
     #[error(transparent)]
     Write(#[from] quinn::WriteError),
-    #[error("the stream has ended")]
+    #[error("the stream was closed")]
     Ended,
-    #[error("a frame of {0} bytes is too long")]
+    #[error("frame is too large: {0} bytes")]
     TooLong(usize),
-    #[error("a frame can't be read: {0}")]
+    #[error("malformed frame: {0}")]
     Malformed(#[from] postcard::Error),
 }
 

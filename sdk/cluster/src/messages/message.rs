@@ -215,7 +215,7 @@ impl Received {
     fn reply(mut self, payload: Bytes) -> Result<(), AnswerTooLong> {
         let Some(answer) = self.answer.take() else { return Ok(()) };
         answer.send(payload).inspect_err(|error| {
-            tracing::warn!(to = self.from_name, request = self.name, %error, "a request has failed");
+            tracing::warn!(to = self.from_name, request = self.name, %error, "failed to send response");
         })
     }
 }
@@ -227,7 +227,7 @@ pub struct CodecError(String);
 
 impl CodecError {
     fn new(error: &postcard::Error) -> Self {
-        Self(format!("not a value of this type: {error}"))
+        Self(format!("failed to encode or decode the value: {error}"))
     }
 }
 
@@ -256,10 +256,10 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoReceiver => "its program does not receive messages of this name",
-            Self::Unsupported => "its software is older and does not know this kind of message",
+            Self::NoReceiver => "no receiver is registered for this message name",
+            Self::Unsupported => "it runs an older build that does not support this kind of message",
             Self::NotAllowed => {
-                "its program or the access rules do not allow this member to send messages of this name"
+                "its application or the access rules do not allow the sender to use this message name"
             }
             Self::Leaving => "it is leaving the cluster",
         })
@@ -271,34 +271,34 @@ impl fmt::Display for Refusal {
 #[non_exhaustive]
 pub enum NotSent {
     /// The text is neither the name nor the id of a member that is alive.
-    #[error("no living member is called {0}")]
+    #[error("no live member named {0}")]
     NoMember(String),
     /// The member could not be reached.
     #[error("the member could not be reached")]
     Unreachable,
     /// The name is empty or longer than [`MAX_NAME_LEN`].
-    #[error("a message's name has 1 to {MAX_NAME_LEN} bytes")]
+    #[error("invalid message name: must be 1 to {MAX_NAME_LEN} bytes long")]
     Name,
     /// The payload is too long: use a connection of [`Cluster::node`](crate::Cluster::node).
-    #[error("the message has {len} bytes, and {MAX_PAYLOAD_LEN} is the limit")]
+    #[error("message is too large: {len} bytes (limit {MAX_PAYLOAD_LEN})")]
     TooLong {
         /// Bytes of its payload.
         len: usize,
     },
     /// The queue of messages to the member is full.
-    #[error("too many messages wait for the member")]
+    #[error("the send queue for the member is full")]
     Full,
     /// The servers have not kept the message.
     #[error(transparent)]
     NotKept(meetpoint::logs::LogError),
     /// Only `send` and `broadcast` take a message with [`Message::keep`].
-    #[error("only `send` and `broadcast` can keep a message")]
+    #[error("kept messages are only supported by `send` and `broadcast`")]
     CannotKeep,
     /// This member has left.
     #[error("this member has left the cluster")]
     Left,
     /// This member has ended because a background task failed.
-    #[error("this member has ended: {0}")]
+    #[error("this member has stopped: {0}")]
     TaskFailed(meetpoint::TaskFailure),
 }
 
@@ -311,10 +311,13 @@ pub enum SendError {
     NotSent(NotSent),
     /// The message was sent, and the member was lost before it said whether its program has taken it. For a kept message:
     /// the servers were lost before they said whether they have stored it.
-    #[error("the message was sent, and its receiver was lost before it acknowledged it")]
+    #[error(
+        "delivery is unconfirmed: the message was sent, but the receiver became unreachable before \
+         acknowledging it"
+    )]
     Unknown,
     /// The receiver did not take it.
-    #[error("the member refused the message: {0}")]
+    #[error("the member rejected the message: {0}")]
     Refused(Refusal),
 }
 
@@ -335,19 +338,19 @@ pub enum RequestError {
     #[error(transparent)]
     Codec(#[from] CodecError),
     /// No answer came in time. The other program is told that none is wanted any more.
-    #[error("no answer within {0:?}")]
+    #[error("request timed out after {0:?}")]
     Late(Duration),
     /// The other program has failed the request, with this reason.
-    #[error("the member's program could not do it: {0}")]
+    #[error("the request failed on the remote member: {0}")]
     Failed(String),
     /// The other program has dropped the request without an answer; a handler that panics does so too.
-    #[error("the member's program dropped the request without an answer")]
+    #[error("the remote member dropped the request without responding")]
     Dropped,
     /// The member is gone.
-    #[error("the member was lost before it answered")]
+    #[error("the member became unreachable before responding")]
     MemberLost,
     /// This member has ended because a background task failed. The request may have been handled.
-    #[error("this member has ended: {0}")]
+    #[error("this member has stopped: {0}")]
     TaskFailed(meetpoint::TaskFailure),
 }
 

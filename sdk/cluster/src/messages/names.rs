@@ -22,7 +22,7 @@ const RECEIVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// This program takes messages or streams of this name elsewhere.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{0} is received elsewhere in this program")]
+#[error("a receiver for {0} is already registered")]
 pub struct NameInUse(pub String);
 
 /// The queues of a program.

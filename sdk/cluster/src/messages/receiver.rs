@@ -29,7 +29,7 @@ const MAX_OUTCOMES_PER_NOTICE: usize = 1_024;
 pub(super) async fn receive(messenger: Messenger, shared: Arc<Shared>, stream: (SendStream, RecvStream)) {
     let peer = shared.connection.peer();
     if let Err(error) = serve(&messenger, shared, stream).await {
-        tracing::debug!(%peer, %error, "a stream of messages has ended");
+        tracing::debug!(%peer, %error, "message stream closed");
     }
 }
 

@@ -159,7 +159,12 @@ async fn run(sender: Arc<Sender>, messenger: Messenger) {
         match converse(&sender, &messenger).await {
             Ok(()) => wait = RETRY_INTERVALS.0,
             Err(error) => {
-                tracing::debug!(peer = %sender.peer, lane = ?sender.lane, %error, "messages have to be sent again");
+                tracing::debug!(
+                    peer = %sender.peer,
+                    lane = sender.lane.number(),
+                    %error,
+                    "message stream failed; resending"
+                );
                 let given_up = sender.lost(&error);
                 messenger.counters().retries.fetch_add(1, Relaxed);
                 messenger.counters().failed.fetch_add(given_up.len() as u64, Relaxed);
@@ -185,7 +190,7 @@ enum Lost {
     Connection(#[from] meetpoint::ConnectionError),
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("the member has not answered in time")]
+    #[error("timed out waiting for the member to respond")]
     Late,
 }
 

@@ -34,7 +34,7 @@ pub enum TransferError {
     #[error(transparent)]
     Send(#[from] SendError),
     /// The reader that the stream is from has failed.
-    #[error("what is to be sent can't be read: {0}")]
+    #[error("failed to read the data to send: {0}")]
     Read(std::io::Error),
 }
 
@@ -70,7 +70,7 @@ impl AsyncRead for IncomingStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<std::io::Result<()>> {
         if !self.shared.connection.peer_may(MESSAGES) {
-            let reason = "the access rules no longer allow the sender cluster:messages";
+            let reason = "the access rules no longer grant the sender the cluster:messages permission";
             return Poll::Ready(Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, reason)));
         }
         AsyncRead::poll_read(Pin::new(&mut self.recv), cx, buffer)

@@ -51,25 +51,28 @@ fn sentence(service: &str, assessment: &Assessment, is_used: bool) -> String {
         *assessment;
     let mut reasons = Vec::new();
     if slowdown > 1.0 {
-        reasons.push(format!("it takes at least {slowdown:.1} times as long as the best member"));
+        reasons.push(format!("it is at least {slowdown:.1} times as slow as the best member"));
     }
     if excess_errors > 0.0 {
         reasons.push(format!(
-            "it fails at least {:.0} in 100 calls more than the best member",
+            "its error rate is at least {:.0} percentage points higher than the best member's",
             excess_errors * 100.0
         ));
     }
     let mut text = if reasons.is_empty() {
-        format!("calls of {service}: full weight")
+        format!("service {service}: full routing weight")
     } else {
-        format!("calls of {service}: weight {weight:.2} of 1, since {}", reasons.join(", and "))
+        format!("service {service}: routing weight {weight:.2} out of 1, because {}", reasons.join(", and "))
     };
-    let when = if is_from_earlier_days { "At this hour on earlier days" } else { "Lately" };
+    let when = if is_from_earlier_days { "At this hour on previous days" } else { "Recently" };
     // Writing to a string does not fail.
-    let _ = write!(text, ". {when} {:.0} in 100 failed", errors * 100.0);
+    let _ = write!(text, ". {when}, {:.0}% of calls failed", errors * 100.0);
     if let Some(latency) = latency {
         let ms = latency.as_secs_f64() * 1e3;
-        let _ = write!(text, ", and an answer took {ms:.1} ms, with {load:.1} calls of others at the member");
+        let _ = write!(
+            text,
+            ", and the response time was {ms:.1} ms with {load:.1} concurrent calls from other members"
+        );
     }
     if !is_used {
         text.push_str(". This member's routing strategy ignores the weight");

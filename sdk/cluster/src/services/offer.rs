@@ -68,7 +68,7 @@ pub(super) struct Dispatcher {
 #[non_exhaustive]
 pub enum OfferError {
     /// The name is empty, or has a comma.
-    #[error("a service's name has at least one character, and no comma")]
+    #[error("invalid service name: must not be empty or contain a comma")]
     Name,
     /// This member offers it already.
     #[error(transparent)]

@@ -41,7 +41,7 @@ pub(crate) struct Part {
 pub enum TransactionError {
     /// A participant occurs twice. Nothing was done.
     #[error(
-        "the participant {participant} at {member} has two parts of the transaction; give it both as one"
+        "participant {participant} on {member} appears twice in the transaction; combine its parts into one"
     )]
     Twice {
         /// The member.
@@ -50,7 +50,7 @@ pub enum TransactionError {
         participant: String,
     },
     /// A participant can't do its part. Nothing was done.
-    #[error("{participant} at {member} can't do its part: {reason}")]
+    #[error("participant {participant} on {member} rejected the transaction: {reason}")]
     Refused {
         /// The member.
         member: String,
@@ -60,7 +60,7 @@ pub enum TransactionError {
         reason: String,
     },
     /// A participant has not answered. Nothing was done.
-    #[error("{participant} at {member} has not answered: {error}")]
+    #[error("participant {participant} on {member} did not respond: {error}")]
     NoAnswer {
         /// The member.
         member: String,
@@ -70,10 +70,10 @@ pub enum TransactionError {
         error: RequestError,
     },
     /// The transaction took too long, and a participant has given up. Nothing was done.
-    #[error("the transaction took too long, and was aborted")]
+    #[error("the transaction timed out and was aborted")]
     Late,
     /// The registry has not answered whether the transaction is committed. The participants will find out, and all do the same.
-    #[error("whether the transaction is committed is not known here: {0}")]
+    #[error("failed to determine whether the transaction was committed: {0}")]
     Unknown(LeaseError),
 }
 

@@ -216,7 +216,10 @@ async fn recover(
 ) {
     let Some(unix_ms) = member.core.upgrade().map(|core| core.clock.unix_ms()) else { return };
     if !id.is_remembered(unix_ms) {
-        error!(transaction = %id, "a transaction is older than a week, so its outcome is forgotten: end it by hand");
+        error!(
+            transaction = %id,
+            "transaction is more than a week old and its outcome is no longer stored; resolve it manually"
+        );
         return;
     }
     loop {
@@ -226,7 +229,7 @@ async fn recover(
         match asked.await.as_deref() {
             Ok(decided) => {
                 let is_committed = decided == COMMIT;
-                info!(transaction = %id, is_committed, "the registry says how a transaction has ended");
+                info!(transaction = %id, is_committed, "recovered transaction outcome from the registry");
                 end(participant, id, is_committed).await;
                 if let Ok((_, request)) = decision.try_recv() {
                     answer(request, &Ok(()));
@@ -235,7 +238,11 @@ async fn recover(
                 return;
             }
             Err(error) => {
-                tracing::warn!(transaction = %id, %error, "the registry does not say how a transaction has ended");
+                tracing::warn!(
+                    transaction = %id,
+                    %error,
+                    "failed to fetch transaction outcome from the registry; retrying"
+                );
                 sleep(ASK_RETRY_INTERVAL).await;
             }
         }
