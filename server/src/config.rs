@@ -1,7 +1,10 @@
-//! The server's configuration: parsed from flags, environment and file, then validated as a whole.
+//! Server configuration, parsed from flags, environment variables and the configuration file, and
+//! then validated as a whole.
 //!
-//! Validation here reads the files that flags name, but touches no socket and no data directory. Settings that depend on the machine's
-//! sockets and addresses are checked in [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`], also before anything is stored.
+//! Validation reads the files that the flags refer to, but does not open any sockets or touch the
+//! data directory. Settings that depend on the machine's sockets and addresses are checked in
+//! [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`]. Those checks also run before
+//! anything is stored.
 
 mod api_tokens;
 pub(crate) mod args;

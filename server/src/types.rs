@@ -1,4 +1,5 @@
-//! Plain types that several layers of the server share. They perform no I/O, except for name lookups.
+//! Plain data types shared by several layers of the server. Apart from DNS lookups, they perform no
+//! I/O.
 
 pub(crate) mod api_scope;
 pub(crate) mod audit_chain;

@@ -1,4 +1,4 @@
-//! The tokens of the REST interface that flags set.
+//! Reads and validates the REST API tokens that are configured with flags.
 
 use meetpoint_io::text_file::read_secret;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
-//! The flags of `meetpoint serve`: one struct per subsystem. `docs/reference/configuration.md` is generated from their help
-//! texts.
+//! The flags of `meetpoint serve`, with one struct per subsystem. `docs/reference/configuration.md`
+//! is generated from their help texts.
 //!
-//! Parsers here check one value at a time; [`ServeArgs::validate`] checks how values fit together.
+//! The parsers in this module check individual values. [`ServeArgs::validate`] checks that the
+//! values are consistent with each other.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::{NonZeroU8, NonZeroU16, NonZeroU32};
@@ -20,35 +21,55 @@ use crate::addons;
 #[derive(Debug, Clone, Args)]
 #[command(args = addons::absent::flags())]
 pub struct ServeArgs {
-    /// Public address of this server: a name, an IP address, or `auto` for the machine's own, with an optional :PORT.
+    /// Public host name or IP address of this server, or `auto`, with an optional :PORT.
     ///
-    /// The flag implies --seed main@ADDRESS:PORT, --external-ip ADDRESS, --relay-ip auto and --admit-relayed, each of which overrides its
-    /// part. The server listens at PORT, unless --http or --trusted-proxy is given.
+    /// `auto` uses the public address of one of this machine's network interfaces. This flag is
+    /// shorthand for --seed main@ADDRESS:PORT, --external-ip ADDRESS, --relay-ip auto and
+    /// --admit-relayed. You can override each of these by setting it explicitly. The server listens
+    /// on PORT unless --http or --trusted-proxy is set.
     #[arg(long = "public", env = "MEETPOINT_PUBLIC", value_name = "ADDRESS")]
     pub public_addr: Option<PublicAddr>,
-    /// Region of this server, such as eu-west. A WebRTC client gets the relays of the region that its backend names.
+    /// Region of this server, for example eu-west.
+    ///
+    /// When an application's backend requests a region for a WebRTC client, the client gets the
+    /// relays in that region.
     #[arg(long, env = "MEETPOINT_REGION", value_name = "NAME", value_parser = region)]
     pub region: Option<String>,
-    /// Directory of the registry, the server's keys and its tokens. Created with mode 0700.
+    /// Data directory for the registry (database), keys and tokens.
+    ///
+    /// The directory is created with mode 0700 if it does not exist.
     #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-data")]
     pub data: PathBuf,
-    /// TOML file whose keys are the names of these flags without the dashes. Flags and variables take
-    /// precedence over it. It is read again on SIGHUP and POST /v1/reload.
+    /// Path to a TOML configuration file.
+    ///
+    /// The keys are the flag names without the leading dashes. Flags and environment variables take
+    /// precedence over the file. The file is reloaded on SIGHUP and on POST /v1/reload.
     #[arg(long, env = "MEETPOINT_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Longest time between the first SIGTERM, or POST /v1/drain, and the end of the server, for nodes to
-    /// move to another server and for allocations to end. 0s ends it at once.
+    /// Maximum time to wait for a graceful shutdown.
+    ///
+    /// After the first SIGTERM or POST /v1/drain, the server waits up to this long for nodes to
+    /// move to another server and for relay allocations to close. Use 0s to exit immediately.
     #[arg(long, env = "MEETPOINT_DRAIN_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = time_or_zero)]
     pub drain_timeout: Duration,
-    /// How long entries of the audit log are kept, in days, as in 365d. Default: for ever.
+    /// How long to keep audit log entries, in days (for example 365d).
+    ///
+    /// By default, entries are kept forever.
     #[arg(long, env = "MEETPOINT_AUDIT_RETENTION", value_name = "TIME", value_parser = days)]
     pub audit_retention: Option<Duration>,
-    /// Bytes of the logs and kept messages of one cluster, with the suffix k, M or G. Beyond them new entries are refused.
+    /// Maximum size of the logs and kept messages of each cluster, in bytes.
+    ///
+    /// The value accepts the suffixes k, M and G. New entries are rejected once a cluster reaches
+    /// this size.
     #[cfg(feature = "logs")]
     #[arg(long, env = "MEETPOINT_LOGS_QUOTA", value_name = "BYTES", default_value = "10G", value_parser = meetpoint_io::size::parse_size)]
     pub logs_quota: u64,
-    /// Folder with the programs that /install and `meetpoint upgrade` hand out, as a release has it, or `off`. Without one for its own
-    /// system, the server hands out itself.
+    /// Directory of Meetpoint binaries to serve for download, or `off`.
+    ///
+    /// The binaries are used by /install and `meetpoint upgrade`. The directory must have the same
+    /// layout as the extracted `meetpoint-VERSION-programs.tar` archive. If it contains no binary
+    /// for the server's own platform, the server serves its own executable. Use `off` to disable
+    /// downloads.
     #[arg(long, env = "MEETPOINT_PROGRAMS", value_name = "DIR")]
     pub programs: Option<PathBuf>,
     /// Listening addresses.
@@ -90,15 +111,23 @@ pub struct ServeArgs {
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Several servers")]
 pub struct RaftArgs {
-    /// Address at which the other servers reach this one. The servers replicate one registry and elect a leader: use three or five.
+    /// Address to listen on for replication with other servers.
+    ///
+    /// The other servers must be able to reach this address. Replicated servers share one registry
+    /// and elect a leader, so run three or five of them.
     #[arg(long, env = "MEETPOINT_RAFT_ADDR", value_name = "IP:PORT", value_parser = socket, requires = "secret_file")]
     pub raft_addr: Option<SocketAddr>,
-    /// Host and port by which other servers reach this one, if its address may change, as in Kubernetes. Default:
+    /// Host and port that other servers use to connect to this server.
+    ///
+    /// Set this if the server's IP address can change, for example in Kubernetes. Defaults to
     /// --raft-addr.
     #[arg(long, env = "MEETPOINT_RAFT_ADVERTISE", value_name = "HOST:PORT", value_parser = other_server, requires = "raft_addr")]
     pub raft_advertise: Option<String>,
-    /// The --raft-addr of all servers, the same list on each of them; a name may resolve to several. A new server joins the others. If all
-    /// of them are new, the first one of the list founds the service. Without this flag, a new server founds one at once.
+    /// Replication addresses (--raft-addr) of all servers.
+    ///
+    /// Use the same list on every server. A host name may resolve to several servers. A new server
+    /// joins the existing ones. If all servers are new, the first one in the list bootstraps the
+    /// group. Without this flag, a new server immediately bootstraps its own group.
     #[arg(
         long,
         env = "MEETPOINT_JOIN",
@@ -108,11 +137,15 @@ pub struct RaftArgs {
         requires = "raft_addr"
     )]
     pub join: Vec<String>,
-    /// Join as an edge server, which serves STUN and the relay and has a copy of the registry, but does not vote. There may be any number
-    /// of edge servers, also far from the others.
+    /// Join as a non-voting edge server.
+    ///
+    /// An edge server provides STUN and the relay and keeps a copy of the registry, but does not
+    /// vote. You can run any number of edge servers, including in distant locations.
     #[arg(long, env = "MEETPOINT_EDGE", requires = "join")]
     pub edge: bool,
-    /// File with the secret that all servers share. It must not be used for anything else.
+    /// File containing the secret shared by all replicated servers.
+    ///
+    /// Do not use this secret for anything else.
     #[arg(long, env = "MEETPOINT_RAFT_SECRET_FILE", value_name = "FILE", requires = "raft_addr")]
     pub secret_file: Option<PathBuf>,
 }
@@ -121,36 +154,53 @@ pub struct RaftArgs {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Listening")]
 pub struct ListenArgs {
-    /// Address of the control channel, the REST interface, the dashboard and /docs, for HTTPS and plain HTTP.
-    /// Port 0, here and below, picks a free one. Default: port 8080 on all addresses, IPv4 and IPv6.
+    /// Address to listen on for HTTPS and plain HTTP.
+    ///
+    /// This listener serves the control channel, the REST API, the dashboard and /docs. Defaults to
+    /// port 8080 on all IPv4 and IPv6 addresses. For this and the other listen addresses, port 0
+    /// selects a free port.
     #[arg(long, env = "MEETPOINT_HTTP", value_name = "IP:PORT", value_parser = socket)]
     pub http: Option<SocketAddr>,
-    /// Address of a listener that serves /metrics without a token: choose one that only your monitoring can reach. At --http, /metrics
-    /// requires a token from all other machines.
+    /// Address to serve /metrics on without authentication.
+    ///
+    /// Choose an address that only your monitoring system can reach. On the --http address,
+    /// /metrics requires a token unless the request comes from this machine.
     #[arg(long, env = "MEETPOINT_METRICS", value_name = "IP:PORT", value_parser = socket)]
     pub metrics: Option<SocketAddr>,
-    /// UDP address of the STUN server, at most two per address family. With two, nodes can find out what
-    /// their NAT does, and the server can prove that a node is reachable (RFC 5780); they must be concrete
-    /// addresses with the same port. As for --http, the IPv6 wildcard address also means IPv4, unless an IPv4
-    /// address is given as well. Default: port 3478 on all addresses, IPv4 and IPv6.
+    /// UDP address to listen on for STUN.
+    ///
+    /// You can specify up to two addresses per address family. With two, nodes can discover their
+    /// NAT behavior and the server can verify that a node is reachable (RFC 5780). The two
+    /// addresses must use the same port and cannot be wildcard addresses.
+    ///
+    /// As with --http, the IPv6 wildcard address also covers IPv4, unless you specify an IPv4
+    /// address as well. Defaults to port 3478 on all IPv4 and IPv6 addresses.
     #[arg(long, env = "MEETPOINT_STUN", value_name = "IP:PORT", value_delimiter = ',', value_parser = socket)]
     pub stun: Vec<SocketAddr>,
-    /// Second UDP port on each STUN address (RFC 5780).
+    /// Alternate UDP port to listen on at each STUN address (RFC 5780).
     #[arg(long, env = "MEETPOINT_STUN_ALT_PORT", value_name = "PORT", default_value_t = 3479, value_parser = port)]
     pub stun_alt_port: u16,
-    /// Threads that serve STUN and the relay, at most 64. Default: one per core. Windows and macOS always use one.
+    /// Number of threads for STUN and the relay, up to 64.
+    ///
+    /// Defaults to one per CPU core. On Windows and macOS, the server always uses a single thread.
     #[arg(long, env = "MEETPOINT_STUN_THREADS", value_name = "N", value_parser = threads)]
     pub stun_threads: Option<NonZeroU8>,
-    /// TCP address of the STUN and TURN server, at most two per address family, or `off`. Default: the
-    /// addresses of --stun.
+    /// Address to listen on for STUN and TURN over TCP, or `off`.
+    ///
+    /// You can specify up to two addresses per address family. Defaults to the --stun addresses.
     #[arg(long, env = "MEETPOINT_STUN_TCP", value_name = "IP:PORT|off", value_delimiter = ',')]
     pub stun_tcp: Vec<StreamAddr>,
-    /// TLS address of the STUN and TURN server, at most two per address family, or `off`. Default: port 5349
-    /// on the addresses of --stun.
+    /// Address to listen on for STUN and TURN over TLS, or `off`.
+    ///
+    /// You can specify up to two addresses per address family. Defaults to port 5349 on the --stun
+    /// addresses.
     #[arg(long, env = "MEETPOINT_STUN_TLS", value_name = "IP:PORT|off", value_delimiter = ',')]
     pub stun_tls: Vec<StreamAddr>,
-    /// Public address of this server, if the machine itself does not have it (1:1 NAT, a router at home). If the address changes, give a
-    /// dynamic DNS name: the name is looked up every 30 seconds.
+    /// Public IP address or host name of this server, if it is behind a NAT.
+    ///
+    /// Set this if the public address is not assigned to the machine itself, for example behind a
+    /// 1:1 NAT or a home router. If the address changes over time, use a dynamic DNS name. The name
+    /// is resolved every 30 seconds.
     #[arg(long, env = "MEETPOINT_EXTERNAL_IP", value_name = "IP|NAME", value_parser = external)]
     pub external_ip: Option<Host>,
 }
@@ -159,15 +209,19 @@ pub struct ListenArgs {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Relay")]
 pub struct RelayArgs {
-    /// Address of this machine on which relayed addresses are opened, at most one per address family. If the address is not public, peers
-    /// are told --external-ip instead. `auto` finds the address, and follows its changes. Default: `auto` with --public,
-    /// else `off`, which relays nothing.
+    /// Local IP address to allocate relayed addresses on, `auto` or `off`.
+    ///
+    /// You can specify one address per address family. If the address is not public, --external-ip
+    /// is advertised to peers instead. `auto` detects the address and tracks changes to it, and
+    /// `off` disables the relay. Defaults to `auto` if --public is set, and to `off` otherwise.
     #[arg(long = "relay-ip", env = "MEETPOINT_RELAY_IP", value_name = "IP|auto|off", value_delimiter = ',')]
     pub relay_ips: Vec<RelayAddr>,
-    /// UDP ports for relayed addresses. Each allocation uses one or two.
+    /// UDP port range for relayed addresses.
+    ///
+    /// Each allocation uses one or two ports.
     #[arg(long, env = "MEETPOINT_RELAY_PORTS", value_name = "MIN-MAX", default_value = "49152-65535", value_parser = ports)]
     pub relay_ports: PortRange,
-    /// Peer addresses to which the relay may send although they are not public.
+    /// Non-public address ranges that the relay is allowed to send to.
     #[arg(
         long = "relay-allow-peer",
         env = "MEETPOINT_RELAY_ALLOW_PEER",
@@ -175,7 +229,9 @@ pub struct RelayArgs {
         value_delimiter = ','
     )]
     pub relay_allow_peers: Vec<Cidr>,
-    /// Peer addresses to which the relay never sends, whatever --relay-allow-peer says.
+    /// Address ranges that the relay must never send to.
+    ///
+    /// This takes precedence over --relay-allow-peer.
     #[arg(
         long = "relay-deny-peer",
         env = "MEETPOINT_RELAY_DENY_PEER",
@@ -183,12 +239,17 @@ pub struct RelayArgs {
         value_delimiter = ','
     )]
     pub relay_deny_peers: Vec<Cidr>,
-    /// Accept a hash in place of a static user's name (username anonymity, RFC 8489). Clients that support
-    /// this then can't use time-limited credentials. Meetpoint's own nodes are not affected.
+    /// Accept hashed usernames for static users (username anonymity, RFC 8489).
+    ///
+    /// When this is enabled, clients that support username anonymity cannot use time-limited
+    /// credentials. Meetpoint nodes are not affected.
     #[arg(long, env = "MEETPOINT_RELAY_USERNAME_ANONYMITY")]
     pub relay_username_anonymity: bool,
-    /// Relay busy UDP channels in the network driver, by XDP. Needs Linux and the capabilities BPF and NET_ADMIN; the log says
-    /// whether it works. These packets pass no firewall rule, traffic shaping or packet capture of this machine.
+    /// Relay busy UDP channels in the network driver using XDP.
+    ///
+    /// This requires Linux and the BPF and NET_ADMIN capabilities. Check the log to see whether it
+    /// was enabled successfully. Packets relayed this way bypass this machine's firewall rules,
+    /// traffic shaping and packet capture.
     #[arg(long, env = "MEETPOINT_RELAY_KERNEL")]
     pub relay_kernel: bool,
 }
@@ -211,9 +272,7 @@ impl std::str::FromStr for RelayAddr {
         match text {
             auto if auto.eq_ignore_ascii_case("auto") => Ok(Self::Auto),
             off if off.eq_ignore_ascii_case("off") => Ok(Self::Off),
-            _ => ip(text)
-                .map(Self::At)
-                .map_err(|_| "expected an IP address, or the word auto or off".to_owned()),
+            _ => ip(text).map(Self::At).map_err(|_| "expected an IP address, `auto` or `off`".to_owned()),
         }
     }
 }
@@ -237,22 +296,34 @@ impl std::fmt::Display for PortRange {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Cluster")]
 pub struct ClusterArgs {
-    /// Network type of the cluster `default`: PUBLIC, PRIVATE or DYNAMIC. It is fixed at the first start.
-    /// Default: DYNAMIC.
+    /// Network type of the `default` cluster: PUBLIC, PRIVATE or DYNAMIC.
+    ///
+    /// The type cannot be changed after the first start. Defaults to DYNAMIC.
     #[arg(long, env = "MEETPOINT_CLUSTER_NETWORK_TYPE", value_name = "TYPE")]
     pub cluster_network_type: Option<ClusterNetwork>,
-    /// A rendezvous server of the cluster; HOST:PORT is its --http address as nodes reach it. If HOST has no
-    /// address, the targets of its SRV records (_meetpoint._tcp.HOST) that serve at PORT are used. This
-    /// server is the seed whose HOST:PORT is one of its listeners or whose HOST is its --external-ip; behind a
-    /// --trusted-proxy, it is also the only one given. Without any --seed, the only seed is
-    /// default@127.0.0.1:PORT, and only private nodes are accepted.
+    /// Seed (rendezvous server) of the cluster.
+    ///
+    /// HOST:PORT is the address that nodes use to reach the seed's --http listener. If HOST has no
+    /// A or AAAA record, its SRV records (_meetpoint._tcp.HOST) are used, limited to targets with a
+    /// matching PORT.
+    ///
+    /// The server recognizes a seed as itself if HOST:PORT matches one of its listeners or HOST
+    /// matches its --external-ip. If --trusted-proxy is set and there is only one seed, that seed
+    /// is assumed to be this server.
+    ///
+    /// Without --seed, the only seed is default@127.0.0.1:PORT, and the cluster accepts only
+    /// private nodes.
     #[arg(long = "seed", env = "MEETPOINT_SEEDS", value_name = "NAME@HOST:PORT", value_delimiter = ',')]
     pub seeds: Vec<SeedAddr>,
-    /// Network type of this server: PUBLIC or PRIVATE. The server does not start if the address of its own seed contradicts this type.
+    /// Network type of this server: PUBLIC or PRIVATE.
+    ///
+    /// The server fails to start if its own seed address does not match this type.
     #[arg(long, env = "MEETPOINT_NODE_NETWORK_TYPE", value_name = "TYPE")]
     pub node_network_type: Option<NetworkType>,
-    /// Admit nodes that get no STUN answer over UDP and can only be relayed. Without this flag, the cluster keeps its registered setting; a
-    /// new cluster rejects such nodes.
+    /// Admit nodes that can only connect through the relay.
+    ///
+    /// These are nodes that get no STUN response over UDP. If this flag is omitted, an existing
+    /// cluster keeps its current setting, and a new cluster rejects such nodes.
     #[arg(
         long,
         env = "MEETPOINT_ADMIT_RELAYED",
@@ -261,8 +332,11 @@ pub struct ClusterArgs {
         default_missing_value = "true"
     )]
     pub admit_relayed: Option<bool>,
-    /// Private networks that are routed to each other, such as a cloud's or those of a company's sites. Nodes in them learn and try each
-    /// other's addresses there. Without this flag, nodes whose private addresses share a /16, or a /48 of IPv6, do so.
+    /// Private networks that can route to each other.
+    ///
+    /// Examples are the subnets of a cloud network or the sites of a company. Nodes in these
+    /// networks exchange their private addresses and try to connect to each other using them. By
+    /// default, nodes do this if their private addresses are in the same IPv4 /16 or IPv6 /48.
     #[arg(
         long = "private-network",
         env = "MEETPOINT_PRIVATE_NETWORK",
@@ -270,11 +344,15 @@ pub struct ClusterArgs {
         value_delimiter = ','
     )]
     pub private_networks: Vec<Cidr>,
-    /// --http address of another server, at which this one registers itself as a seed of the cluster
-    /// `default`, under the name of its own --seed. Needs --seed-token.
+    /// Register this server as a seed with another server.
+    ///
+    /// The value is the other server's --http address. This server registers as a seed of the
+    /// `default` cluster, using the name from its own --seed entry. Requires --seed-token.
     #[arg(long, env = "MEETPOINT_REGISTER_WITH", value_name = "HOST:PORT", requires = "seed_token", value_parser = control_addr)]
     pub register_with: Option<SeedAddr>,
-    /// Join token of the server of --register-with, with the scope `seed`.
+    /// Join token to use with --register-with.
+    ///
+    /// The token must be issued by the other server and have the `seed` scope.
     #[arg(
         long,
         env = "MEETPOINT_SEED_TOKEN",
@@ -289,21 +367,30 @@ pub struct ClusterArgs {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Access")]
 pub struct AccessArgs {
-    /// Join token of the cluster, 16 to 256 visible characters. Without it, the first start generates one in
-    /// DIR/join-token.
+    /// Join token for the cluster (16 to 256 visible characters).
+    ///
+    /// If this is not set, a token is generated on first start and saved as `join-token` in the
+    /// data directory.
     #[arg(long, env = "MEETPOINT_JOIN_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub join_token: Option<Secret>,
-    /// Admit any node, without a token.
+    /// Allow any node to join without a token.
     #[arg(long, env = "MEETPOINT_OPEN_JOIN")]
     pub open_join: bool,
-    /// Most nodes connected at the same time from one IPv4 address or IPv6 /64. Nodes on this machine are not counted.
+    /// Maximum number of connected nodes per IPv4 address or IPv6 /64.
+    ///
+    /// Nodes running on this machine are not counted.
     #[arg(long, env = "MEETPOINT_NODES_PER_SOURCE", value_name = "COUNT", default_value = "1024", value_parser = super::count)]
     pub nodes_per_source: NonZeroU32,
-    /// Has no effect any more; accepted so that existing command lines and files keep working.
+    /// Deprecated and ignored.
+    ///
+    /// This flag is still accepted so that existing command lines and configuration files keep
+    /// working.
     #[arg(long, hide_short_help = true, env = "MEETPOINT_UNSOLICITED_AFTER", value_name = "TIME", default_value = "10m", value_parser = crate::types::limits::time)]
     pub unsolicited_after: Duration,
-    /// Serve a cluster whose home is another server, by the public key that the home server shows. It
-    /// replaces this server's own cluster of the same name.
+    /// Serve a cluster that has a different home server.
+    ///
+    /// PUBLICKEY is the cluster's public key, as reported by its home server. If this server has
+    /// its own cluster with the same name, the foreign cluster replaces it.
     #[arg(
         long = "foreign-cluster",
         env = "MEETPOINT_FOREIGN_CLUSTERS",
@@ -311,9 +398,11 @@ pub struct AccessArgs {
         value_delimiter = ','
     )]
     pub foreign_clusters: Vec<ForeignCluster>,
-    /// Admin token of the REST interface, 16 to 256 visible characters. Without it, the first start generates
-    /// one in DIR/admin-token. Prefer the file or the variable: other users of this machine can see its
-    /// command lines.
+    /// Admin token for the REST API (16 to 256 visible characters).
+    ///
+    /// If this is not set, a token is generated on first start and saved as `admin-token` in the
+    /// data directory. Prefer --admin-token-file or the environment variable, because command lines
+    /// are visible to other users on this machine.
     #[arg(
         long,
         env = "MEETPOINT_ADMIN_TOKEN",
@@ -322,11 +411,13 @@ pub struct AccessArgs {
         conflicts_with = "admin_token_file"
     )]
     pub admin_token: Option<Secret>,
-    /// File that holds the admin token.
+    /// File containing the admin token.
     #[arg(long, env = "MEETPOINT_ADMIN_TOKEN_FILE", value_name = "FILE")]
     pub admin_token_file: Option<PathBuf>,
-    /// File that holds the viewer token, 16 to 256 visible characters, which only reads the REST interface
-    /// and the events. Without it, the first start generates one in DIR/viewer-token.
+    /// File containing the viewer token (16 to 256 visible characters).
+    ///
+    /// The viewer token grants read-only access to the REST API and events. If this is not set, a
+    /// token is generated on first start and saved as `viewer-token` in the data directory.
     #[arg(long, env = "MEETPOINT_VIEWER_TOKEN_FILE", value_name = "FILE")]
     pub viewer_token_file: Option<PathBuf>,
 }
@@ -345,9 +436,9 @@ impl std::str::FromStr for ForeignCluster {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, key) = text.split_once('=').ok_or("expected NAME=PUBLICKEY")?;
-        let name = name.parse().map_err(|error| format!("NAME: {error}"))?;
-        let public_key: PublicKey = key.parse().map_err(|error| format!("PUBLICKEY: {error}"))?;
-        public_key.key().map_err(|error| format!("PUBLICKEY: {error}"))?;
+        let name = name.parse().map_err(|error| format!("invalid NAME: {error}"))?;
+        let public_key: PublicKey = key.parse().map_err(|error| format!("invalid PUBLICKEY: {error}"))?;
+        public_key.key().map_err(|error| format!("invalid PUBLICKEY: {error}"))?;
         Ok(Self { name, public_key })
     }
 }
@@ -356,11 +447,14 @@ impl std::str::FromStr for ForeignCluster {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "TLS")]
 pub struct TlsArgs {
-    /// Certificate chain in PEM. Without it, the first start generates a self-signed certificate in DIR/tls.
-    /// A renewed certificate is used within 30 seconds, or at once on SIGHUP.
+    /// TLS certificate chain, in PEM format.
+    ///
+    /// If this is not set, a self-signed certificate is generated on first start and saved under
+    /// `tls` in the data directory. A renewed certificate is loaded within 30 seconds, or
+    /// immediately on SIGHUP.
     #[arg(long, env = "MEETPOINT_TLS_CERT", value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
-    /// Private key of --tls-cert in PEM.
+    /// Private key for --tls-cert, in PEM format.
     #[arg(long, env = "MEETPOINT_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
 }
@@ -401,7 +495,7 @@ pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| {
         let cause = match text.rsplit_once(':') {
             _ if ip(text).is_ok() => "the port is missing; ",
-            Some((host, _)) if ip(host).is_err() => "the part before the port is no IP address; ",
+            Some((host, _)) if ip(host).is_err() => "the host is not an IP address; ",
             _ => "",
         };
         format!("{cause}expected IP:PORT, for example 0.0.0.0:8080 or [::]:8080")
@@ -411,7 +505,7 @@ pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {
 /// The address of a seed, without its name.
 fn control_addr(text: &str) -> Result<SeedAddr, String> {
     if text.contains('@') {
-        return Err("expected HOST:PORT, without a name".to_owned());
+        return Err("expected HOST:PORT without a NAME@ prefix".to_owned());
     }
     format!("home@{text}")
         .parse()
@@ -428,14 +522,16 @@ fn other_server(text: &str) -> Result<String, String> {
 }
 
 pub(super) fn port(text: &str) -> Result<u16, String> {
-    text.parse().map_err(|_| "expected a port, from 0 to 65535".to_owned())
+    text.parse().map_err(|_| "expected a port number from 0 to 65535".to_owned())
 }
 
 /// A time from 1s to 24h, or 0s.
 pub(super) fn time_or_zero(text: &str) -> Result<Duration, String> {
     match text {
         "0s" => Ok(Duration::ZERO),
-        _ => crate::types::limits::time(text).map_err(|error| format!("{error}; or 0s")),
+        _ => crate::types::limits::time(text).map_err(|_| {
+            "expected a duration from 0s to 24h, in whole seconds (s), minutes (m) or hours (h)".to_owned()
+        }),
     }
 }
 
@@ -453,7 +549,7 @@ fn ip(text: &str) -> Result<IpAddr, String> {
 
 pub(super) fn external(text: &str) -> Result<Host, String> {
     let host = ip(text).map(Host::Ip).or_else(|_| text.parse());
-    host.map_err(|_| "expected an IP address, or a name that leads to it".to_owned())
+    host.map_err(|_| "expected an IP address or a host name".to_owned())
 }
 
 fn threads(text: &str) -> Result<NonZeroU8, String> {

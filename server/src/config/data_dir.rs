@@ -1,5 +1,6 @@
-//! The data directory: mode 0700, its secrets mode 0600, locked by one server at a time. All files in it belong to its owner, even those
-//! that root has written.
+//! The data directory. It has mode 0700, its secrets have mode 0600, and a lock ensures that only
+//! one server uses it at a time. All files belong to the directory's owner, even if they were
+//! written by root.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -33,7 +34,8 @@ pub enum DataError {
         source: io::Error,
     },
     /// Another server has locked the directory.
-    #[error("--data {}: another server uses this directory; stop it, or use another --data", path.display())]
+    #[error("--data {}: the directory is in use by another server; stop that server, or use a different \
+         directory", path.display())]
     InUse {
         /// The directory.
         path: PathBuf,

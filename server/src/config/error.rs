@@ -1,4 +1,4 @@
-//! The errors of a configuration, each with advice on how to mend it.
+//! Configuration errors, each with a suggested fix.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
@@ -20,17 +20,20 @@ use crate::config::data_dir::details_of;
 pub enum ConfigError {
     /// The invitation of `meetpoint seed` can't be used.
     #[error(
-        "the invitation {0}; give the whole word that `meetpoint seeds invite NAME@HOST:PORT` prints at the home server"
+        "the invitation {0}; run `meetpoint seeds invite NAME@HOST:PORT` on the home server, and copy \
+         the complete invitation from its output"
     )]
     SeedInvitation(&'static str),
     /// The data directory belongs to one of several servers, but there is no `--raft-addr`: the others would not get its changes.
     #[error(
-        "--data {0}: this is one of several servers; give --raft-addr and --secret-file; `meetpoint servers recover` has it go on without the others"
+        "--data {0}: this directory belongs to a replicated server; set --raft-addr and --secret-file, \
+         or run `meetpoint servers recover` to continue without the other servers"
     )]
     OneOfSeveral(PathBuf),
     /// The secret of the servers could be guessed.
     #[error(
-        "--secret-file {0}: the secret has fewer than {MIN_SECRET_CHARS} characters; `openssl rand -hex 32` makes one"
+        "--secret-file {0}: the secret is too short (minimum {MIN_SECRET_CHARS} characters); generate \
+         one with `openssl rand -hex 32`"
     )]
     ShortSecret(PathBuf),
     /// A token has the same value as the secret of the servers.
@@ -40,24 +43,31 @@ pub enum ConfigError {
     )]
     RaftSecretReused(&'static str),
     /// `--raft-addr` is an unspecified address, which other servers can't connect to.
-    #[error("--raft-addr {0}: name an address of this machine that the other servers reach")]
+    #[error(
+        "--raft-addr {0}: wildcard addresses are not allowed; use an address of this machine that the \
+         other servers can reach"
+    )]
     RaftAddr(SocketAddr),
     /// More than two STUN addresses of a family.
-    #[error("--stun {addr}: at most {MAX_STUN_PER_FAMILY} addresses per family, a primary and an alternate")]
+    #[error(
+        "--stun {addr}: too many addresses; specify at most {MAX_STUN_PER_FAMILY} per address family (a \
+         primary and an alternate)"
+    )]
     TooManyStun {
         /// The first one too many.
         addr: SocketAddr,
     },
     /// Two STUN addresses of one family that can't be a primary and an alternate.
     #[error(
-        "--stun {addr}: two addresses of a family must be different concrete addresses with the same port"
+        "--stun {addr}: two addresses in the same address family must have the same port and different, \
+         non-wildcard IP addresses"
     )]
     StunPair {
         /// The alternate.
         addr: SocketAddr,
     },
     /// The alternate port is the main one.
-    #[error("--stun-alt-port {port}: must differ from the port of --stun {addr}")]
+    #[error("--stun-alt-port {port}: the port is already used by --stun {addr}; choose a different port")]
     StunAltPort {
         /// The port.
         port: u16,
@@ -65,7 +75,7 @@ pub enum ConfigError {
         addr: SocketAddr,
     },
     /// More than two TCP or TLS addresses of a family.
-    #[error("{flag} {addr}: at most {MAX_STUN_PER_FAMILY} addresses per family")]
+    #[error("{flag} {addr}: too many addresses; specify at most {MAX_STUN_PER_FAMILY} per address family")]
     TooManyStreams {
         /// The flag.
         flag: &'static str,
@@ -73,13 +83,13 @@ pub enum ConfigError {
         addr: SocketAddr,
     },
     /// Both `off` and an address.
-    #[error("{flag}: give addresses or off, not both")]
+    #[error("{flag}: `off` cannot be combined with other values")]
     StreamOff {
         /// The flag.
         flag: &'static str,
     },
     /// A multicast, broadcast or otherwise special address.
-    #[error("{flag} {addr}: not an address of one host")]
+    #[error("{flag} {addr}: not a valid host address; use a regular unicast address")]
     NotAHost {
         /// The flag.
         flag: &'static str,
@@ -87,25 +97,24 @@ pub enum ConfigError {
         addr: IpAddr,
     },
     /// Two relay addresses of one family.
-    #[error("--relay-ip {ip}: at most one address per family")]
+    #[error("--relay-ip {ip}: too many addresses; specify at most one per address family")]
     TooManyRelayIps {
         /// The second one.
         ip: IpAddr,
     },
     /// Both `auto` and an address.
-    #[error("--relay-ip: give addresses or auto, not both")]
+    #[error("--relay-ip: `auto` cannot be combined with explicit addresses")]
     RelayAuto,
     /// The kernel is to relay, but the server has no relay.
-    #[error("--relay-kernel needs a relay: give --relay-ip too")]
+    #[error("--relay-kernel requires the relay to be enabled; set --relay-ip")]
     KernelWithoutRelay,
     /// The relay can't find an address.
-    #[error(
-        "--relay-ip auto: this machine has no address by which others could reach it yet; connect it to a network"
-    )]
+    #[error("--relay-ip auto: no usable network address found; connect this machine to a network")]
     NoRelayAddress,
     /// `--public auto` finds no address.
     #[error(
-        "--public auto: this machine has no public address of its own; behind a cloud's NAT, a router or Docker's bridge, give the address or name that leads here: --public ADDRESS"
+        "--public auto: no public address found on this machine; if it is behind a cloud NAT, a router \
+         or a Docker bridge network, specify its public IP address or host name with --public ADDRESS"
     )]
     NoPublicAddress,
     /// The host of `--public` has no public address.
@@ -125,7 +134,7 @@ pub enum ConfigError {
         reason: &'static str,
     },
     /// Too many blocks of addresses.
-    #[error("{flag}: at most {most} blocks, {count} were given")]
+    #[error("{flag}: too many CIDR blocks: {count} (limit {most})")]
     TooManyBlocks {
         /// The flag.
         flag: &'static str,
@@ -135,13 +144,13 @@ pub enum ConfigError {
         count: usize,
     },
     /// Two seeds with the same name or the same address.
-    #[error("--seed {seed}: the name or the address is given twice")]
+    #[error("--seed {seed}: duplicate seed name or address")]
     DuplicateSeed {
         /// The second one.
         seed: Box<SeedAddr>,
     },
     /// Too many seeds.
-    #[error("--seed: at most {MAX_SEEDS} seeds, {count} were given")]
+    #[error("--seed: too many seeds: {count} (limit {MAX_SEEDS})")]
     TooManySeeds {
         /// The number given.
         count: usize,
@@ -154,7 +163,8 @@ pub enum ConfigError {
     SeedToken(ParseTokenError),
     /// None of the seeds is this server, so there is no name to register it under.
     #[error(
-        "--register-with: no --seed is this server; add one with the address at which others reach this server"
+        "--register-with: none of the --seed values refers to this server; add one with this server's \
+         externally reachable address"
     )]
     RegisterWhom {
         /// True if no seed is given at all. Else a name may resolve, or an address may be here, later.
@@ -162,7 +172,8 @@ pub enum ConfigError {
     },
     /// A token of the REST interface with a character that a header can't carry.
     #[error(
-        "{flag}: character {position} of the token is {kind}; expected {MIN_ADMIN_TOKEN_LEN} to {MAX_ADMIN_TOKEN_LEN} visible ASCII characters"
+        "{flag}: character {position} of the token is {kind}; expected {MIN_ADMIN_TOKEN_LEN} to \
+         {MAX_ADMIN_TOKEN_LEN} visible ASCII characters"
     )]
     TokenCharacter {
         /// The flag that set it.
@@ -174,7 +185,8 @@ pub enum ConfigError {
     },
     /// A token of the REST interface that is too short or too long.
     #[error(
-        "{flag}: expected {MIN_ADMIN_TOKEN_LEN} to {MAX_ADMIN_TOKEN_LEN} visible ASCII characters; the given token has {len} characters"
+        "{flag}: invalid token length {len}; expected {MIN_ADMIN_TOKEN_LEN} to {MAX_ADMIN_TOKEN_LEN} \
+         visible ASCII characters"
     )]
     AdminToken {
         /// The flag that set it.
@@ -256,7 +268,8 @@ pub enum ConfigError {
     },
     /// The cluster was created with another type.
     #[error(
-        "--cluster-network-type {given}: the cluster `default` in {} was created as {stored}, and the type of a cluster can't be changed; remove the flag, or use another --data",
+        "--cluster-network-type {given}: the `default` cluster in {} was created as {stored}, and its \
+         type cannot be changed; remove the flag, or use a different --data directory",
         data.display()
     )]
     ClusterTypeFixed {
@@ -280,12 +293,17 @@ fn bind_value(flag: &str, addr: SocketAddr) -> String {
 /// Advice for an address that can't be bound.
 fn bind_hint(flag: &str, error: &io::Error) -> String {
     match error.kind() {
-        ErrorKind::AddrInUse => format!("another program uses this port; end it, or give {flag} another port"),
+        ErrorKind::AddrInUse => {
+            format!("stop the process that is using this port, or choose another port for {flag}")
+        }
         ErrorKind::AddrNotAvailable => {
-            "this machine does not have this address; behind a 1:1 NAT, use the private address and --external-ip"
+            "the address is not assigned to this machine; behind a 1:1 NAT, listen on the private \
+             address and set --external-ip"
                 .to_owned()
         }
-        ErrorKind::PermissionDenied => "ports below 1024 need the capability CAP_NET_BIND_SERVICE".to_owned(),
+        ErrorKind::PermissionDenied => {
+            "ports below 1024 require the CAP_NET_BIND_SERVICE capability".to_owned()
+        }
         _ => "use an address of this machine and a free port".to_owned(),
     }
 }
@@ -293,11 +311,10 @@ fn bind_hint(flag: &str, error: &io::Error) -> String {
 /// Advice for a host of `--public` that is not public.
 const fn public_hint(host: &Host) -> &'static str {
     match host {
-        Host::Ip(_) => {
-            "give the address at which the internet reaches this server; a private network needs no --public"
-        }
+        Host::Ip(_) => "use this server's public internet address, or omit --public on a private network",
         Host::Dns(_) => {
-            "if /etc/hosts or a local name server overrides the name, give the public IP address or another name"
+            "if /etc/hosts or a local DNS server overrides this name, use the public IP address or a \
+             different name"
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The configuration file: TOML whose keys are the names of flags.
+//! Reads the TOML configuration file, which uses flag names as keys.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -27,9 +27,9 @@ pub(super) fn read(path: &Path) -> Result<toml::Table, LayerError> {
 /// The likely remedy for a line that is not TOML.
 fn advice(line: &str) -> &'static str {
     if line.contains(['\u{2018}', '\u{2019}', '\u{201C}', '\u{201D}']) {
-        "; the line has typographic quotes: use straight ones"
+        "; the line contains curly quotes, which must be replaced with straight quotes"
     } else if line.contains('\\') {
-        r"; write a path with backslashes in single quotes, as in 'C:\data'"
+        r"; put paths that contain backslashes in single quotes, for example 'C:\data'"
     } else {
         ""
     }
@@ -57,13 +57,13 @@ pub(super) fn arguments(arg: &Arg, key: &str, value: &Value) -> Result<Vec<OsStr
             Value::Float(number) => number.to_string(),
             Value::Boolean(truth) => truth.to_string(),
             Value::Datetime(_) | Value::Array(_) | Value::Table(_) => {
-                return Err("expected a text, a number, true or false, or a list of these");
+                return Err("expected a string, number or boolean, or a list of these");
             }
         };
         Ok(format!("--{key}={}", normalize(arg, trim(&text))).into())
     };
     match value {
-        Value::Array(_) if !is_list => Err("expected one value and no list"),
+        Value::Array(_) if !is_list => Err("expected a single value, not a list"),
         Value::Array(all) => all.iter().map(one).collect(),
         value => Ok(vec![one(value)?]),
     }

@@ -1,5 +1,5 @@
-//! Removes secrets from the parser's errors about a command line. Such errors end up in logs, because a service manager keeps a service's
-//! output.
+//! Redacts secrets from command-line parsing errors. These errors often end up in logs, because
+//! service managers capture a service's output.
 
 use std::ffi::OsString;
 

@@ -1,12 +1,14 @@
-//! Combines flags, environment variables and the configuration file, and tells where each value was set.
+//! Merges flags, environment variables and the configuration file, and tracks where each value came
+//! from.
 //!
-//! A flag takes precedence over its environment variable, that over the file, and that over the default. Values of
-//! variables and of the file are added to the command line as arguments, so all three go through the same parsers. White
-//! space around values is removed, and an empty value counts as not set: compose files and shells produce both. Quotes
-//! around a variable are removed too, since `docker run --env-file` passes them on.
+//! The order of precedence is flag, environment variable, configuration file, default. Values from
+//! the environment and the file are added to the command line as arguments, so all three sources go
+//! through the same parsers. Surrounding whitespace is trimmed and empty values are treated as
+//! unset, because Compose files and shells often produce both. Quotes around an environment
+//! variable's value are also removed, since `docker run --env-file` preserves them.
 //!
-//! The flags and the environment of a process can't change, but the file can. An [`Invocation`] keeps the former, and
-//! each [`Invocation::read`] reads the file again.
+//! The flags and environment of a process are fixed, but the file can change. An [`Invocation`]
+//! stores the flags and environment, and every call to [`Invocation::read`] reads the file again.
 
 mod argv;
 mod error;

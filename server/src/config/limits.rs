@@ -1,4 +1,4 @@
-//! Rate limits of the HTTP listener and the control channel, and the proxies whose forwarding headers are trusted.
+//! Rate limits for the HTTP listener and the control channel, and the list of trusted proxies.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -19,27 +19,40 @@ const SPARE_CONNECTIONS: usize = 2_000;
 /// Time for the head of a connection's first request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Rate limits. A request counts against its authenticated principal (an operator's token, a node's key), else
-/// against its source: an IPv4 address or an IPv6 /64. Times have the units s, m and h.
+/// Rate limits. An authenticated request counts against its principal (an API token or a node's
+/// key). Other requests count against their source (an IPv4 address or an IPv6 /64). Durations use
+/// the units s, m and h.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Limits")]
 pub struct LimitArgs {
-    /// Most nodes connected to the service, at all its servers together; give each server the same value. It reserves no memory. One
-    /// server also needs an open file for each of its nodes.
+    /// Maximum number of connected nodes across all servers.
+    ///
+    /// Use the same value on every server. No memory is reserved in advance. Each server also needs
+    /// one file descriptor for each node that is connected to it.
     #[arg(long, env = "MEETPOINT_MAX_NODES", value_name = "N", default_value = "100000", value_parser = node_count)]
     pub max_nodes: usize,
-    /// REST requests per window. One with a wrong token counts against its source address. /healthz and
+    /// Maximum number of REST requests per caller and time window.
+    ///
+    /// Requests with an invalid token count against their source address. Requests to /healthz and
     /// /readyz are not counted.
     #[arg(long, env = "MEETPOINT_LIMIT_REST", value_name = "N/TIME", default_value = "1200/60s")]
     pub limit_rest: Quota,
-    /// After this many refused REST requests in one window, block the caller for this time; or `off`.
+    /// Temporarily block callers that keep exceeding --limit-rest.
+    ///
+    /// After N rejected requests in one window, the caller is blocked for TIME. Use `off` to
+    /// disable blocking.
     #[arg(long, env = "MEETPOINT_LIMIT_REST_BLOCK", value_name = "N/TIME|off", default_value = "600/300s")]
     pub limit_rest_block: Block,
-    /// Failed joins (wrong token or signature) per window and source address. Beyond it, only registered
-    /// nodes can join from there.
+    /// Maximum number of failed joins per source address and time window.
+    ///
+    /// A join counts as failed if its token or signature is invalid. Once the limit is reached,
+    /// only nodes that are already registered can join from that address.
     #[arg(long, env = "MEETPOINT_LIMIT_JOIN_FAILURES", value_name = "N/TIME", default_value = "20/60s")]
     pub limit_join_failures: Quota,
-    /// After this many refused joins in one window, block the source address for this time; or `off`.
+    /// Temporarily block source addresses that keep exceeding --limit-join-failures.
+    ///
+    /// After N rejected joins in one window, the address is blocked for TIME. Use `off` to disable
+    /// blocking.
     #[arg(
         long,
         env = "MEETPOINT_LIMIT_JOIN_FAILURES_BLOCK",
@@ -47,10 +60,13 @@ pub struct LimitArgs {
         default_value = "20/300s"
     )]
     pub limit_join_failures_block: Block,
-    /// Introductions that one node can request per window.
+    /// Maximum number of peer introductions that a node can request per time window.
     #[arg(long, env = "MEETPOINT_LIMIT_INTRODUCTIONS", value_name = "N/TIME", default_value = "600/60s")]
     pub limit_introductions: Quota,
-    /// After this many refused introductions in one window, block the node's requests for this time; or `off`.
+    /// Temporarily block nodes that keep exceeding --limit-introductions.
+    ///
+    /// After N rejected introductions in one window, the node's requests are blocked for TIME. Use
+    /// `off` to disable blocking.
     #[arg(
         long,
         env = "MEETPOINT_LIMIT_INTRODUCTIONS_BLOCK",
@@ -58,15 +74,19 @@ pub struct LimitArgs {
         default_value = "600/300s"
     )]
     pub limit_introductions_block: Block,
-    /// Open HTTP connections per source address. WebSockets of the control channel and connections of trusted
-    /// proxies are not counted.
+    /// Maximum number of open HTTP connections per source address.
+    ///
+    /// Control channel WebSockets and connections from trusted proxies are not counted.
     #[arg(long, env = "MEETPOINT_LIMIT_CONNECTIONS", value_name = "N", default_value = "256", value_parser = super::count)]
     pub limit_connections: NonZeroU32,
-    /// Control connections per source address whose nodes have not joined yet.
+    /// Maximum number of control connections per source address that have not finished joining.
     #[arg(long, env = "MEETPOINT_LIMIT_JOINS", value_name = "N", default_value = "128", value_parser = super::count)]
     pub limit_joins: NonZeroU32,
-    /// Network of your reverse proxies. X-Forwarded-For, Forwarded and the PROXY protocol are used only in
-    /// connections from there; the client is the last address in them that is not a trusted proxy.
+    /// Address ranges of trusted reverse proxies.
+    ///
+    /// The X-Forwarded-For and Forwarded headers and the PROXY protocol are only honored on
+    /// connections from these addresses. The last forwarded address that is not a trusted proxy is
+    /// used as the client address.
     #[arg(
         long = "trusted-proxy",
         env = "MEETPOINT_TRUSTED_PROXY",

@@ -1,6 +1,8 @@
-//! `--public`: expands a server's public address into the single flags that a public host needs. A flag that is given stays as it is.
+//! Expands `--public` into the individual flags that a public server needs. Flags that are set
+//! explicitly are not overridden.
 //!
-//! `auto` looks only at the machine's interfaces. No outside service is asked, so the address of a 1:1 NAT has to be given.
+//! `auto` only inspects the machine's network interfaces and does not query an external service.
+//! Behind a 1:1 NAT, the address must therefore be specified explicitly.
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;
@@ -39,7 +41,8 @@ impl FromStr for PublicAddr {
             parse(host, Some(port.parse().ok()?))
         };
         parse(text, None).or_else(with_port).ok_or(
-            "expected a name, an IP address or auto, with an optional port: meet.example.org, 203.0.113.10:443, [2001:db8::10]:443",
+            "expected a host name, an IP address or `auto`, with an optional port, for example \
+             meet.example.org, 203.0.113.10:443 or [2001:db8::10]:443",
         )
     }
 }
@@ -84,15 +87,14 @@ impl ServeArgs {
         let wrong = |reason| ConfigError::PublicSeed { host: host.clone(), reason };
         if self.cluster.cluster_network_type == Some(ClusterNetwork::Private) {
             return Err(wrong(
-                "a PRIVATE cluster has no public seed; leave out --public or --cluster-network-type",
+                "a PRIVATE cluster cannot have a public seed; remove --public or --cluster-network-type",
             ));
         }
         if self.raft.raft_addr.is_some() {
-            return Err(wrong("this is one of several servers; name all of them by --seed too"));
+            return Err(wrong("this server is replicated, so you must also list all servers with --seed"));
         }
         let port = port.or(NonZeroU16::new(self.listen.http.unwrap_or(DEFAULT_HTTP).port()));
-        let port =
-            port.ok_or_else(|| wrong("nodes need a port that stays; give --http another one than 0"))?;
+        let port = port.ok_or_else(|| wrong("nodes need a fixed port; set a nonzero port in --http"))?;
         // With `--register-with`, the seed is named after the host: the other server's seed has the default
         // name.
         let name = match self.cluster.register_with {
@@ -100,7 +102,9 @@ impl ServeArgs {
             None => SEED_NAME.parse().ok(),
         };
         let name = name.and_then(|name| name.as_str().parse().ok());
-        let name = name.ok_or_else(|| wrong("no seed can be named after this host; give --seed too"))?;
+        let name = name.ok_or_else(|| {
+            wrong("failed to derive a seed name from this host; specify the seed with --seed")
+        })?;
         Ok(SeedAddr { name, host: host.clone(), port: port.get() })
     }
 

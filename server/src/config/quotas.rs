@@ -1,4 +1,4 @@
-//! Quotas of STUN and the relay.
+//! Quotas for STUN and the relay.
 
 use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
 use std::time::Duration;
@@ -12,42 +12,51 @@ const BURSTS_PER_S: u64 = 5;
 /// The smallest burst: the longest datagram has to fit into it.
 const MIN_BURST_BYTES: u64 = 65_536;
 
-/// Quotas, counted over all threads together. None can be unlimited.
+/// Quotas, which are shared by all threads and cannot be disabled.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Quotas")]
 pub struct QuotaArgs {
-    /// STUN responses per second to one source (an IPv4 address or an IPv6 /64), with bursts of twice as
-    /// many. Of responses that are longer than their request, plain Bindings excepted, all sources together
-    /// get five times as many.
+    /// Maximum number of STUN responses per second to each IPv4 address or IPv6 /64.
+    ///
+    /// Bursts of twice this number are allowed. In addition, responses that are larger than their
+    /// request are limited to five times this rate across all sources. Plain Binding responses do
+    /// not count toward that second limit.
     #[arg(long, env = "MEETPOINT_STUN_BUDGET", value_name = "PER_SECOND", default_value = "200", value_parser = super::count)]
     pub stun_budget: NonZeroU32,
-    /// Allocations in total.
+    /// Maximum total number of relay allocations.
     #[arg(long, env = "MEETPOINT_RELAY_ALLOCATIONS", value_name = "N", default_value = "8192", value_parser = super::count)]
     pub relay_allocations: NonZeroU32,
-    /// Allocations per user. A browser makes three to six for each connection.
+    /// Maximum number of relay allocations per user.
+    ///
+    /// A browser creates three to six allocations for each connection.
     #[arg(long, env = "MEETPOINT_RELAY_ALLOCATIONS_PER_USER", value_name = "N", default_value = "1024", value_parser = super::count)]
     pub relay_allocations_per_user: NonZeroU32,
-    /// Allocations per source.
+    /// Maximum number of relay allocations per source address.
     #[arg(long, env = "MEETPOINT_RELAY_ALLOCATIONS_PER_SOURCE", value_name = "N", default_value = "512", value_parser = super::count)]
     pub relay_allocations_per_source: NonZeroU32,
-    /// Permissions per allocation, and as many channels.
+    /// Maximum number of TURN permissions per allocation.
+    ///
+    /// The same limit applies to the number of channels.
     #[arg(long, env = "MEETPOINT_RELAY_PEERS", value_name = "N", default_value = "128", value_parser = super::small_count)]
     pub relay_peers: NonZeroU16,
-    /// Bytes per second that one allocation relays, both directions together. Rates can have the suffix k, M
-    /// or G.
+    /// Bandwidth limit per allocation, in bytes per second.
+    ///
+    /// The limit applies to both directions combined. All bandwidth limits accept the suffixes k, M
+    /// and G.
     #[arg(long, env = "MEETPOINT_RELAY_RATE", value_name = "BYTES", default_value = "12.5M", value_parser = parse_rate)]
     pub relay_rate: NonZeroU64,
-    /// Bytes per second of all allocations of one user.
+    /// Bandwidth limit per user, in bytes per second.
     #[arg(long, env = "MEETPOINT_RELAY_RATE_PER_USER", value_name = "BYTES", default_value = "25M", value_parser = parse_rate)]
     pub relay_rate_per_user: NonZeroU64,
-    /// Bytes per second of all allocations of one source.
+    /// Bandwidth limit per source address, in bytes per second.
     #[arg(long, env = "MEETPOINT_RELAY_RATE_PER_SOURCE", value_name = "BYTES", default_value = "62.5M", value_parser = parse_rate)]
     pub relay_rate_per_source: NonZeroU64,
-    /// Bytes per second of all allocations.
+    /// Bandwidth limit for the whole relay, in bytes per second.
     #[arg(long, env = "MEETPOINT_RELAY_RATE_TOTAL", value_name = "BYTES", default_value = "125M", value_parser = parse_rate)]
     pub relay_rate_total: NonZeroU64,
-    /// How long an allocation can be refreshed after its time-limited credentials have expired, at most 168h.
-    /// With 0s, a call ends soon after they expire.
+    /// How long an allocation can still be refreshed after its time-limited credentials expire.
+    ///
+    /// The maximum is 168h. With 0s, calls are disconnected soon after their credentials expire.
     #[arg(long, env = "MEETPOINT_RELAY_CREDENTIAL_GRACE", value_name = "TIME", default_value = "24h", value_parser = grace)]
     pub relay_credential_grace: Duration,
 }
@@ -98,7 +107,7 @@ fn grace(text: &str) -> Result<Duration, String> {
     let count: Option<u32> = text.get(..text.len().saturating_sub(1)).and_then(|count| count.parse().ok());
     let time = count.filter(|_| unit_s > 0).map(|count| Duration::from_secs(u64::from(count) * unit_s));
     time.filter(|time| *time <= MAX)
-        .ok_or_else(|| "expected a time up to 168h, for example 24h or 0s".to_owned())
+        .ok_or_else(|| "expected a duration of up to 168h, for example 24h or 0s".to_owned())
 }
 
 #[cfg(test)]

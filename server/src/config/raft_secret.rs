@@ -1,7 +1,7 @@
-//! The secret by which replicated servers authenticate each other.
+//! The shared secret that replicated servers use to authenticate each other.
 //!
-//! Whoever knows it can join as a server and read or change all data. Other secrets are handed to
-//! nodes and programs, so none of them may have the same value.
+//! Anyone who knows this secret can join as a server and read or modify all data. Other secrets are
+//! distributed to nodes and applications, so none of them may have the same value.
 
 use std::path::Path;
 

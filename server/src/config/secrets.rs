@@ -1,12 +1,13 @@
-//! The server's secrets in the data directory: the join token, the server's key as a seed, and the secret of
-//! time-limited relay credentials. The tokens of the REST interface are in `api_tokens`.
+//! Secrets stored in the data directory: the join token, the server's seed key, and the secret for
+//! time-limited relay credentials. The REST API tokens are handled in `api_tokens`.
 //!
-//! A join token is an Ed25519 seed and not an HMAC key: nodes sign with it, and the server stores only its public
-//! half, so nobody can join with what the registry contains.
+//! A join token is an Ed25519 seed rather than an HMAC key. Nodes sign with it and the registry
+//! stores only the public key, so the contents of the registry are not enough to join.
 //!
-//! All credential secrets are in the registry, because replacing one and noting how long the old one is still needed
-//! has to be one commit. The current one is also in a file, for programs that mint credentials themselves. If that
-//! file has another secret at the start, the server uses it: so an operator can set one.
+//! All credential secrets are stored in the registry, because replacing a secret and recording how
+//! long the old one stays valid must happen in a single transaction. The current secret is also
+//! written to a file, for applications that generate credentials themselves. If that file contains
+//! a different secret at startup, the server adopts it, which lets an operator choose the secret.
 
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::id::Fingerprint;
@@ -29,33 +30,42 @@ pub enum SecretsError {
     #[error(transparent)]
     Data(#[from] DataError),
     /// The stored join token is malformed.
-    #[error("{JOIN_TOKEN} in the data directory: {}. Restore the file, or to generate a new token, {MOVE_FILE}", .0)]
+    #[error(
+        "invalid {JOIN_TOKEN} file in the data directory: {0}. Restore the file. To generate a new token \
+         instead, {MOVE_FILE}"
+    )]
     JoinToken(#[from] token::ParseTokenError),
     /// The stored admin or viewer token is too short.
     #[error(
-        "{file} in the data directory has fewer than {MIN_ADMIN_TOKEN_LEN} characters. Restore the file, or to generate a new token, {MOVE_FILE}"
+        "the {file} file in the data directory is too short (minimum {MIN_ADMIN_TOKEN_LEN} characters). \
+         Restore the file. To generate a new token instead, {MOVE_FILE}"
     )]
     ApiToken {
         /// The file.
         file: &'static str,
     },
     /// The viewer token would give full access.
-    #[error("the viewer token is the same as the admin token; set another one")]
+    #[error("the viewer token is the same as the admin token; use a different value for one of them")]
     SameToken,
     /// The record of a replaced token is damaged.
     #[error(
-        "{file} in the data directory is damaged. Restore the file, or to stop accepting the replaced token, {MOVE_FILE}"
+        "the {file} file in the data directory is corrupted. Restore the file. To stop accepting the \
+         previous token instead, {MOVE_FILE}"
     )]
     TokenBefore {
         /// The file.
         file: &'static str,
     },
     /// The stored credential secret is malformed.
-    #[error("{CREDENTIAL_SECRET} in the data directory: {}. Restore the file, or to generate a new secret, {MOVE_FILE}", .0)]
+    #[error(
+        "invalid {CREDENTIAL_SECRET} file in the data directory: {0}. Restore the file. To generate a \
+         new secret instead, {MOVE_FILE}"
+    )]
     Credential(#[from] meetpoint_turn::SecretError),
     /// The stored seed key is malformed.
     #[error(
-        "{SEED_KEY} in the data directory is damaged. Restore the file, or to generate a new key, {MOVE_FILE}. Servers that pinned the old key will reject this server"
+        "the {SEED_KEY} file in the data directory is corrupted. Restore the file. To generate a new key \
+         instead, {MOVE_FILE}. Servers that pinned the old key will then reject this server"
     )]
     SeedKey,
     /// The system's random number generator failed.

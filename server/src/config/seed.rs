@@ -1,4 +1,5 @@
-//! The flags of `meetpoint seed`: the few of `meetpoint serve` that a seed has a use for.
+//! The flags of `meetpoint seed`, which are the subset of the `meetpoint serve` flags that apply to
+//! a seed.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,31 +15,53 @@ use super::{ConfigError, PortRange, QuotaArgs, RelayAddr, Secret, ServeArgs, Ser
 /// Configuration of a seed on a public machine.
 #[derive(Debug, Clone, Args)]
 pub struct SeedArgs {
-    /// The word mpi1... that `meetpoint seeds invite` has printed. Later starts find it in the data directory.
+    /// Invitation printed by `meetpoint seeds invite` (starts with mpi1).
+    ///
+    /// This is only needed on first start. After that, the seed reads it from the data directory.
     #[arg(value_name = "INVITATION", hide_env_values = true)]
     pub invitation: Option<Secret>,
-    /// Directory of the seed's own key and certificate. Without them it needs a new invitation.
+    /// Data directory for the seed's key and certificate.
+    ///
+    /// If these files are lost, the seed needs a new invitation.
     #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-seed")]
     pub data: PathBuf,
-    /// Longest time between the first SIGTERM and the exit, for relayed traffic to move elsewhere. 0s exits immediately.
+    /// Maximum time to wait for a graceful shutdown.
+    ///
+    /// After the first SIGTERM, the seed waits up to this long for relayed traffic to move
+    /// elsewhere. Use 0s to exit immediately.
     #[arg(long, env = "MEETPOINT_DRAIN_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = time_or_zero)]
     pub drain_timeout: Duration,
-    /// TCP address for nodes and the home server. Default: the invitation's port, or 8080, on all addresses.
+    /// TCP address to listen on for nodes and the home server.
+    ///
+    /// By default, the seed listens on all addresses, using the port from the invitation, or 8080
+    /// if the invitation has none.
     #[arg(long, env = "MEETPOINT_HTTP", value_name = "IP:PORT", value_parser = socket)]
     pub http: Option<SocketAddr>,
-    /// Address of STUN and TURN over UDP and TCP, at most two per address family. Default: port 3478 on all addresses.
+    /// Address to listen on for STUN and TURN over UDP and TCP.
+    ///
+    /// You can specify up to two addresses per address family. Defaults to port 3478 on all
+    /// addresses.
     #[arg(long, env = "MEETPOINT_STUN", value_name = "IP:PORT", value_delimiter = ',', value_parser = socket)]
     pub stun: Vec<SocketAddr>,
-    /// Second UDP port on each STUN address. Default: 3479.
+    /// Alternate UDP port to listen on at each STUN address.
+    ///
+    /// Defaults to 3479.
     #[arg(long, env = "MEETPOINT_STUN_ALT_PORT", value_name = "PORT", value_parser = port)]
     pub stun_alt_port: Option<u16>,
-    /// Address of TURN over TLS, or `off`. Default: port 5349 on the addresses of --stun.
+    /// Address to listen on for TURN over TLS, or `off`.
+    ///
+    /// Defaults to port 5349 on the --stun addresses.
     #[arg(long, env = "MEETPOINT_STUN_TLS", value_name = "IP:PORT|off", value_delimiter = ',')]
     pub stun_tls: Vec<StreamAddr>,
-    /// Public address of STUN and the relay. Default: the machine's own, or else the one that the home server reaches.
+    /// Public IP address or host name to advertise for STUN and the relay.
+    ///
+    /// Defaults to this machine's public address. If it has none, the seed uses the address at
+    /// which the home server reaches it.
     #[arg(long, env = "MEETPOINT_EXTERNAL_IP", value_name = "IP|NAME", value_parser = external)]
     pub external_ip: Option<Host>,
-    /// Address of this machine on which relayed addresses are opened, at most one per address family.
+    /// Local IP address to allocate relayed addresses on, `auto` or `off`.
+    ///
+    /// You can specify one address per address family.
     #[arg(
         long = "relay-ip",
         env = "MEETPOINT_RELAY_IP",
@@ -47,10 +70,14 @@ pub struct SeedArgs {
         default_value = "auto"
     )]
     pub relay_ips: Vec<RelayAddr>,
-    /// UDP ports for relayed addresses. Default: 49152-65535.
+    /// UDP port range for relayed addresses.
+    ///
+    /// Defaults to 49152-65535.
     #[arg(long, env = "MEETPOINT_RELAY_PORTS", value_name = "MIN-MAX", value_parser = ports)]
     pub relay_ports: Option<PortRange>,
-    /// TCP proxies in front of the seed that name their clients by the PROXY protocol.
+    /// Address ranges of trusted TCP proxies in front of the seed.
+    ///
+    /// These proxies can report client addresses using the PROXY protocol.
     #[arg(
         long = "trusted-proxy",
         env = "MEETPOINT_TRUSTED_PROXY",

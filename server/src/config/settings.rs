@@ -1,4 +1,4 @@
-//! The valid configuration, as the server uses it.
+//! The validated configuration that the server runs with.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -209,7 +209,7 @@ impl ProgramSources {
             Some(path) if path.exists() && !path.is_dir() => {
                 let source = io::Error::new(
                     io::ErrorKind::NotADirectory,
-                    "expected a folder: unpack the archive of programs, and name its folder",
+                    "expected a directory; extract the programs archive and specify the resulting directory",
                 );
                 Err(ConfigError::File { flag: "--programs", path, source })
             }

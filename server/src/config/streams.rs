@@ -1,4 +1,4 @@
-//! Listening addresses of STUN and TURN over TCP and TLS.
+//! Listen addresses for STUN and TURN over TCP and TLS.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -22,9 +22,10 @@ impl std::str::FromStr for StreamAddr {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             off if off.eq_ignore_ascii_case("off") => Ok(Self::Off),
-            _ => text.parse().map(Self::At).map_err(|_| {
-                "expected IP:PORT, for example 0.0.0.0:5349 or [::]:5349, or the word off".to_owned()
-            }),
+            _ => text
+                .parse()
+                .map(Self::At)
+                .map_err(|_| "expected IP:PORT or `off`, for example 0.0.0.0:5349 or [::]:5349".to_owned()),
         }
     }
 }

@@ -9,7 +9,8 @@ use utoipa::ToSchema;
 /// The longest name of a token.
 const MAX_NAME_LEN: usize = 32;
 
-/// A group of operations that a token may use. `admin` includes all others.
+/// A set of operations that an API token is allowed to perform. The `admin` scope includes all
+/// other scopes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ApiScope {
@@ -85,7 +86,10 @@ impl FromStr for TokenName {
             byte.is_ascii_lowercase() || byte.is_ascii_digit() || (at > 0 && b"._-".contains(&byte))
         };
         if !(1..=MAX_NAME_LEN).contains(&text.len()) || !text.bytes().enumerate().all(fits) {
-            return Err("1 to 32 lower-case letters and digits, after the first also `.`, `_` and `-`");
+            return Err(
+                "expected 1 to 32 lowercase letters, digits, `.`, `_` or `-`, starting with a letter or \
+                 digit",
+            );
         }
         let mut bytes = [0; MAX_NAME_LEN];
         bytes[..text.len()].copy_from_slice(text.as_bytes());

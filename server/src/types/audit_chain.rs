@@ -1,16 +1,20 @@
-//! The audit log's hash chain: what an entry's hash covers, and how a log is checked against it.
+//! The hash chain of the audit log: how entries are hashed and how a log is verified.
 //!
-//! The hash of an entry is SHA-256 over [`DOMAIN`], the hash of the entry before (32 zero bytes before
-//! the first), number and time as 8 bytes each, big-endian, and the texts: actor, source, action, target
-//! and detail in this order, each with its length in bytes before it as 8 bytes, big-endian. An absent
-//! source counts as the length [`ABSENT`] and no text. Detail is JSON in the canonical form of RFC 8785,
-//! of which only objects, arrays, strings, whole numbers, `true`, `false` and `null` are used.
+//! An entry's hash is the SHA-256 of [`DOMAIN`], the previous entry's hash (32 zero bytes for the
+//! first entry), the sequence number, the timestamp, and the text fields, in that order. The
+//! sequence number and timestamp are 8-byte big-endian integers. The text fields are actor, source,
+//! action, target and detail, each prefixed with its length in bytes as an 8-byte big-endian
+//! integer. A missing source is encoded as the length [`ABSENT`] with no text. The detail is
+//! canonical JSON (RFC 8785), restricted to objects, arrays, strings, integers, `true`, `false` and
+//! `null`.
 //!
-//! The server drops the oldest entries if `--audit-retention` says so. The registry keeps the head of the last dropped
-//! entry, and the log is checked from there on; an entry of the action [`SHORTEN`] must name the same head.
+//! If `--audit-retention` is set, the server prunes the oldest entries. The registry stores the
+//! head of the last pruned entry, and verification starts from there. The log must contain a
+//! [`SHORTEN`] entry that records the same head.
 //!
-//! The chain shows that no entry inside it was changed, removed or added. It can't show by itself that its end was cut
-//! off or that all of it was made anew: for that, compare it with an [`AuditHead`] that was noted elsewhere.
+//! The chain proves that no entry within it was modified, removed or inserted. On its own, it
+//! cannot detect that the log was truncated or completely rewritten. To detect that, compare it
+//! with an [`AuditHead`] that was saved elsewhere.
 
 use std::fmt;
 use std::str::FromStr;
@@ -58,7 +62,7 @@ impl fmt::Display for AuditHash {
 
 /// The text is not a valid [`AuditHash`] or [`AuditHead`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("expected 64 lower-case hexadecimal digits, for a head after a number and a colon")]
+#[error("expected 64 lowercase hexadecimal digits, or NUMBER:HASH for an audit log head")]
 pub struct ParseHashError;
 
 impl FromStr for AuditHash {
@@ -149,7 +153,7 @@ impl FromStr for AuditHead {
 #[non_exhaustive]
 pub enum AuditBroken {
     /// An entry is missing.
-    #[error("entry {seq} is missing: the next one that is there is {found}")]
+    #[error("entry {seq} is missing; the next entry found is {found}")]
     Missing {
         /// The number of the first missing entry.
         seq: u64,
@@ -157,26 +161,29 @@ pub enum AuditBroken {
         found: u64,
     },
     /// An entry was changed.
-    #[error("entry {seq} was changed, or one before it was made anew")]
+    #[error("entry {seq} was modified, or an earlier entry was rewritten")]
     Changed {
         /// The number of the changed entry.
         seq: u64,
     },
     /// The log is consistent, but it is not the one whose head was noted.
-    #[error("entry {seq} is not the one whose hash was noted: the log was made anew")]
+    #[error("entry {seq} does not match the saved head; the log has been rewritten")]
     MadeAnew {
         /// The number of the entry whose hash differs from the noted one.
         seq: u64,
     },
     /// The oldest entries are missing, and no entry says that the server dropped them.
-    #[error("entry {seq} and all before it are missing, and no entry says that the server dropped them")]
+    #[error(
+        "entries up to and including {seq} are missing, and there is no record that the server pruned them"
+    )]
     Unexplained {
         /// The number of the last missing entry.
         seq: u64,
     },
     /// The noted head is that of an entry that the server has dropped since, so it can't be compared any more.
     #[error(
-        "entry {noted}, whose hash was noted, is no longer kept: the log begins with entry {first}. Note its present head instead"
+        "the saved head refers to entry {noted}, which has been pruned (the log now starts at entry \
+         {first}); save the current head instead"
     )]
     Dropped {
         /// The oldest entry that is kept.
@@ -185,7 +192,10 @@ pub enum AuditBroken {
         noted: u64,
     },
     /// The log ends before the head that was noted.
-    #[error("the log ends with entry {last}, but entry {noted} was noted: its end was cut off")]
+    #[error(
+        "the log ends at entry {last}, but the saved head refers to entry {noted}; the log has been \
+         truncated"
+    )]
     CutOff {
         /// The number of the log's last entry.
         last: u64,

@@ -1,4 +1,4 @@
-//! The command lines of an invitation, as `meetpoint invite` prints them and REST returns them.
+//! Builds the invitation commands that `meetpoint invite` prints and the REST API returns.
 
 use clap::ValueEnum;
 use data_encoding::BASE64;
@@ -11,12 +11,12 @@ use meetpoint_proto::shell::{powershell_word, word};
 /// The cluster that a line need not name.
 const DEFAULT_CLUSTER: &str = "default";
 
-/// The shell into which a line is pasted.
+/// The shell that the command is generated for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Shell {
-    /// Linux and macOS.
+    /// POSIX shell, for Linux and macOS.
     Sh,
-    /// Windows.
+    /// PowerShell, for Windows.
     Powershell,
 }
 

@@ -1,11 +1,13 @@
-//! Rate limits of REST requests, joins and introductions.
+//! Rate limits for REST requests, joins and introductions.
 //!
-//! Events are counted by [`Key`]: by principal if it has authenticated (a node by its signature, an operator by the admin or the
-//! viewer token), else by the source address of the TCP connection, which can't be spoofed. An invalid token is never a key: a
-//! guessed token counts against the address that it came from.
+//! Events are counted per [`Key`]. For an authenticated caller, the key is the principal: a node
+//! that signed the request, or an API token. Otherwise it is the source address of the TCP
+//! connection, which cannot be spoofed. An invalid token is never used as a key, so attempts to
+//! guess a token count against their source address.
 //!
-//! Deliberately absent: datagrams. Their source can be spoofed, so an attacker could get others blocked. UDP has budgets instead, in
-//! `meetpoint-turn`. The limit on open connections is [`meetpoint_relay::ConnectionLimiter`].
+//! Datagrams are deliberately not limited here. Their source address can be spoofed, which would
+//! let an attacker get other clients blocked. UDP traffic is limited by the budgets in
+//! `meetpoint-turn` instead, and open connections by [`meetpoint_relay::ConnectionLimiter`].
 
 mod key;
 mod policy;

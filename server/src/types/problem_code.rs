@@ -1,6 +1,7 @@
-//! The table of the REST interface's refusals: each one's stable code, HTTP status, hint, and the text of its page.
+//! The error codes of the REST API, each with its HTTP status, hint and explanation.
 //!
-//! Answers, the pages under `/problems` and the examples in the OpenAPI contract are all made from this table.
+//! Error responses, the pages under `/problems` and the examples in the OpenAPI specification are
+//! all generated from this table.
 
 use axum::http::StatusCode;
 use meetpoint_proto::Code;
@@ -63,607 +64,771 @@ macro_rules! problems {
 
 problems! {
     BadRequest = BAD_REQUEST, "bad_request" {
-        meaning: "The server can't read the request.",
-        causes: ["A percent-encoded part of the path is not valid UTF-8.", "A proxy or a script built an invalid request."],
-        hint: "compare the request with /openapi.yaml",
+        meaning: "The request is malformed.",
+        causes: [
+            "A percent-encoded part of the path is not valid UTF-8.",
+            "A proxy or script generated an invalid request.",
+        ],
+        hint: "check the request against the API specification at /openapi.yaml",
     }
     BadJson = BAD_REQUEST, "bad_json" {
-        meaning: "The body is not JSON.",
+        meaning: "The request body is not valid JSON.",
         causes: [
-            "A quote, a comma or a brace is missing.",
-            "The shell removed the quotes: put the body in single quotes.",
+            "A quote, comma or brace is missing.",
+            "The shell stripped the quotes. Wrap the body in single quotes.",
             "The body is empty.",
         ],
-        hint: "send one JSON object, nested no deeper than 127 levels",
+        hint: "send a single JSON object, nested at most 127 levels deep",
     }
     BadQuery = BAD_REQUEST, "bad_query" {
-        meaning: "A query parameter is unknown, or its value is invalid.",
+        meaning: "A query parameter is unknown or has an invalid value.",
         causes: [
-            "Its name is misspelt.",
-            "A number or an event's type has a typing error.",
-            "A token was put into the URL, where it never belongs.",
+            "The parameter name is misspelled.",
+            "A number or event type contains a typo.",
+            "A token was passed in the URL. Never put tokens in URLs.",
         ],
-        hint: "compare the query parameters with /openapi.yaml",
+        hint: "check the query parameters against the API specification at /openapi.yaml",
     }
     BadLimit = BAD_REQUEST, "bad_limit" {
         meaning: "The page size is out of range.",
-        causes: ["`limit` is 0 or above 500. A longer list comes in pages."],
-        hint: "give a limit from 1 to 500",
+        causes: ["`limit` is 0 or greater than 500. Use pagination to fetch longer lists."],
+        hint: "set `limit` to a value from 1 to 500",
     }
     BadCursor = BAD_REQUEST, "bad_cursor" {
-        meaning: "The cursor is not one of this list.",
-        causes: ["`after` belongs to another list.", "It was truncated, or encoded twice."],
-        hint: "give `after` exactly as `next` of the page before, or leave it out",
+        meaning: "The pagination cursor is not valid for this list.",
+        causes: [
+            "The `after` value was taken from a different list.",
+            "The cursor was truncated or encoded twice.",
+        ],
+        hint: "set `after` to the exact `next` value from the previous page, or omit it",
     }
     BadEventId = BAD_REQUEST, "bad_event_id" {
-        meaning: "The event id is invalid.",
-        causes: ["`after` or Last-Event-ID is neither an event's `id` nor its `seq`.", "It was truncated."],
-        hint: "give `after` or Last-Event-ID as the `id` or the `seq` of an event, or leave it out",
+        meaning: "The event ID is invalid.",
+        causes: [
+            "`after` or Last-Event-ID is not the `id` or `seq` of an event.",
+            "The value was truncated.",
+        ],
+        hint: "set `after` or Last-Event-ID to the `id` or `seq` of an event, or omit it",
     }
     BadNodeId = BAD_REQUEST, "bad_node_id" {
-        meaning: "The path has no valid node id.",
-        causes: ["A node's name was given instead of its id.", "The id was truncated, or written in capitals."],
-        hint: "a node id has 52 characters of lower-case base32",
+        meaning: "The node ID in the path is invalid.",
+        causes: [
+            "The node's name was used instead of its ID.",
+            "The ID was truncated or written in uppercase.",
+        ],
+        hint: "use the full node ID, which is 52 lowercase base32 characters",
     }
     BadTokenId = BAD_REQUEST, "bad_token_id" {
-        meaning: "The path has no valid id of a join token.",
+        meaning: "The join token ID in the path is invalid.",
         causes: [
-            "The token itself was given. Never put it into a URL, and revoke it if it is in a log now.",
-            "The id was truncated.",
+            "The token itself was used instead of its ID. Never put a token in a URL, and revoke it if \
+             it has been logged.",
+            "The ID was truncated.",
         ],
-        hint: "a token id has 16 characters of lower-case base32; it is not the token itself",
+        hint: "use the token's ID (16 lowercase base32 characters), not the token itself",
     }
     Unauthorized = UNAUTHORIZED, "unauthorized" {
-        meaning: "The request has no token, or an unknown one.",
+        meaning: "The API token is missing or not recognized.",
         causes: [
-            "There is no Authorization header.",
-            "The token belongs to another server, has expired, or was replaced or revoked.",
-            "A space or a line break was copied with it.",
-            "The scheme is not `Bearer`.",
+            "The Authorization header is missing.",
+            "The token was issued by another server, has expired, or was replaced or revoked.",
+            "The token was copied with an extra space or line break.",
+            "The authorization scheme is not `Bearer`.",
         ],
-        hint: "send `Authorization: Bearer TOKEN` with the admin token or, to read, the viewer token; the operator finds them in the server's data directory",
+        hint: "send `Authorization: Bearer TOKEN` with the admin token, or the viewer token for \
+             read-only access; both are stored in the server's data directory",
     }
     Forbidden = FORBIDDEN, "forbidden" {
-        meaning: "The token is valid, but does not allow this.",
-        causes: ["The viewer token was used for a change.", "The token lacks a scope, or is bound to a cluster."],
-        hint: "the viewer token allows reading only; send the admin token, or one with the scope and cluster of this request",
+        meaning: "The token is valid, but does not have permission for this operation.",
+        causes: [
+            "The viewer token was used for a write operation.",
+            "The token is missing a required scope, or is restricted to one cluster.",
+        ],
+        hint: "use the admin token, or a token with the required scope and cluster; the viewer token is \
+             read-only",
     }
     BadForwarded = BAD_REQUEST, "bad_forwarded" {
-        meaning: "A trusted proxy gives two different client addresses, so neither is used.",
-        causes: ["The proxy adds X-Forwarded-For and passes on the client's Forwarded header, or the other way round."],
-        hint: "have the trusted proxy set one of X-Forwarded-For and Forwarded, and remove the other",
+        meaning: "A trusted proxy reported two conflicting client addresses, so neither can be used.",
+        causes: [
+            "The proxy sets X-Forwarded-For but also forwards the client's Forwarded header, or vice versa.",
+        ],
+        hint: "configure the trusted proxy to set either X-Forwarded-For or Forwarded, and to strip the \
+             other header",
     }
     NotFound = NOT_FOUND, "not_found" {
-        meaning: "There is nothing at this path.",
-        causes: ["The path has a typing error or an extra slash.", "The client was made for another version of the server."],
-        hint: "compare the path with /openapi.yaml",
+        meaning: "The requested path does not exist.",
+        causes: [
+            "The path contains a typo or an extra slash.",
+            "The client was written for a different server version.",
+        ],
+        hint: "check the path against the API specification at /openapi.yaml",
     }
     UnknownCluster = NOT_FOUND, "unknown_cluster" {
-        meaning: "This server has no cluster of that name.",
+        meaning: "The cluster does not exist on this server.",
         causes: [
-            "The name has a typing error.",
-            "The cluster is served by another server.",
-            "It was a foreign cluster and has been removed.",
+            "The name is misspelled.",
+            "The cluster is hosted on another server.",
+            "The cluster was a foreign cluster and has been removed.",
         ],
-        hint: "GET /v1/status lists the server's clusters",
+        hint: "list this server's clusters with GET /v1/status",
     }
     ForeignCluster = CONFLICT, "foreign_cluster" {
-        meaning: "The cluster's home is another server, and only the home can do this.",
-        causes: ["The request is about nodes, tokens or secrets of a foreign cluster."],
+        meaning: "This operation is only available on the cluster's home server.",
+        causes: [
+            "The request targets the nodes, tokens or secrets of a foreign cluster (one that has a \
+             different home server).",
+        ],
         hint: "send the request to the cluster's home server",
     }
     OwnCluster = CONFLICT, "own_cluster" {
-        meaning: "This server is the cluster's home, so the cluster can't be added or removed as a foreign one.",
-        causes: ["The name is that of the server's own cluster."],
-        hint: "the cluster `default` can't be removed; --foreign-cluster at the start replaces it by a foreign one",
+        meaning: "The cluster cannot be added or removed as a foreign cluster, because this server is \
+             its home server.",
+        causes: ["The name in the request refers to the server's own cluster."],
+        hint: "the `default` cluster cannot be removed; to replace it with a foreign cluster, start the \
+             server with --foreign-cluster",
     }
     KnownCluster = CONFLICT, "known_cluster" {
-        meaning: "This server has a cluster of this name already, with another type.",
-        causes: ["Two operators chose the same name.", "The cluster was created with other arguments before."],
-        hint: "a cluster's type never changes: choose another name, or run `meetpoint backup` and then remove the cluster",
+        meaning: "A cluster with this name already exists, but has a different type.",
+        causes: [
+            "Two operators chose the same name.",
+            "The cluster was previously created with different arguments.",
+        ],
+        hint: "a cluster's type cannot be changed; choose another name, or run `meetpoint backup` and \
+             then remove the cluster",
     }
     ClusterInUse = CONFLICT, "cluster_in_use" {
-        meaning: "Nodes are registered in the cluster, so it is not removed.",
-        causes: ["Nodes that have left stay registered, so that they can come back."],
-        hint: "DELETE /v1/clusters/{cluster}/nodes/{node} removes a node",
+        meaning: "The cluster cannot be removed because it still has registered nodes.",
+        causes: ["Offline nodes remain registered so that they can rejoin."],
+        hint: "remove the nodes first with DELETE /v1/clusters/{cluster}/nodes/{node}",
     }
     ForeignClusterKnown = CONFLICT, "foreign_cluster_known" {
-        meaning: "A foreign cluster of this name is served already, with another key.",
-        causes: ["Its home has a new key.", "Two clusters have the same name."],
-        hint: "DELETE /v1/clusters/{cluster} first, if its key has changed",
+        meaning: "A foreign cluster with this name already exists, but has a different key.",
+        causes: ["The cluster's key was changed on its home server.", "Two clusters have the same name."],
+        hint: "if the key has changed, remove the cluster first with DELETE /v1/clusters/{cluster}",
     }
     UnknownNode = NOT_FOUND, "unknown_node" {
-        meaning: "No node of the cluster has that id or name.",
+        meaning: "No node with this ID or name was found in the cluster.",
         causes: [
-            "It never joined this cluster.",
-            "It was ephemeral and has left.",
-            "It is not connected, and its name was given: then only its id works.",
-            "It was removed.",
+            "The node never joined this cluster.",
+            "The node was ephemeral and has left.",
+            "The node is offline, so it can only be looked up by ID, not by name.",
+            "The node was removed.",
         ],
-        hint: "GET /v1/clusters/{cluster}/nodes lists the registered nodes",
+        hint: "list the registered nodes with GET /v1/clusters/{cluster}/nodes",
     }
     UnknownChannel = NOT_FOUND, "unknown_channel" {
-        meaning: "The request names no open control channel.",
+        meaning: "The control channel in the request does not exist or is no longer open.",
         causes: [
-            "The channel has ended, or the server has restarted.",
-            "A load balancer spreads a node's requests over servers that do not share a registry.",
+            "The channel was closed, or the server restarted.",
+            "A load balancer is distributing the node's requests across servers that do not share a \
+             registry.",
         ],
-        hint: "open a new channel by POST /v1/control/open, and join again",
+        hint: "open a new channel with POST /v1/control/open, then join again",
     }
     UnknownSeed = NOT_FOUND, "unknown_seed" {
-        meaning: "The cluster has no seed of that name.",
-        causes: ["The name has a typing error.", "The seed was deleted."],
-        hint: "GET /v1/clusters/{cluster}/seeds lists the seeds",
+        meaning: "No seed with this name exists in the cluster.",
+        causes: ["The name is misspelled.", "The seed was deleted."],
+        hint: "list the seeds with GET /v1/clusters/{cluster}/seeds",
     }
     UnknownServer = NOT_FOUND, "unknown_server" {
-        meaning: "No server has this name or address.",
-        causes: ["It was removed already.", "This server is the only one."],
-        hint: "GET /v1/servers lists the servers",
+        meaning: "No server with this name or address was found.",
+        causes: ["The server has already been removed.", "This server is running standalone."],
+        hint: "list the servers with GET /v1/servers",
     }
     ServerLeads = CONFLICT, "server_leads" {
-        meaning: "The server leads the others at the moment.",
-        causes: ["Another one took over from the server that led before."],
-        hint: "stop that server, wait until another one has taken over, and then remove it",
+        meaning: "The server cannot be removed because it is the current leader.",
+        causes: ["The server took over from the previous leader."],
+        hint: "stop the server, wait for a new leader to be elected, and then remove it",
     }
     UnknownToken = NOT_FOUND, "unknown_token" {
-        meaning: "The cluster has no join token of that id.",
-        causes: ["The id belongs to a token of another cluster."],
-        hint: "GET /v1/clusters/{cluster}/join-tokens lists the join tokens",
+        meaning: "No join token with this ID exists in the cluster.",
+        causes: ["The token belongs to another cluster."],
+        hint: "list the join tokens with GET /v1/clusters/{cluster}/join-tokens",
     }
     UnknownPending = NOT_FOUND, "unknown_pending" {
-        meaning: "No machine with that id waits for approval.",
-        causes: ["It was approved or denied already.", "It has not asked for five minutes.", "Its join token was revoked."],
-        hint: "GET /v1/clusters/{cluster}/pending lists the machines that wait",
+        meaning: "No machine with this ID is waiting for approval.",
+        causes: [
+            "The machine has already been approved or denied.",
+            "The machine has not repeated its request in the last five minutes.",
+            "The machine's join token was revoked.",
+        ],
+        hint: "list the machines waiting for approval with GET /v1/clusters/{cluster}/pending",
     }
     UnknownRevocation = NOT_FOUND, "unknown_revocation" {
-        meaning: "The cluster has no revocation of that node.",
-        causes: ["The node was never removed.", "The revocation has been lifted."],
-        hint: "GET /v1/clusters/{cluster}/revocations lists the removed nodes",
+        meaning: "No revocation exists for this node in the cluster.",
+        causes: ["The node was never removed.", "The revocation has already been lifted."],
+        hint: "list the removed nodes with GET /v1/clusters/{cluster}/revocations",
     }
     UnknownBlock = NOT_FOUND, "unknown_block" {
-        meaning: "No node has said anything of a block with that id.",
+        meaning: "No node has reported a block with this ID.",
         causes: [
-            "The id has a typing error, or `/` in it is not written as `%2F`.",
-            "Its last holder has withdrawn it.",
-            "Another cluster has it.",
+            "The ID contains a typo, or a `/` that is not encoded as `%2F`.",
+            "The last node that held the block has withdrawn it.",
+            "The block belongs to another cluster.",
         ],
-        hint: "POST /v1/clusters/{cluster}/blocks reports blocks; look whether the id is the same",
+        hint: "check that the ID matches the one reported with POST /v1/clusters/{cluster}/blocks",
     }
     BadSignature = FORBIDDEN, "bad_signature" {
-        meaning: "The message is not signed by the node that it names.",
+        meaning: "The message does not have a valid signature from the specified node.",
         causes: [
-            "Something else was signed than what was sent.",
-            "Another key was used.",
-            "The signature is encoded in another way than base64url without padding.",
+            "The data that was sent differs from the data that was signed.",
+            "The message was signed with a different key.",
+            "The signature is not encoded as unpadded base64url.",
         ],
-        hint: "sign exactly what is sent, by the node's key",
+        hint: "sign the exact data that you send, using the node's key",
     }
     BadRevocation = FORBIDDEN, "bad_revocation" {
         meaning: "A revocation is not signed with the cluster's key.",
-        causes: ["It was changed on the way.", "It is about another cluster.", "The cluster has a new key."],
-        hint: "send the revocations exactly as the cluster's home has signed them",
+        causes: [
+            "The revocation was modified in transit.",
+            "The revocation belongs to another cluster.",
+            "The cluster's key has changed.",
+        ],
+        hint: "send the revocations exactly as the cluster's home server signed them",
     }
     UnknownLease = NOT_FOUND, "unknown_lease" {
-        meaning: "No node of the cluster holds a lease of that name.",
-        causes: ["The name has a typing error.", "Its holder has released it.", "It was not renewed in time."],
-        hint: "GET /v1/clusters/{cluster}/leases lists the leases with their holders",
+        meaning: "No node in the cluster holds a lease with this name.",
+        causes: [
+            "The name is misspelled.",
+            "The holder has released the lease.",
+            "The lease expired because it was not renewed in time.",
+        ],
+        hint: "list the leases and their holders with GET /v1/clusters/{cluster}/leases",
     }
     UnknownLog = NOT_FOUND, "unknown_log" {
-        meaning: "The cluster has no log of that name.",
-        causes: ["The name has a typing error.", "No member has opened the log yet.", "The log was deleted."],
-        hint: "GET /v1/clusters/{cluster}/logs lists the logs",
+        meaning: "No log with this name exists in the cluster.",
+        causes: ["The name is misspelled.", "No member has opened the log yet.", "The log was deleted."],
+        hint: "list the logs with GET /v1/clusters/{cluster}/logs",
     }
     UnknownGroup = NOT_FOUND, "unknown_group" {
-        meaning: "The log has no group of that name.",
-        causes: ["The name has a typing error.", "No reader has joined the group yet.", "The group was deleted."],
-        hint: "GET /v1/clusters/{cluster}/logs/{log} lists the groups",
+        meaning: "No group with this name exists for the log.",
+        causes: ["The name is misspelled.", "No reader has joined the group yet.", "The group was deleted."],
+        hint: "list the groups with GET /v1/clusters/{cluster}/logs/{log}",
     }
     NotDeadLetter = NOT_FOUND, "not_aside" {
-        meaning: "The entry with that number is not a dead letter of the group.",
-        causes: ["The entry was retried or dismissed already.", "Retention has removed the entry."],
-        hint: "GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters lists the entries",
+        meaning: "The entry is not in the group's list of dead letters.",
+        causes: [
+            "The entry has already been retried or dismissed.",
+            "The entry was removed by the retention policy.",
+        ],
+        hint: "list the dead letters with GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters",
     }
     OtherNumber = CONFLICT, "other_number" {
-        meaning: "The log's next number does not fit the request.",
-        causes: ["Another writer has appended first.", "The log was deleted and created again, or restored from a backup."],
-        hint: "read the log up to its end, and use the number that follows",
+        meaning: "The entry number in the request conflicts with the log's next entry number.",
+        causes: [
+            "Another writer appended an entry first.",
+            "The log was deleted and recreated, or restored from a backup.",
+        ],
+        hint: "read to the end of the log, then retry with the next entry number",
     }
     LogFull = CONFLICT, "log_full" {
-        meaning: "A limit of the log or of its cluster is reached.",
-        causes: ["The log refuses appends at its `max_bytes`.", "The cluster's logs have reached `--logs-quota`."],
-        hint: "raise the limit that the detail names, or run `meetpoint backup` and then set a retention or remove entries",
+        meaning: "The log or its cluster has reached a limit.",
+        causes: [
+            "The log has reached its `max_bytes` and is configured to reject further appends.",
+            "The cluster's logs have reached `--logs-quota`.",
+        ],
+        hint: "raise the limit mentioned in the error detail, or run `meetpoint backup` and then set a \
+             retention policy or remove entries",
     }
     UnknownSecret = NOT_FOUND, "unknown_secret" {
-        meaning: "The cluster has no secret of that id in use.",
-        causes: ["It has been dropped already.", "The id belongs to a secret of another cluster."],
-        hint: "GET /v1/clusters/{cluster}/secrets lists the cluster secrets in use",
+        meaning: "No active secret with this ID exists in the cluster.",
+        causes: ["The secret has already been removed.", "The secret belongs to another cluster."],
+        hint: "list the active cluster secrets with GET /v1/clusters/{cluster}/secrets",
     }
     KnownSecret = CONFLICT, "known_secret" {
-        meaning: "The cluster uses this secret already.",
+        meaning: "The cluster already uses this secret.",
         causes: ["The same request was sent twice."],
-        hint: "nothing to do: it is in use already; GET /v1/clusters/{cluster}/secrets lists all",
+        hint: "no action is needed; you can list the active secrets with GET /v1/clusters/{cluster}/secrets",
     }
     SecretDiffers = FORBIDDEN, "secret_differs" {
-        meaning: "A node trusts this server by the cluster secret alone, and has not proven one that is in use here.",
+        meaning: "The node relies only on the cluster secret to authenticate this server, but its proof \
+             does not match any active secret.",
         causes: [
-            "The node has another secret, or one that has been dropped.",
-            "A proxy or somebody else between node and server answers with a certificate of its own.",
+            "The node is using a different secret, or one that has been removed.",
+            "A proxy or other intermediary between the node and the server is presenting its own \
+             certificate.",
         ],
-        hint: "compare the cluster secrets of node and server; if they are the same, something between them ends TLS",
+        hint: "check that the node and the server use the same cluster secret; if they do, something \
+             between them is terminating TLS",
     }
     RelayUnreachable = SERVICE_UNAVAILABLE, "relay_unreachable" {
-        meaning: "The server or seed that has the allocation does not answer.",
-        causes: ["It is down, or its link is lost.", "It is of an earlier release."],
-        hint: "GET /v1/sites shows its state and version; try again when it is back",
+        meaning: "The server or seed that hosts the allocation is not responding.",
+        causes: [
+            "The server or seed is down, or the connection to it was lost.",
+            "The server or seed is running an older Meetpoint version.",
+        ],
+        hint: "check its state and version with GET /v1/sites, and try again when it is back online",
     }
     UnknownRelaySession = NOT_FOUND, "unknown_relay_session" {
-        meaning: "The relay has no allocation of that id.",
-        causes: ["It has ended: its client deleted it or did not refresh it.", "The server has been restarted."],
-        hint: "GET /v1/relay/sessions lists the allocations",
+        meaning: "No allocation with this ID exists on the relay.",
+        causes: ["The client deleted the allocation or let it expire.", "The server was restarted."],
+        hint: "list the allocations with GET /v1/relay/sessions",
     }
     PublishingOff = CONFLICT, "publishing_off" {
-        meaning: "A machine wants to publish an offer, but the server has no public addresses.",
-        causes: ["The server runs without --public-domain, --public-https and --public-ports."],
-        hint: "its operator starts it with --public-domain or --public-ports",
+        meaning: "The machine cannot publish an offer because publishing is not enabled on this server.",
+        causes: ["The server was started without --public-domain, --public-https or --public-ports."],
+        hint: "ask the operator to start the server with --public-domain or --public-ports",
     }
     MayNotPublish = FORBIDDEN, "may_not_publish" {
-        meaning: "A machine wants to publish an offer, but has no grant for that.",
-        causes: ["Nobody may publish by default.", "The machine has a new key, and so is another node than the allowed one."],
-        hint: "run `meetpoint publish allow NAME` where the server is",
+        meaning: "The machine does not have permission to publish an offer.",
+        causes: [
+            "By default, no machine is allowed to publish.",
+            "The machine's key has changed, so it is no longer the node that was granted permission.",
+        ],
+        hint: "run `meetpoint publish allow NAME` on the server",
     }
     UnknownPublisher = NOT_FOUND, "unknown_publisher" {
-        meaning: "The machine or join token has no grant to publish.",
-        causes: ["The grant was taken back already.", "The machine publishes by the grant of its join token."],
-        hint: "`meetpoint publish` lists the grants",
+        meaning: "No publishing grant exists for this machine or join token.",
+        causes: [
+            "The grant has already been revoked.",
+            "The machine has no grant of its own and inherits one from its join token.",
+        ],
+        hint: "list the grants with `meetpoint publish`",
     }
     UnknownPublication = NOT_FOUND, "unknown_publication" {
-        meaning: "No machine of the cluster has this public address.",
-        causes: ["The address is misspelt, or free already."],
-        hint: "`meetpoint publish` lists the addresses",
+        meaning: "This public address is not assigned to any machine in the cluster.",
+        causes: ["The address is misspelled or has already been released."],
+        hint: "list the public addresses with `meetpoint publish`",
     }
     PublicationInUse = CONFLICT, "publication_in_use" {
-        meaning: "The address can't be freed, because its machine is online and would take it again.",
-        causes: ["The machine runs `meetpoint up --publish`, or has stopped less than two minutes ago without a goodbye."],
-        hint: "take the machine's grant back by `meetpoint publish deny`, or allow it other addresses",
+        meaning: "The address cannot be released because its machine is online and would claim it again.",
+        causes: [
+            "The machine is running `meetpoint up --publish`, or stopped less than two minutes ago \
+             without disconnecting cleanly.",
+        ],
+        hint: "revoke the machine's grant with `meetpoint publish deny`, or change the grant to allow \
+             different addresses",
     }
     UnknownRelayUser = NOT_FOUND, "unknown_relay_user" {
-        meaning: "The relay has no static user of that name.",
+        meaning: "No static relay user with this name exists.",
         causes: [
-            "The name has a typing error.",
-            "The user got time-limited credentials by `POST /v1/relay/credentials`: those users are not stored.",
+            "The name is misspelled.",
+            "The user has time-limited credentials from `POST /v1/relay/credentials`. Such users are not \
+             stored.",
         ],
-        hint: "GET /v1/relay/users lists the static users",
+        hint: "list the static users with GET /v1/relay/users",
     }
     UnknownRelaySecret = NOT_FOUND, "unknown_relay_secret" {
-        meaning: "The relay accepts no secret of that id.",
-        causes: ["It has been dropped already."],
-        hint: "GET /v1/relay/secrets lists the accepted secrets",
+        meaning: "No relay secret with this ID exists.",
+        causes: ["The secret has already been removed."],
+        hint: "list the accepted secrets with GET /v1/relay/secrets",
     }
     CurrentRelaySecret = CONFLICT, "current_relay_secret" {
-        meaning: "New credentials are made with this secret, so it can't be dropped.",
-        causes: ["No other secret has been added yet."],
-        hint: "POST /v1/relay/secrets adds another one; then this one can be dropped",
+        meaning: "The secret cannot be removed because it is used to generate new credentials.",
+        causes: ["No replacement secret has been added yet."],
+        hint: "add a new secret with POST /v1/relay/secrets, then remove this one",
     }
     KnownRelaySecret = CONFLICT, "known_relay_secret" {
-        meaning: "The relay accepts this secret already.",
+        meaning: "The relay already accepts this secret.",
         causes: ["The same request was sent twice."],
-        hint: "give another secret, or leave it out to have one made",
+        hint: "use a different secret, or omit it to have one generated",
     }
     RaftSecret = CONFLICT, "raft_secret" {
-        meaning: "The value is the secret of the replicated servers, which must not be used for anything else.",
-        causes: ["The command was given the file of the server's --secret-file."],
+        meaning: "The value is the secret that replicated servers share, which must not be used for \
+             anything else.",
+        causes: ["The command was run with the same file as the server's --secret-file."],
         hint: "use a different value, or omit it to have one generated",
     }
     GivenToken = CONFLICT, "given_token" {
-        meaning: "The server got the token from a flag, a variable or a file that they name, so it can't replace it.",
-        causes: ["--admin-token-file, --viewer-token-file or their variables are in use."],
-        hint: "change the file or variable that the server gets the token from; the server replaces only tokens in its data directory",
+        meaning: "The server cannot replace this token because it was set using a flag, an environment \
+             variable or a token file.",
+        causes: [
+            "--admin-token-file, --viewer-token-file or the corresponding environment variable is set.",
+        ],
+        hint: "update the file or environment variable that provides the token; the server can only \
+             replace tokens stored in its data directory",
     }
     KnownScopedToken = CONFLICT, "known_scoped_token" {
-        meaning: "Another scoped token has this name.",
-        causes: ["The request was repeated.", "An expired token keeps its name until it is revoked."],
-        hint: "choose another name, or revoke the other token first",
+        meaning: "A scoped token with this name already exists.",
+        causes: [
+            "The same request was sent twice.",
+            "An expired token has this name. Names remain reserved until the token is revoked.",
+        ],
+        hint: "choose another name, or revoke the existing token first",
     }
     UnknownScopedToken = NOT_FOUND, "unknown_scoped_token" {
-        meaning: "No scoped token has this name.",
-        causes: ["It was revoked already.", "Its cluster was deleted."],
-        hint: "GET /v1/scoped-tokens lists the tokens",
+        meaning: "No scoped token with this name exists.",
+        causes: ["The token has already been revoked.", "The token's cluster was deleted."],
+        hint: "list the scoped tokens with GET /v1/scoped-tokens",
     }
     TooManyScopedTokens = CONFLICT, "too_many_scoped_tokens" {
-        meaning: "The server has 1,000 scoped tokens, which is the limit.",
-        causes: ["Expired tokens count until they are revoked."],
-        hint: "revoke the tokens that are not needed; GET /v1/scoped-tokens shows their last use",
+        meaning: "The server has reached the limit of 1,000 scoped tokens.",
+        causes: ["Expired tokens count toward the limit until they are revoked."],
+        hint: "revoke tokens that you no longer need; GET /v1/scoped-tokens shows when each was last used",
     }
     NoTokenBefore = NOT_FOUND, "no_token_before" {
         meaning: "There is no previous token that is still valid.",
-        causes: ["It was revoked already.", "Its time is over.", "The token was never replaced."],
-        hint: "GET /v1/api-tokens shows whether a replaced token is still accepted",
+        causes: [
+            "The previous token has already been revoked.",
+            "The previous token has expired.",
+            "The token has never been replaced.",
+        ],
+        hint: "use GET /v1/api-tokens to check whether a previous token is still accepted",
     }
     RelayFull = CONFLICT, "relay_full" {
-        meaning: "The relay's limit of static users, secrets, quotas or revocations is reached.",
-        causes: ["Old ones were never removed."],
-        hint: "DELETE one of /v1/relay/users, secrets, quotas or revocations that is no longer needed",
+        meaning: "The relay has reached its limit on static users, secrets, quotas or revocations.",
+        causes: ["Old entries were never removed."],
+        hint: "delete static users, secrets, quotas or revocations that you no longer need under /v1/relay",
     }
     RelayOff = CONFLICT, "relay_off" {
-        meaning: "This server does not relay.",
-        causes: ["It was started without --relay-ip."],
+        meaning: "The relay is disabled on this server.",
+        causes: ["The server was started without --relay-ip."],
         hint: "start the server with --relay-ip",
     }
     BackupRuns = CONFLICT, "backup_runs" {
-        meaning: "A backup is being made or downloaded, and there can be only one at a time.",
-        causes: ["Two operators, or two runs of one timer, asked at the same time.", "A slow client is still downloading."],
-        hint: "wait until the present backup has been downloaded or its client has disconnected",
+        meaning: "Another backup is being created or downloaded. Only one backup can run at a time.",
+        causes: [
+            "Two operators or scheduled jobs requested a backup at the same time.",
+            "A slow client is still downloading a backup.",
+        ],
+        hint: "wait until the current backup has finished downloading or its client has disconnected",
     }
     NameTaken = CONFLICT, "name_taken" {
-        meaning: "Another node of the cluster has this name.",
-        causes: ["Two machines were given the same name.", "The node has a new key, because its disk was replaced."],
-        hint: "choose another name, or have the operator run `meetpoint nodes replace NAME`",
+        meaning: "Another node in the cluster already uses this name.",
+        causes: [
+            "Two machines were given the same name.",
+            "The node has a new key because its disk was replaced.",
+        ],
+        hint: "choose another name, or ask the operator to run `meetpoint nodes replace NAME`",
     }
     NoSuccessor = CONFLICT, "no_successor" {
-        meaning: "No newly invited machine waits to take this node's place.",
-        causes: ["The new machine has not logged in yet, or under another name.", "The node has been replaced already."],
-        hint: "run `meetpoint invite`, and log the new machine in with `--name` and this node's name",
+        meaning: "No newly invited machine is waiting to replace this node.",
+        causes: [
+            "The new machine has not logged in yet, or logged in with a different name.",
+            "The node has already been replaced.",
+        ],
+        hint: "run `meetpoint invite`, then log in on the new machine with `--name` set to this node's name",
     }
     NotRenamable = CONFLICT, "not_renamable" {
-        meaning: "The node would not take another name from the operator.",
+        meaning: "The node does not support being renamed by the operator.",
         causes: [
-            "Its program is of an earlier release, or has not joined since the server was upgraded.",
-            "It has no key file.",
-            "It is a program with the SDK that has not allowed it.",
+            "The node is running an older Meetpoint version, or has not joined since the server was \
+             upgraded.",
+            "The node has no key file.",
+            "The node is an SDK application that has not enabled renaming.",
         ],
-        hint: "upgrade `meetpoint up` on that machine, or start the node there with another name and the same key",
+        hint: "upgrade Meetpoint on that machine and restart `meetpoint up`, or start the node with the \
+             new name and the same key",
     }
     ApprovalPending = FORBIDDEN, "approval_pending" {
-        meaning: "The join token admits a new node only with the operator's approval, which this one does not have yet.",
-        causes: ["The token was made with `approval`."],
-        hint: "repeat the request every few seconds, until the operator has approved the node",
+        meaning: "The join token requires operator approval for new nodes, and this node has not been \
+             approved yet.",
+        causes: ["The token was created with `approval` enabled."],
+        hint: "retry every few seconds until the operator has approved the node",
     }
     NodeRemoved = FORBIDDEN, "node_removed" {
         meaning: "The operator has removed this node from the cluster.",
-        causes: ["A machine that was given away is still running."],
-        hint: "only the operator can let it in again, by DELETE /v1/clusters/{cluster}/revocations/{id}",
+        causes: ["Meetpoint is still running on a machine that was given away."],
+        hint: "ask the operator to readmit the node with DELETE /v1/clusters/{cluster}/revocations/{id}",
     }
     SeedNameTaken = CONFLICT, "seed_name_taken" {
-        meaning: "Another seed of the cluster has this name.",
-        causes: ["Two servers were given the same name.", "The server has a new seed key, because its data directory was lost."],
-        hint: "choose another name, or let the operator put or delete that seed",
+        meaning: "Another seed in the cluster already uses this name.",
+        causes: [
+            "Two servers were given the same name.",
+            "The server has a new seed key because its data directory was lost.",
+        ],
+        hint: "choose another name, or ask the operator to update or delete the existing seed",
     }
     SeedAddressTaken = CONFLICT, "seed_address_taken" {
-        meaning: "Another seed of the cluster has this address.",
-        causes: ["The server is registered under another name already."],
-        hint: "a server can be one seed of a cluster only; use the existing one",
+        meaning: "Another seed in the cluster already uses this address.",
+        causes: ["The server is already registered under a different name."],
+        hint: "use the existing seed; a server can only be registered once per cluster",
     }
     SeedApproved = CONFLICT, "seed_approved" {
-        meaning: "The operator has approved this seed, so only the operator can change its address.",
-        causes: ["The server has a new address and registers itself again."],
-        hint: "have the operator PUT the seed with its new address",
+        meaning: "Only the operator can change the address of an approved seed.",
+        causes: ["The server tried to register again after its address changed."],
+        hint: "ask the operator to update the seed's address with a PUT request",
     }
     NotDrainable = CONFLICT, "not_drainable" {
-        meaning: "Only a seed on another public machine can be drained.",
-        causes: ["The seed is an address of this service's own servers.", "The seed is private."],
-        hint: "to drain a server, stop it by one SIGTERM",
+        meaning: "Only public seeds that run on a separate machine can be drained.",
+        causes: ["The seed refers to this server or one of its replicas.", "The seed is private."],
+        hint: "to drain a server, send it a single SIGTERM",
     }
     StaleRegistration = CONFLICT, "stale_registration" {
-        meaning: "This seed has sent a newer registration.",
-        causes: ["The same registration was sent again.", "Two servers run with copies of one data directory."],
-        hint: "sign the registration anew",
+        meaning: "The server has already received a newer registration from this seed.",
+        causes: [
+            "The same registration was sent twice.",
+            "Two servers are running with copies of the same data directory.",
+        ],
+        hint: "sign and send a new registration",
     }
     ClockSkew = UNPROCESSABLE_ENTITY, "clock_skew" {
-        meaning: "The registration's time differs too much from this server's clock.",
-        causes: ["One of the two clocks is wrong: use NTP on both servers.", "The registration was delayed."],
-        hint: "sign with the time that /v1/status shows as now_unix_ms",
+        meaning: "The registration's timestamp differs too much from this server's clock.",
+        causes: [
+            "The clock on one of the servers is wrong. Enable NTP on both.",
+            "The registration was delayed.",
+        ],
+        hint: "sign the registration using the server's current time (`now_unix_ms` in /v1/status)",
     }
     BadRegistration = FORBIDDEN, "bad_registration" {
         meaning: "The registration's signature is invalid.",
-        causes: ["It was signed for another server.", "It was changed on the way, for example by a proxy that reformats JSON."],
-        hint: "sign exactly what is sent, with `seed_key` of this server's /v1/status as the audience",
+        causes: [
+            "The registration was signed for a different server.",
+            "The registration was modified in transit, for example by a proxy that reformats JSON.",
+        ],
+        hint: "sign the exact data that you send, and use the `seed_key` from this server's /v1/status \
+             as the audience",
     }
     BadToken = FORBIDDEN, "bad_token" {
-        meaning: "The join token does not allow this.",
+        meaning: "The join token is not valid for this request.",
         causes: [
-            "It has expired, was revoked, or is used up.",
-            "It has another scope.",
-            "It allows other names only.",
-            "It belongs to another server.",
+            "The token has expired, was revoked, or has no uses left.",
+            "The token has the wrong scope.",
+            "The token does not allow the requested name.",
+            "The token was issued by another server.",
         ],
-        hint: "ask the operator for a fresh join token: of the scope `node` for a node, `seed` for a seed",
+        hint: "ask the operator for a new join token, with the `node` scope for a node or the `seed` \
+             scope for a seed",
     }
     BadPass = UNAUTHORIZED, "bad_pass" {
-        meaning: "The pass is not valid for this request.",
-        causes: ["It has ended.", "Its issuer, audience or key is not registered.", "It is the pass of a node."],
-        hint: "get a new pass from the application's backend; the detail names what is wrong",
+        meaning: "The pass (JWT) is not valid for this request.",
+        causes: [
+            "The pass has expired.",
+            "The issuer, audience or signing key is not registered.",
+            "The pass was issued for a node.",
+        ],
+        hint: "check the error detail for the reason, and get a new pass from the application's backend",
     }
     LockedOut = FORBIDDEN, "locked_out" {
-        meaning: "The operator has locked this user out.",
-        causes: ["The user is the owner of the node, or the subject of the pass."],
-        hint: "the operator can lift that by `meetpoint users unlock`",
+        meaning: "The operator has locked out this user.",
+        causes: ["The node's owner or the subject of the pass (JWT) is locked out."],
+        hint: "ask the operator to unlock the user with `meetpoint users unlock`",
     }
     AccessDenied = FORBIDDEN, "access_denied" {
-        meaning: "The cluster's access rules do not allow the node this.",
-        causes: ["No rule names the action.", "The node lacks an owner or a tag."],
-        hint: "ask the operator for a rule that allows it; `meetpoint rules show` prints the rules",
+        meaning: "The cluster's access rules do not allow the node to perform this action.",
+        causes: ["No rule allows the action.", "The node is missing a required owner or tag."],
+        hint: "ask the operator to add a rule that allows this action; `meetpoint rules show` prints the \
+             current rules",
     }
     UnknownLockout = NOT_FOUND, "unknown_lockout" {
         meaning: "This user is not locked out.",
-        causes: ["The lock-out was lifted.", "Owners are case-sensitive."],
-        hint: "GET /v1/clusters/{cluster}/lockouts lists the users who are locked out",
+        causes: [
+            "The user has already been unlocked.",
+            "The capitalization is different. Owner names are case-sensitive.",
+        ],
+        hint: "list the locked-out users with GET /v1/clusters/{cluster}/lockouts",
     }
     UnknownIssuer = NOT_FOUND, "unknown_issuer" {
-        meaning: "The cluster has no issuer of that name.",
-        causes: ["It was removed.", "The claim `iss` was given instead of the name."],
-        hint: "GET /v1/clusters/{cluster}/issuers lists the issuers",
+        meaning: "No issuer with this name exists in the cluster.",
+        causes: ["The issuer was removed.", "The `iss` claim was used instead of the issuer's name."],
+        hint: "list the issuers with GET /v1/clusters/{cluster}/issuers",
     }
     KnownIssuer = CONFLICT, "known_issuer" {
-        meaning: "Another issuer accepts the same passes.",
-        causes: ["A second key was registered under a new name.", "Two clusters were given the same audience."],
-        hint: "give one issuer all keys of a backend, and each cluster its own audience",
+        meaning: "Another issuer is already registered for the same passes (JWTs).",
+        causes: [
+            "A second key for the same backend was registered under a new issuer name.",
+            "Two clusters were given the same audience.",
+        ],
+        hint: "register all of a backend's keys under one issuer, and use a different audience for each \
+             cluster",
     }
     NoRules = NOT_FOUND, "no_rules" {
-        meaning: "The cluster has no access rules, so its nodes may do everything.",
-        causes: ["None were set, or they were removed."],
-        hint: "PUT /v1/clusters/{cluster}/rules sets them",
+        meaning: "The cluster has no access rules, so its nodes have unrestricted access.",
+        causes: ["No rules were ever set, or they were removed."],
+        hint: "set access rules with PUT /v1/clusters/{cluster}/rules",
     }
     OlderServers = CONFLICT, "older_servers" {
-        meaning: "Not all servers are known to enforce this.",
-        causes: ["A server is of an earlier release.", "A server has not answered since the upgrade."],
-        hint: "upgrade or remove the other servers, then try again; GET /v1/servers lists them",
+        meaning: "Some servers may be too old to enforce this setting.",
+        causes: [
+            "A server is running an older Meetpoint version.",
+            "A server has not responded since the upgrade.",
+        ],
+        hint: "upgrade or remove the other servers, then try again; you can list them with GET /v1/servers",
     }
     NotHere = MISDIRECTED_REQUEST, "not_here" {
-        meaning: "The request names an address that this server does not know as its own.",
-        causes: ["The server is behind a NAT and does not know its public address.", "A name resolves to another server."],
-        hint: "tell this server its address, by --external-ip or by a --seed of its own",
+        meaning: "The server does not recognize the address in the request as its own.",
+        causes: [
+            "The server is behind a NAT and does not know its public address.",
+            "A host name resolves to a different server.",
+        ],
+        hint: "configure this server's address with --external-ip, or add a --seed that points to it",
     }
     PublicSeedInPrivateCluster = UNPROCESSABLE_ENTITY, "public_seed_in_private_cluster" {
-        meaning: "A seed of a PRIVATE cluster can't be public.",
-        causes: ["The seed's address is public.", "Its network type was given as PUBLIC."],
-        hint: "a PRIVATE cluster never has public seeds",
+        meaning: "A PRIVATE cluster cannot have a public seed.",
+        causes: ["The seed's address is public.", "The seed's network type was set to PUBLIC."],
+        hint: "use a private seed; PRIVATE clusters do not allow public seeds",
         rule: PublicSeedInPrivateCluster,
     }
     BadSeedInPublicCluster = UNPROCESSABLE_ENTITY, "bad_seed_in_public_cluster" {
-        meaning: "A seed of a PUBLIC cluster has to be public and reachable.",
-        causes: ["The seed's address is private or loopback.", "It was declared PRIVATE.", "It could not be reached."],
-        hint: "every seed of a PUBLIC cluster must be public and reachable",
+        meaning: "Seeds in a PUBLIC cluster must be public and reachable.",
+        causes: [
+            "The seed has a private or loopback address.",
+            "The seed's network type was set to PRIVATE.",
+            "The seed could not be reached.",
+        ],
+        hint: "use a seed with a public address, and make sure that it is reachable",
         rule: BadSeedInPublicCluster,
     }
     NoSeedInPublicCluster = UNPROCESSABLE_ENTITY, "no_seed_in_public_cluster" {
-        meaning: "Without this seed the PUBLIC cluster would have none.",
-        causes: ["The last approved seed was to be deleted or its approval withdrawn."],
-        hint: "a PUBLIC cluster keeps at least one approved seed; put another one first",
+        meaning: "The change would leave the PUBLIC cluster without an approved seed.",
+        causes: ["The request tried to delete the last approved seed or withdraw its approval."],
+        hint: "add another seed first; a PUBLIC cluster requires at least one approved seed",
         rule: NoSeedInPublicCluster,
     }
     DeclaredPublicButPrivate = UNPROCESSABLE_ENTITY, "declared_public_but_private" {
-        meaning: "The seed is declared public, but its address is not.",
-        causes: ["The address is private, loopback, or a carrier-grade NAT's (RFC 6598)."],
-        hint: "leave network_type out, or give the seed's public address",
+        meaning: "The seed is declared as public, but its address is not public.",
+        causes: ["The address is a private, loopback or carrier-grade NAT (RFC 6598) address."],
+        hint: "omit `network_type`, or use the seed's public address",
         rule: DeclaredPublicButPrivate,
     }
     DeclaredPrivateButPublic = UNPROCESSABLE_ENTITY, "declared_private_but_public" {
-        meaning: "The seed is declared private, but its address is public.",
-        causes: ["The public address was given instead of the private one."],
-        hint: "leave network_type out, or give the seed's private address",
+        meaning: "The seed is declared as private, but its address is public.",
+        causes: ["The seed's public address was used instead of its private address."],
+        hint: "omit `network_type`, or use the seed's private address",
         rule: DeclaredPrivateButPublic,
     }
     SeedAddressRefused = UNPROCESSABLE_ENTITY, "seed_address_refused" {
-        meaning: "A server can't have this address.",
-        causes: ["It is a multicast, documentation or reserved address.", "It is the unspecified address (0.0.0.0 or ::)."],
-        hint: "give an address that a server can have: not multicast, documentation or reserved",
+        meaning: "The address is not a valid server address.",
+        causes: [
+            "The address is in a multicast, documentation or reserved range.",
+            "The address is unspecified (0.0.0.0 or ::).",
+        ],
+        hint: "use the server's actual address, not a multicast, documentation or reserved address",
         rule: SeedAddressRefused,
     }
     MethodNotAllowed = METHOD_NOT_ALLOWED, "method_not_allowed" {
-        meaning: "This path exists, but not with this method.",
-        causes: ["GET was sent for a change, or the other way round.", "A redirect turned a POST into a GET."],
-        hint: "the Allow header lists the methods of this path",
+        meaning: "The path does not support this HTTP method.",
+        causes: [
+            "GET was used for a write operation, or a write method was used to read.",
+            "A redirect turned a POST into a GET.",
+        ],
+        hint: "use one of the methods listed in the Allow header",
     }
     NotAcceptable = NOT_ACCEPTABLE, "not_acceptable" {
-        meaning: "The answer has no media type that the request accepts.",
-        causes: ["`Accept` names JSON, and this is an event stream."],
-        hint: "accept text/event-stream, or upgrade to a WebSocket",
+        meaning: "The server cannot respond with any of the media types in the Accept header.",
+        causes: ["The `Accept` header requests JSON, but this endpoint returns an event stream."],
+        hint: "send `Accept: text/event-stream`, or upgrade to a WebSocket",
     }
     Timeout = REQUEST_TIMEOUT, "timeout" {
-        meaning: "The request took too long.",
-        causes: ["The client sends slowly, or stopped in the middle of the request.", "The server or its disk is overloaded."],
-        hint: "send the request faster, or try again later",
+        meaning: "The request timed out.",
+        causes: [
+            "The client is sending too slowly, or stopped in the middle of the request.",
+            "The server or its disk is overloaded.",
+        ],
+        hint: "send the request without long pauses, or try again later",
     }
     ClusterFull = CONFLICT, "cluster_full" {
-        meaning: "The cluster's limit of these is reached.",
-        causes: ["Unused seeds, tokens or nodes were never removed.", "A script adds them in a loop."],
-        hint: "the limit for a cluster is reached; remove some",
+        meaning: "The cluster has reached its limit for this type of resource.",
+        causes: [
+            "Unused seeds, tokens or nodes were never removed.",
+            "A script is creating them in a loop.",
+        ],
+        hint: "the cluster has reached a limit; remove the resources that you no longer need",
     }
     TooLarge = PAYLOAD_TOO_LARGE, "body_too_large" {
-        meaning: "The request's body is too long.",
-        causes: ["A file was sent instead of a small object."],
-        hint: "keep the body under 64 KiB; a sketch of blocks may have 256 KiB, access rules and the payload of a log's entry 1 MiB",
+        meaning: "The request body is too large.",
+        causes: ["A file was sent instead of a small JSON object."],
+        hint: "keep the body under 64 KiB (256 KiB for a block sketch, and 1 MiB for access rules or a \
+             log entry's payload)",
     }
     UrlTooLong = URI_TOO_LONG, "url_too_long" {
-        meaning: "Path and query are too long.",
-        causes: ["A list was put into the query.", "A redirect loop makes the URL longer and longer."],
-        hint: "keep path and query under 4 KiB",
+        meaning: "The request URL is too long.",
+        causes: ["A long list was passed in the query string.", "A redirect loop keeps extending the URL."],
+        hint: "keep the path and query string under 4 KiB in total",
     }
     HeadersTooLarge = REQUEST_HEADER_FIELDS_TOO_LARGE, "headers_too_large" {
-        meaning: "The request's headers are too long.",
-        causes: ["Large cookies of another service on the same host are sent with the request."],
-        hint: "keep all headers together under 32 KiB",
+        meaning: "The request headers are too large.",
+        causes: ["The request includes large cookies from another service on the same host."],
+        hint: "keep the headers under 32 KiB in total",
     }
     UnsupportedMediaType = UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type" {
-        meaning: "The body's media type is not supported.",
-        causes: ["The header `Content-Type` is missing: with curl use --json, or -H.", "A form was sent."],
-        hint: "send the body as `Content-Type: application/json`",
+        meaning: "The media type of the request body is not supported.",
+        causes: [
+            "The `Content-Type` header is missing. With curl, use --json or -H to set it.",
+            "The body was sent as form data.",
+        ],
+        hint: "send the body with `Content-Type: application/json`",
     }
     ConfigRefused = UNPROCESSABLE_ENTITY, "config_refused" {
-        meaning: "The configuration in the files is invalid, so the server keeps the present one.",
+        meaning: "The new configuration is invalid, so the server is still using the previous one.",
         causes: [
-            "A key of the configuration file has a typing error, or an invalid value.",
-            "The certificate and the key do not belong together.",
-            "A file that a flag names is missing or not readable.",
+            "A key in the configuration file is misspelled or has an invalid value.",
+            "The certificate and private key do not match.",
+            "A file specified by a flag is missing or unreadable.",
         ],
-        hint: "nothing was changed; correct what the detail names, then reload again",
+        hint: "nothing was changed; fix the problem described in the error detail, then reload again",
     }
     Invalid = UNPROCESSABLE_ENTITY, "invalid" {
-        meaning: "The body is JSON, but a value in it is invalid.",
+        meaning: "The request body is valid JSON, but contains an invalid value.",
         causes: [
-            "A field is misspelt or has the wrong type.",
+            "A field is misspelled or has the wrong type.",
             "A number is out of range.",
-            "A name has characters that are not allowed.",
+            "A name contains characters that are not allowed.",
         ],
-        hint: "the detail names the field and its valid values",
+        hint: "see the error detail for the field and its allowed values",
     }
     UpgradeRequired = UPGRADE_REQUIRED, "upgrade_required" {
-        meaning: "This path is a WebSocket, and the request is not an upgrade.",
-        causes: ["It was opened in a browser or with curl.", "A proxy does not pass on the Upgrade header."],
-        hint: "this path speaks WebSocket (RFC 6455) over HTTP/1.1",
+        meaning: "This endpoint requires a WebSocket upgrade.",
+        causes: [
+            "The URL was opened directly in a browser or with curl.",
+            "A proxy is not forwarding the Upgrade header.",
+        ],
+        hint: "connect using WebSocket (RFC 6455) over HTTP/1.1",
     }
     RateLimited = TOO_MANY_REQUESTS, "rate_limited" {
-        meaning: "Too many requests came with this token or from this address.",
+        meaning: "Too many requests were sent with this token or from this address.",
         causes: [
-            "A program polls in a loop: let it watch `/v1/events` instead.",
-            "Many clients share one address, for example behind a proxy that `--trusted-proxy` does not name.",
-            "Wrong tokens were sent repeatedly.",
+            "A client is polling in a loop. Subscribe to `/v1/events` instead.",
+            "Many clients share one address, for example behind a proxy that is not listed in \
+             `--trusted-proxy`.",
+            "Invalid tokens were sent repeatedly.",
         ],
-        hint: "wait as many seconds as Retry-After says; RateLimit-Policy says how many requests are allowed",
+        hint: "wait for the number of seconds in the Retry-After header; the RateLimit-Policy header \
+             shows the allowed request rate",
     }
     Overloaded = SERVICE_UNAVAILABLE, "overloaded" {
-        meaning: "The server handles too many requests or streams at once, or is shutting down.",
+        meaning: "The server is handling too many concurrent requests or streams, or is shutting down.",
         causes: [
             "More than 256 event streams are open.",
-            "The disk is too slow for what is written.",
-            "The server is being stopped.",
+            "The disk cannot keep up with writes.",
+            "The server is shutting down.",
         ],
         hint: "try again in a moment",
     }
     NotLeading = SERVICE_UNAVAILABLE, "not_leading" {
-        meaning: "Several servers have one registry, and the one that leads them has just changed.",
-        causes: ["A server was stopped, or has failed.", "Too few of the servers reach each other."],
-        hint: "retry once a server leads, which takes a majority of the servers. Before you repeat a change, check whether it was made",
+        meaning: "The leader of the replicated servers has just changed.",
+        causes: [
+            "A server was stopped or has failed.",
+            "Too few servers can reach each other to form a majority.",
+        ],
+        hint: "retry once a majority of the servers has elected a leader; before retrying a write, check \
+             whether it was already applied",
     }
     NotReady = SERVICE_UNAVAILABLE, "not_ready" {
-        meaning: "The server is running, but a part of it does not work.",
-        causes: ["It has just started, or is being stopped.", "Its disk is full or slow.", "A firewall on its host drops STUN."],
-        hint: "the detail names what fails; the server's log says why",
+        meaning: "The server is running, but one of its components is not working.",
+        causes: [
+            "The server has just started or is shutting down.",
+            "The disk is full or slow.",
+            "A firewall on the host is dropping STUN packets.",
+        ],
+        hint: "see the error detail for the failing component, and the server log for the cause",
     }
     Internal = INTERNAL_SERVER_ERROR, "internal" {
-        meaning: "The server failed. The request is not the cause.",
+        meaning: "An internal server error occurred. The request itself is not at fault.",
         causes: [
-            "This is a defect. The log has the details under the request's id, which is in the answer's header x-request-id.",
+            "This is a bug. For details, search the server log for the request ID in the x-request-id \
+             response header.",
         ],
-        hint: "try again; the server's log has the details",
+        hint: "try again, and check the server log for details",
     }
     Storage = INTERNAL_SERVER_ERROR, "storage" {
-        meaning: "The registry or a file in the data directory could not be read or written.",
+        meaning: "The server failed to read or write the registry or a file in the data directory.",
         causes: [
-            "The disk fails, or is mounted read-only.",
-            "The data directory belongs to another user.",
-            "The database is damaged: the log names the row; see also `PRAGMA integrity_check`.",
+            "The disk is failing or is mounted read-only.",
+            "The data directory is owned by another user.",
+            "The database is corrupted. The server log identifies the affected row, and you can also run \
+             `PRAGMA integrity_check`.",
         ],
-        hint: "nothing was changed; the server's log has the details",
+        hint: "nothing was changed; check the server log for details",
     }
     DiskFull = INSUFFICIENT_STORAGE, "disk_full" {
-        meaning: "The disk of the server's data directory is full. Reading still works.",
+        meaning: "The disk that contains the server's data directory is full. Read operations still work.",
         causes: [
-            "Another program fills the same disk.",
-            "The registry has outgrown its volume: see `--audit-retention`.",
-            "A disk quota is used up.",
+            "Another program is filling up the same disk.",
+            "The registry has outgrown its volume. See `--audit-retention`.",
+            "A disk quota has been exceeded.",
         ],
-        hint: "nothing was changed; free space for the server's data directory, then try again",
+        hint: "nothing was changed; free up space for the server's data directory, then try again",
     }
 }
 

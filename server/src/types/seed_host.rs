@@ -1,4 +1,4 @@
-//! Facts about a seed: the addresses of its host, their class, and whether the seed has proven its key.
+//! Resolves and classifies the addresses of a seed, and describes the result of verifying its key.
 
 mod srv;
 
@@ -75,17 +75,17 @@ pub(crate) fn class(ips: &[IpAddr]) -> AddressClass {
 
 pub(crate) fn describe(ips: &[IpAddr]) -> String {
     match ips {
-        [] => "its host does not resolve to an address".to_owned(),
-        [ip] => format!("{ip} is {}", class_word(addr::classify(*ip))),
-        ips => format!("its addresses are {}", class_word(class(ips))),
+        [] => "the host name does not resolve to an address".to_owned(),
+        [ip] => format!("{ip} is a {} address", class_word(addr::classify(*ip))),
+        ips => format!("the host name resolves to {} addresses", class_word(class(ips))),
     }
 }
 
 const fn class_word(class: AddressClass) -> &'static str {
     match class {
-        AddressClass::Loopback => "a loopback address",
+        AddressClass::Loopback => "loopback",
         AddressClass::Private => "private",
         AddressClass::Public => "public",
-        AddressClass::Special => "reserved for special purposes",
+        AddressClass::Special => "special-purpose",
     }
 }

@@ -1,4 +1,4 @@
-//! Why a join token is refused.
+//! The reasons for rejecting a join token.
 
 use meetpoint_proto::id::TokenId;
 use thiserror::Error;
@@ -8,14 +8,14 @@ use thiserror::Error;
 pub(crate) enum TokenFault {
     #[error("is missing")]
     Missing,
-    #[error("is not known here")]
+    #[error("is not recognized by this server")]
     Unknown(TokenId),
-    #[error("does not fit the signature")]
+    #[error("does not match the signature")]
     WrongSignature,
     #[error("was revoked")]
     Revoked,
     #[error("has expired")]
     Expired,
-    #[error("is used up")]
+    #[error("has no uses left")]
     UsedUp,
 }

@@ -158,72 +158,62 @@ impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::PrivateOnly { no_seed: true } => f.write_str(
-                "no seed is configured, so the cluster is effectively PRIVATE and ONLY PRIVATE NODES ARE ACCEPTED; \
-                 to serve the public network, register a public seed, or start with --public ADDRESS",
+                "no seed is configured, so the cluster is effectively PRIVATE and accepts only private \
+                 nodes; to accept nodes from the internet, register a public seed or start the server \
+                 with --public ADDRESS",
             ),
             Self::PrivateOnly { no_seed: false } => f.write_str(
-                "no seed is public, so the cluster is effectively PRIVATE and ONLY PRIVATE NODES ARE ACCEPTED",
+                "none of the seeds is public, so the cluster is effectively PRIVATE and accepts only \
+                 private nodes",
             ),
-            Self::OpenJoin => f.write_str("--open-join: ANYONE who reaches this server can join"),
+            Self::OpenJoin => f.write_str(
+                "--open-join is enabled, so anyone who can reach this server can join without a token",
+            ),
             Self::UnresolvedSeed(seed) => {
-                write!(f, "the host name of seed {seed} does not resolve; the seed does not count as public")
+                write!(f, "failed to resolve the host name of seed {seed}, so it is not treated as public")
             }
             Self::SeedReturned(name) => write!(
                 f,
-                "seed {name} was deleted over REST, but --seed has registered it again; remove it from --seed too",
+                "seed {name} was deleted via the REST API, but was registered again because it is listed \
+                 in --seed; remove it from --seed as well",
             ),
             Self::NotASeed => f.write_str(
-                "none of the seeds is this server: no seed has its --http port at one of its addresses or at its \
-                 --external-ip",
+                "this server is not one of the seeds; no seed matches its --http port together with one \
+                 of its addresses or its --external-ip",
             ),
             Self::JoinTokenRevoked => f.write_str(
-                "the join token in the data directory is revoked; create another one with `meetpoint tokens create`",
+                "the join token in the data directory has been revoked; create a new one with `meetpoint \
+                 tokens create`",
             ),
             Self::PlainHttp => f.write_str(
-                "a client with a public address used PLAIN HTTP, not through a trusted proxy: tokens sent this way can be \
-                 read in transit; use https://, or set --trusted-proxy if a proxy terminates TLS",
+                "a client with a public address connected over plain HTTP without a trusted proxy, so \
+                 its tokens can be read in transit; use https://, or set --trusted-proxy if a proxy \
+                 terminates TLS",
             ),
-            Self::UnnamedProxy(ip) => write!(
-                f,
-                "a reverse proxy at {ip} passes on clients, which all seem to be at that address: set --trusted-proxy {ip}/{}",
-                if ip.is_ipv4() { 32 } else { 128 },
-            ),
+            Self::UnnamedProxy(ip) => untrusted_proxy(f, *ip),
             Self::ProxyDown(addr) => proxy_down(f, *addr),
-            Self::UdpProxy(ip) => write!(
-                f,
-                "a proxy at {ip} rewrites the source of STUN requests, as Docker's does for IPv6, so nodes find no public address \
-                 in that address family; run the server on the host's network, or forward its UDP ports without a proxy",
-            ),
-            Self::NoStream { flag, addr, reason } => write!(
-                f,
-                "STUN and TURN are not served at {addr}, the default of {flag} ({reason}); set another address with {flag} \
-                 IP:PORT, or {flag} off",
-            ),
+            Self::UdpProxy(ip) => udp_proxy(f, *ip),
+            Self::NoStream { flag, addr, reason } => no_stream(f, flag, *addr, reason),
             Self::RegistryDamaged(fault) => write!(
                 f,
-                "THE REGISTRY IS DAMAGED ({fault}), and some requests will fail: stop the server and restore a backup",
+                "the registry is corrupted ({fault}), so some requests will fail; stop the server and \
+                 restore a backup",
             ),
             Self::Server(name, trouble) => write!(f, "server {name}: {trouble}"),
             Self::ServerBehind { name, changes } => server_behind(f, name, *changes),
             Self::NoLeader => no_leader(f),
             Self::Capacity(warning) => warning.fmt(f),
             Self::Certificate(warning) => warning.fmt(f),
-            Self::NoIpv6 { flag, addr, reason } => write!(
-                f,
-                "there is only IPv4 at port {} of {flag}: {addr} can't be used ({reason}); end the program that has it, or give \
-                 {flag} another port",
-                addr.port(),
-            ),
-            Self::ExternalIpUnresolved { name, reason, used } => external_ip_unresolved(f, name, reason, *used),
+            Self::NoIpv6 { flag, addr, reason } => no_ipv6(f, flag, *addr, reason),
+            Self::ExternalIpUnresolved { name, reason, used } => {
+                external_ip_unresolved(f, name, reason, *used)
+            }
             Self::RelayIpMissing(ip) => relay_ip_missing(f, *ip),
-            Self::NoRelay(cluster) => write!(
-                f,
-                "the cluster {cluster} admits nodes that can only be relayed, but THERE IS NO RELAY; start the server with --public \
-                 ADDRESS or --relay-ip auto, or set admit_relayed to false",
-            ),
+            Self::NoRelay(cluster) => no_relay(f, cluster),
             Self::IssuerWithoutRules(cluster) => write!(
                 f,
-                "the cluster {cluster} has an issuer but no access rules, so EVERY USER REACHES EVERY NODE; run `meetpoint rules set FILE`",
+                "cluster {cluster} has an issuer but no access rules, so every user can reach every \
+                 node; set rules with `meetpoint rules set FILE`",
             ),
             Self::RelayPrivate { cluster, ip } => relay_private(f, cluster, *ip),
             Self::SeedDown { cluster, seed, is_unverified } => seed_down(f, cluster, seed, *is_unverified),
@@ -232,14 +222,57 @@ impl fmt::Display for Warning {
     }
 }
 
+fn udp_proxy(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
+    write!(
+        f,
+        "a proxy at {ip} is rewriting the source address of STUN requests (as Docker does for \
+         IPv6), so nodes cannot discover their public address in that address family; use host \
+         networking, or forward the server's UDP ports without a proxy",
+    )
+}
+
+fn untrusted_proxy(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
+    write!(
+        f,
+        "the reverse proxy at {ip} is not trusted, so all of its clients appear to come from \
+         that address; set --trusted-proxy {ip}/{}",
+        if ip.is_ipv4() { 32 } else { 128 },
+    )
+}
+
+fn no_stream(f: &mut fmt::Formatter<'_>, flag: &str, addr: SocketAddr, reason: &str) -> fmt::Result {
+    write!(
+        f,
+        "failed to listen for STUN and TURN on {addr}, the default for {flag} ({reason}); choose \
+         another address with {flag} IP:PORT, or disable the listener with {flag} off",
+    )
+}
+
+fn no_ipv6(f: &mut fmt::Formatter<'_>, flag: &str, addr: SocketAddr, reason: &str) -> fmt::Result {
+    write!(
+        f,
+        "failed to bind {addr} ({reason}), so port {} ({flag}) is only available over IPv4; stop \
+         the process that is using it, or choose another port for {flag}",
+        addr.port(),
+    )
+}
+
+fn no_relay(f: &mut fmt::Formatter<'_>, cluster: &ClusterName) -> fmt::Result {
+    write!(
+        f,
+        "cluster {cluster} admits relay-only nodes, but no relay is available; start the server \
+         with --public ADDRESS or --relay-ip auto, or set admit_relayed to false",
+    )
+}
+
 fn server_behind(f: &mut fmt::Formatter<'_>, name: &str, changes: Option<u64>) -> fmt::Result {
     let Some(changes) = changes else {
-        write!(f, "server {name} does not respond to the leader; ")?;
+        write!(f, "server {name} is not responding to the leader; ")?;
         return f.write_str("check that it is running and that its --raft-addr is reachable");
     };
 
-    write!(f, "server {name} has not caught up (changes behind: {changes}); ")?;
-    f.write_str("do not stop or replace another server until it has")
+    write!(f, "server {name} is lagging behind the leader (pending changes: {changes}); ")?;
+    f.write_str("do not stop or replace another server until it has caught up")
 }
 
 fn external_ip_unresolved(
@@ -248,33 +281,33 @@ fn external_ip_unresolved(
     reason: &str,
     used: Option<IpAddr>,
 ) -> fmt::Result {
-    write!(f, "the name of --public or --external-ip, {name}, does not resolve ({reason}); ")?;
+    write!(f, "failed to resolve {name}, set by --public or --external-ip ({reason}); ")?;
     match used {
-        Some(ip) => write!(f, "nodes are still sent to {ip}"),
-        None => f.write_str("nodes outside are told no public address until it does"),
+        Some(ip) => write!(f, "nodes are still using the previous address {ip}"),
+        None => f.write_str("no public address is advertised to external nodes until it resolves"),
     }
 }
 
 fn no_leader(f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    f.write_str("NO SERVER LEADS, because this server cannot reach a majority of the servers, ")?;
-    f.write_str("so changes and new nodes are rejected; ")?;
-    f.write_str("`meetpoint servers` lists the servers that do not respond")
+    f.write_str("there is no leader because this server cannot reach a majority of the servers, ")?;
+    f.write_str("so writes and new nodes are rejected; ")?;
+    f.write_str("run `meetpoint servers` to see which servers are not responding")
 }
 
 fn proxy_down(f: &mut fmt::Formatter<'_>, addr: SocketAddr) -> fmt::Result {
     write!(f, "the reverse proxy at {addr} has stopped accepting connections, ")?;
-    f.write_str("so nodes cannot reach this server there; start the proxy")
+    f.write_str("so nodes cannot reach this server through it; start the proxy")
 }
 
 fn relay_ip_missing(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
-    write!(f, "this machine does not have the address {ip} of --relay-ip any more, ")?;
-    f.write_str("so NOTHING NEW CAN BE RELAYED; restart the server with an address that it has, ")?;
-    f.write_str("or with --relay-ip auto, which follows it")
+    write!(f, "the --relay-ip address {ip} is no longer assigned to this machine, ")?;
+    f.write_str("so new relay allocations fail; restart the server with a current address, ")?;
+    f.write_str("or with --relay-ip auto to track address changes")
 }
 
 fn relay_private(f: &mut fmt::Formatter<'_>, cluster: &ClusterName, ip: IpAddr) -> fmt::Result {
-    write!(f, "the cluster {cluster} is public, but nodes in other networks cannot use its relay, ")?;
-    write!(f, "which has the private address {ip}; ")?;
+    write!(f, "cluster {cluster} is public, but its relay has the private address {ip}, ")?;
+    f.write_str("so nodes on other networks cannot use it; ")?;
     f.write_str("set --external-ip to the router's public address, and forward the relay's ports")
 }
 
@@ -284,15 +317,15 @@ fn seed_down(
     seed: &SeedName,
     is_unverified: bool,
 ) -> fmt::Result {
-    write!(f, "the server has no link to the seed {seed} of the cluster {cluster}")?;
+    write!(f, "this server is not connected to seed {seed} of cluster {cluster}")?;
     if is_unverified {
         write!(f, ": {}", Code::SeedUnreachable.hint())?;
     } else {
         f.write_str(
-            ", so nodes cannot use its STUN server or its relay; `meetpoint seeds list` shows the cause",
+            ", so nodes cannot use the seed's STUN server or relay; run `meetpoint seeds list` to see why",
         )?;
     }
-    f.write_str(". If the seed was shut down permanently, delete it from that cluster")
+    f.write_str(". If the seed was shut down permanently, delete it from the cluster")
 }
 
 fn seed_elsewhere(
@@ -301,10 +334,14 @@ fn seed_elsewhere(
     at: IpAddr,
     external: Option<IpAddr>,
 ) -> fmt::Result {
-    write!(f, "the seed {seed} is this server, but its name leads to {at} now, ")?;
+    write!(f, "seed {seed} refers to this server, but its host name now resolves to {at}, ")?;
     match external {
-        Some(ip) => write!(f, "and --external-ip still is {ip}")?,
-        None => f.write_str("which is none of this machine's addresses")?,
+        Some(ip) => write!(f, "while --external-ip is still {ip}")?,
+        None => f.write_str("which is not an address of this machine")?,
     }
-    write!(f, "; so that nodes find STUN and the relay, set --external-ip {}, which follows it", seed.host)
+    write!(
+        f,
+        "; set --external-ip {} to track the name, so that nodes can reach STUN and the relay",
+        seed.host
+    )
 }

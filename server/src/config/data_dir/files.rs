@@ -1,4 +1,4 @@
-//! The names of the files and folders that a server keeps in its data directory.
+//! The names of the files and subdirectories in the data directory.
 
 /// The registry.
 pub(crate) const REGISTRY: &str = "meetpoint.db";

@@ -1,7 +1,8 @@
 //! Ownership and permissions of the files in a data directory.
 //!
-//! The service has a user of its own, but root restores its backups, or starts the server once to try it. Files that root writes have to
-//! belong to the directory's owner, or the service can't open them.
+//! The service runs as a dedicated user, but root may restore a backup or start the server once to
+//! try it out. Files written by root must be handed over to the directory's owner, or the service
+//! cannot open them.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -46,7 +47,8 @@ pub(super) fn give_all(dir: &Path, is_ours: impl Fn(&str) -> bool) {
     if let Err(error) = given {
         warn!(
             %error, dir = %dir.display(),
-            "some files belong to root and not to the directory's owner, who can't use them: set the owner with chown -R"
+            "failed to transfer root-owned files to the owner of the data directory; fix the ownership \
+             with chown -R"
         );
     }
 }
@@ -97,12 +99,16 @@ pub(crate) fn details_of(path: &Path, error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::NotFound
         && let Some((link, target)) = broken_link(path)
     {
-        return format!("; {} is a link to {}, which is not there", link.display(), target.display());
+        return format!(
+            "; {} is a symbolic link to {}, which does not exist",
+            link.display(),
+            target.display()
+        );
     }
     let Some((seen, meta)) = obstacle(path, error) else { return String::new() };
     let subject = if seen == path { "it".to_owned() } else { seen.display().to_string() };
     format!(
-        "; {subject} belongs to user {} and group {} (mode {:04o}), and this process runs as user {}",
+        "; {subject} is owned by user {} and group {} (mode {:04o}), and this process is running as user {}",
         meta.uid(),
         meta.gid(),
         meta.mode() & 0o7777,
@@ -113,17 +119,20 @@ pub(crate) fn details_of(path: &Path, error: &io::Error) -> String {
 /// The remedy for a file that this process can't use; empty if the error needs none.
 pub(super) fn remedy(path: &Path, error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::ReadOnlyFilesystem {
-        return "; mount the file system for writing, or name another directory".to_owned();
+        return "; mount the file system read-write, or use a different directory".to_owned();
     }
     let Some((seen, meta)) = obstacle(path, error) else { return String::new() };
     let (uid, gid) = (Uid::effective(), Gid::effective());
     let how = if meta.uid() == uid.as_raw() {
-        format!("chmod u+rwX {}", meetpoint_proto::shell::path(seen))
+        format!("run `chmod u+rwX {}`", meetpoint_proto::shell::path(seen))
     } else {
         let folder = if meta.is_dir() { seen } else { seen.parent().unwrap_or(seen) };
-        format!("run it as that user, or chown -R {uid}:{gid} {}", meetpoint_proto::shell::path(folder))
+        format!(
+            "run Meetpoint as the owner, or run `chown -R {uid}:{gid} {}`",
+            meetpoint_proto::shell::path(folder)
+        )
     };
-    format!("{}: {how}", details_of(path, error))
+    format!("{}; {how}", details_of(path, error))
 }
 
 /// The first link on a path whose target is missing, and the target as the link has it.
@@ -203,12 +212,12 @@ mod tests {
             let told = remedy(&file, &denied);
             assert!(told.contains("user 65532") && told.contains("chown -R 0:0"), "{told}");
         }
-        assert!(remedy(&file, &io::ErrorKind::ReadOnlyFilesystem.into()).contains("for writing"));
+        assert!(remedy(&file, &io::ErrorKind::ReadOnlyFilesystem.into()).contains("read-write"));
         assert_eq!(remedy(&file, &io::ErrorKind::IsADirectory.into()), "");
         // A container sees a folder of links, but not their targets.
         let link = dir.path().join("live");
         std::os::unix::fs::symlink("../archive", &link).unwrap();
         let told = details_of(&link.join("cert.pem"), &io::ErrorKind::NotFound.into());
-        assert!(told.contains("live is a link to ../archive, which is not there"), "{told}");
+        assert!(told.contains("live is a symbolic link to ../archive, which does not exist"), "{told}");
     }
 }

@@ -1,5 +1,6 @@
-//! Ownership of the files in a data directory on Windows. No file needs a change of owner: files inherit the
-//! directory's access list, and private ones get theirs when they are created.
+//! File ownership in the data directory on Windows. Ownership never needs to change: files inherit
+//! the directory's access control list (ACL), and private files get their own ACL when they are
+//! created.
 
 use std::fs::File;
 use std::io;
@@ -34,7 +35,7 @@ pub(super) fn check(path: &Path, is_written: bool) -> Result<(), DataError> {
 pub(crate) fn details_of(path: &Path, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => {
-            format!("; `icacls \"{}\"` lists the users who have access", path.display())
+            format!("; run `icacls \"{}\"` to see which users have access", path.display())
         }
         _ => String::new(),
     }

@@ -1,9 +1,11 @@
-//! Replaces the content of a data directory. A crash at any moment leaves either the old or the new content.
+//! Atomically replaces the contents of a data directory. A crash at any point leaves either the old
+//! or the new contents.
 //!
-//! The directory itself can't be renamed, because it may be the mount point of a volume. So the new files are written
-//! to [`DRAFT`], which is discarded after a crash. Renaming it to [`READY`] is the decision: if a crash follows, the
-//! next program that opens the directory completes the replacement. It moves the old files to [`KEPT`], then the new
-//! ones into the directory.
+//! The directory itself cannot be renamed, because it may be a mount point. Instead, the new files
+//! are written to [`DRAFT`], which is discarded after a crash. Renaming it to [`READY`] is the
+//! commit point. The old files are then moved to [`KEPT`], and the new files are moved into place.
+//! If a crash occurs after the commit point, the next process that opens the directory completes
+//! the replacement.
 
 use std::fs;
 use std::io::{self, Write};

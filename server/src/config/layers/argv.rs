@@ -1,4 +1,5 @@
-//! Cleans up a command line before it is parsed: removes white space around values, and flags whose value is empty.
+//! Normalizes a command line before parsing, by trimming whitespace around values and removing
+//! flags with empty values.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

@@ -1,4 +1,4 @@
-//! The errors of combining flags, environment variables and the configuration file.
+//! Errors that occur while merging flags, environment variables and the configuration file.
 
 use std::path::PathBuf;
 
@@ -31,7 +31,7 @@ pub enum LayerError {
         reason: String,
     },
     /// There is no such flag.
-    #[error("--config {}: there is no {key}{}", path.display(), did_you_mean(nearest))]
+    #[error("--config {}: unknown key `{key}`{}", path.display(), did_you_mean(nearest))]
     UnknownKey {
         /// The file.
         path: PathBuf,
@@ -76,7 +76,7 @@ impl LayerError {
 
 fn did_you_mean(nearest: &Option<String>) -> String {
     match nearest {
-        Some(name) => format!("; did you mean {name}?"),
-        None => "; the keys are the names of the flags, which --help lists".to_owned(),
+        Some(name) => format!("; did you mean `{name}`?"),
+        None => "; valid keys are the flag names listed by --help, without the leading dashes".to_owned(),
     }
 }

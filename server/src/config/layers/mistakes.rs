@@ -1,8 +1,9 @@
-//! Names the usual typing mistakes in a refused value. A flag's own parser says only what it expects.
+//! Detects common typing mistakes in a rejected value. A flag's own parser only reports what it
+//! expected.
 
 use clap::error::{ContextKind, ContextValue};
 
-pub(super) const COMMENT: &str = "the comment is part of the value: move it to a line of its own";
+pub(super) const COMMENT: &str = "the value includes a trailing comment; move the comment to its own line";
 
 /// Whether a comment follows the value. systemd and `docker run --env-file` pass it on.
 pub(super) fn has_comment(text: &str) -> bool {
@@ -17,11 +18,13 @@ pub(super) fn of(error: &clap::Error) -> Option<String> {
     }
     let port = text.rsplit_once(':').and_then(|(_, port)| port.parse::<u64>().ok());
     if let Some(port) = port.filter(|port| *port > u64::from(u16::MAX)) {
-        return Some(format!("the port {port} is above {}", u16::MAX));
+        return Some(format!("port {port} is out of range (maximum {})", u16::MAX));
     }
     Some(match text.chars().find(|c| !c.is_ascii_graphic() || *c == ';')? {
-        ' ' => "the value has a space".to_owned(),
-        ';' => "the value has a semicolon, but lists take commas".to_owned(),
-        other => format!("the value has the character {other:?} (U+{:04X})", u32::from(other)),
+        ' ' => "the value contains a space".to_owned(),
+        ';' => "the value contains a semicolon, but list items must be separated by commas".to_owned(),
+        other => {
+            format!("the value contains the unexpected character {other:?} (U+{:04X})", u32::from(other))
+        }
     })
 }

@@ -1,5 +1,8 @@
-//! Paths in settings. No shell has read a variable of a service or the configuration file, and a misread `--data` would start an empty
-//! server with a new key. A path that exists is always taken as it is written.
+//! Expands and validates paths in settings.
+//!
+//! Paths from a service's environment or the configuration file have not been processed by a shell,
+//! and a misinterpreted `--data` would start an empty server with a new key. A path that exists is
+//! always used exactly as written.
 
 use std::any::TypeId;
 use std::path::{Path, PathBuf};
@@ -24,7 +27,9 @@ pub(super) fn expand(path: PathBuf) -> Result<PathBuf, &'static str> {
     match path.strip_prefix("~") {
         Ok(rest) if !path.exists() => {
             let home = std::env::home_dir().filter(|home| home.is_absolute());
-            Ok(home.ok_or("this user has no home for `~`: write the whole path")?.join(rest))
+            Ok(home
+                .ok_or("cannot expand `~` because this user has no home directory; use the full path")?
+                .join(rest))
         }
         _ => Ok(path),
     }
@@ -38,15 +43,17 @@ pub(super) fn check(text: &str) -> Result<(), String> {
     let mistake = if has_comment(&missing) {
         COMMENT
     } else if missing.contains(char::is_control) {
-        "the path has a control character, as TOML makes of \\t or \\n in double quotes: use single quotes"
+        "the path contains a control character; use single quotes in TOML, where \\t and \\n in double \
+         quotes are escape sequences"
     } else if missing.starts_with(['~', '$', '%']) || missing.contains("${") {
-        "variables and `~user` are not expanded here: write the whole path"
+        "variables and `~user` are not expanded here; use the full path"
     } else if missing.starts_with(['"', '\'', '\u{2018}', '\u{201C}', '\u{201E}']) || missing.ends_with('"') {
-        "a quotation mark is part of the path: remove it"
+        "the path contains a quotation mark; remove it"
     } else if cfg!(unix) && missing.contains('\\') {
-        "a backslash is part of the name on this system: separate folders with /, and write spaces as they are"
+        "backslashes are treated literally on this system; separate directories with / and do not escape \
+         spaces"
     } else {
         return Ok(());
     };
-    Err(format!("{mistake}. If this name is intended, create it first"))
+    Err(format!("{mistake} (if the path is correct as written, create it first)"))
 }

@@ -1,4 +1,4 @@
-//! Tests of precedence, of the forms in which people write values, and of errors.
+//! Tests for precedence, accepted value formats and error messages.
 
 use clap::Parser;
 
@@ -82,13 +82,13 @@ fn errors_name_file_key_and_value() {
             assert!(error.contains(part), "{part:?} is not in: {error}");
         }
     };
-    check("relay-port = \"1-2\"", &[], &["meetpoint.toml: there is no relay-port;", "mean relay-ports?"]);
-    check("zebra = 1", &[], &["there is no zebra;", "--help"]);
-    check("config = \"x\"", &[], &["there is no config"]);
+    check("relay-port = \"1-2\"", &[], &["meetpoint.toml: unknown key `relay-port`;", "mean `relay-ports`?"]);
+    check("zebra = 1", &[], &["unknown key `zebra`;", "--help"]);
+    check("config = \"x\"", &[], &["unknown key `config`"]);
     check("http = \"here\"", &[], &["http = \"here\"", "expected IP:PORT"]);
-    check("http = [\"127.0.0.1:1\"]", &[], &["http = ", "no list"]);
+    check("http = [\"127.0.0.1:1\"]", &[], &["http = ", "not a list"]);
     check("open-join = 1", &[], &["open-join = 1", "true or false"]);
-    check("[http]\nport = 1", &[], &["http = ", "a text"]);
+    check("[http]\nport = 1", &[], &["http = ", "a string"]);
     check("\n\nhttp", &[], &["meetpoint.toml: line 3: "]);
     check("stun-alt-port = 70000", &[], &["stun-alt-port = 70000"]);
     check("relay-ip = 5", &["--http", "x"], &["--http"]);
@@ -161,7 +161,8 @@ fn errors_name_the_variable() {
     check(
         "MEETPOINT_EXTERNAL_IP",
         "x y",
-        "MEETPOINT_EXTERNAL_IP=x y: the value has a space; expected an IP address, or a name that leads to it (--external-ip <IP|NAME>)",
+        "MEETPOINT_EXTERNAL_IP=x y: the value contains a space; expected an IP address or a host name \
+         (--external-ip <IP|NAME>)",
     );
     check("MEETPOINT_OPEN_JOIN", "2", "MEETPOINT_OPEN_JOIN=2: expected true or false (--open-join)");
 }

@@ -1,4 +1,4 @@
-//! Finds the variables that begin with `MEETPOINT_` and set nothing.
+//! Detects unrecognized `MEETPOINT_*` environment variables.
 
 use std::ffi::OsStr;
 
@@ -26,9 +26,9 @@ pub(super) fn warning(name: &str, value: &str, known: &[&OsStr]) -> Option<Strin
     }
     let advice = match nearest(rest, known.iter().filter_map(|name| name.to_str()?.strip_prefix(PREFIX))) {
         Some(nearest) => format!("did you mean {PREFIX}{nearest}?"),
-        None => "--help lists the variables".to_owned(),
+        None => "see --help for the supported variables".to_owned(),
     };
-    Some(format!("the variable {} is unknown and has no effect; {advice}", name.escape_debug()))
+    Some(format!("ignoring unknown environment variable {}; {advice}", name.escape_debug()))
 }
 
 /// Whether Kubernetes sets such a variable for a service whose name begins with `meetpoint`.

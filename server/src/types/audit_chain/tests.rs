@@ -1,4 +1,4 @@
-//! Tests of the audit chain: which manipulations of a log the check detects.
+//! Tests that verification of the audit chain detects tampering.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! The keys by which events are counted.
+//! The keys that identify callers for rate limiting.
 
 use std::net::IpAddr;
 

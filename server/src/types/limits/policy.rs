@@ -1,4 +1,4 @@
-//! The values of the `--limit-*` flags: quotas and blocks, with their parsers.
+//! Types and parsers for the `--limit-*` flags, which configure rate limits and temporary blocking.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -50,10 +50,10 @@ pub enum ParsePolicyError {
     #[error("expected NUMBER/TIME, for example 600/60s")]
     Form,
     /// The number of events is invalid.
-    #[error("the number before the slash is a whole one from 1 to 4294967295")]
+    #[error("expected a whole number from 1 to 4294967295 before the slash")]
     Number,
     /// The time is invalid.
-    #[error("a time is from 1s to 24h: whole seconds (s), minutes (m) or hours (h)")]
+    #[error("expected a duration from 1s to 24h, in whole seconds (s), minutes (m) or hours (h)")]
     Time,
 }
 

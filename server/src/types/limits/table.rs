@@ -1,10 +1,13 @@
-//! A rate limiter with a table of fixed size.
+//! A rate limiter backed by a fixed-size hash table.
 //!
-//! A key hashes to a bucket of four entries; in a full bucket the entry with the fewest events is replaced. So the table does not
-//! grow with the number of sources and needs no pruning, and a flood of sources with one event each does not replace one with many.
-//! Somebody with enough addresses to fill the table is not stopped by counting addresses anyway. The hash is seeded, so that nobody
-//! can choose a bucket. The crate `governor` was no alternative: its keyed store grows unless it is pruned, and it has neither blocks
-//! nor a time to return.
+//! Each key hashes to a bucket of four entries. When a bucket is full, the entry with the fewest
+//! events is evicted. As a result, the table never grows and needs no pruning, and a flood of
+//! sources with one event each cannot evict a busy source. An attacker with enough addresses to
+//! fill the table would not be stopped by per-address limits anyway. The hash is randomly seeded so
+//! that an attacker cannot target a specific bucket.
+//!
+//! The `governor` crate is not used because its keyed store grows unless it is pruned, and it
+//! provides neither temporary blocking nor the retry time needed here.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Seeds whose host has no address of its own: the targets of its SRV records (RFC 2782).
+//! Resolves seeds through SRV records (RFC 2782) when their host name has no A or AAAA record.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Warnings about the limits that refuse further nodes.
+//! Warnings that the server is approaching a limit at which it rejects new nodes.
 
 use std::fmt;
 
@@ -54,12 +54,14 @@ impl fmt::Display for CapacityWarning {
         match self {
             Self::Nodes(limit) => write!(
                 f,
-                "the service holds at least {WARNING_PERCENT} % of the {limit} nodes that it admits; raise --max-nodes on all servers",
+                "the number of connected nodes has reached {WARNING_PERCENT}% of the limit of {limit}; \
+                 raise --max-nodes on all servers",
             ),
             Self::OpenFiles(limit) => write!(
                 f,
-                "this server uses at least {WARNING_PERCENT} % of its {limit} open files, and each node needs one; raise the hard limit \
-                 (LimitNOFILE in systemd, --ulimit nofile in Docker), or add a server",
+                "this server is using at least {WARNING_PERCENT}% of its limit of {limit} open files, \
+                 and each node needs one; raise the hard limit (LimitNOFILE in systemd, --ulimit nofile \
+                 in Docker), or add a server",
             ),
         }
     }

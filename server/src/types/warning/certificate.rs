@@ -1,4 +1,4 @@
-//! Warnings about the certificate of `--tls-cert`.
+//! Warnings about the certificate configured with `--tls-cert`.
 
 use std::fmt;
 use std::time::Duration;
@@ -41,33 +41,36 @@ impl fmt::Display for CertificateWarning {
         match self {
             Self::Ends(left) => write!(
                 f,
-                "the certificate of --tls-cert ends in {}: renew it, and see why that has not happened by itself; new files are used \
-                 within 30 seconds",
+                "the TLS certificate (--tls-cert) expires in {}; renew it, and check why it was not \
+                 renewed automatically (new files are loaded within 30 seconds)",
                 days(*left)
             ),
             Self::Ended(since) => write!(
                 f,
-                "THE CERTIFICATE of --tls-cert HAS ENDED {} ago: browsers and programs refuse this server, and only nodes that know \
-                 its key go on; renew it",
+                "the TLS certificate (--tls-cert) expired {} ago, so browsers and other clients reject \
+                 this server, and only nodes that have pinned its key can connect; renew the certificate",
                 days(*since)
             ),
             Self::NotYetValid(left) => write!(
                 f,
-                "the certificate of --tls-cert is valid only in {}: set the clock of this machine, or take another certificate",
+                "the TLS certificate (--tls-cert) is not valid yet (it becomes valid in {}); check the \
+                 system clock, or use a different certificate",
                 days(*left)
             ),
             Self::OtherName(host) => write!(
                 f,
-                "the certificate of --tls-cert is not for {host}, the address of this server's --seed: browsers and programs refuse \
-                 it there, and so do nodes without its fingerprint; name the host of the certificate by --seed, or take one for {host}",
+                "the TLS certificate (--tls-cert) is not valid for {host}, this server's --seed address, \
+                 so browsers, other clients and nodes without its fingerprint reject it; use the \
+                 certificate's host name in --seed, or get a certificate for {host}",
             ),
             Self::NoChain => f.write_str(
-                "the file of --tls-cert has this server's certificate only, and clients that don't know its issuer refuse it: take the \
-                 file with the whole chain (certbot: fullchain.pem)",
+                "the --tls-cert file contains only the server certificate, so clients that do not know \
+                 its issuer reject it; use a file with the full chain (fullchain.pem with certbot)",
             ),
             Self::Unusable(reason) => write!(
                 f,
-                "the certificate's files have changed and can't be used, so the old certificate stays in use: {reason}",
+                "failed to load the updated certificate files, so the previous certificate is still in \
+                 use: {reason}",
             ),
         }
     }

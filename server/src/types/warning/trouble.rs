@@ -1,4 +1,5 @@
-//! The troubles that one of several servers can have with its data directory. `addons/replication/disk.rs` finds them.
+//! Problems with the data directory of a replicated server, as detected by
+//! `addons/replication/disk.rs`.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -28,12 +29,14 @@ pub enum Trouble {
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::DiskHung => f.write_str("the disk does not complete writes; check the volume of --data"),
+            Self::DiskHung => f.write_str(
+                "disk writes are hanging; check the volume that contains the data directory (--data)",
+            ),
             Self::Diverged { folder, loss } => {
                 write!(
                     f,
-                    "{loss}; the former copy is in {folder} of --data. No other server has these changes, so move that \
-                     directory out of --data instead of deleting it"
+                    "{loss}; the previous data was saved to {folder} in the data directory. No other \
+                     server has these changes, so move that directory elsewhere instead of deleting it"
                 )
             }
         }
