@@ -1,4 +1,7 @@
-//! The command line. Its help texts are the reference, from which `docs/reference/configuration.md` is generated.
+//! Command-line definitions.
+//!
+//! The doc comments in this module are the `--help` text. They are also used to generate
+//! `docs/reference/configuration.md`.
 
 use clap::{Parser, Subcommand};
 
@@ -11,6 +14,7 @@ mod ca;
 mod cluster;
 mod config;
 mod duration;
+mod heading;
 mod identity;
 mod invite;
 mod join;
@@ -88,20 +92,36 @@ pub(crate) use servers::{ServersArgs, ServersCommand};
 pub(crate) use upgrade::UpgradeArgs;
 pub(crate) use watch::{EventsArgs, HealthcheckArgs, PingArgs};
 
-/// Connects nodes that can't reach each other directly: rendezvous server, node, and tools for the operator.
+/// Connect nodes across NATs: rendezvous server, client and admin tools.
 #[derive(Debug, Parser)]
 #[command(name = "meetpoint", version, propagate_version = true, max_term_width = 110)]
-#[command(
-    after_help = "Exit codes: 0 done, 1 failed, 2 bad usage or configuration, 3 rejected by the cluster, \
-4 no server answered.\nLogs go to stderr. Operator commands use the server of --server or MEETPOINT_SERVER."
-)]
+#[command(after_help = "Exit codes: 0 success, 1 failure, 2 invalid usage or configuration,\n\
+3 rejected by the cluster, 4 no server reachable.\n\n\
+Logs are written to stderr. Operator commands connect to the server specified\n\
+by --server or MEETPOINT_SERVER.")]
 pub(crate) struct Cli {
-    /// Format of the log.
-    #[arg(long, global = true, env = "MEETPOINT_LOG_FORMAT", default_value = "text", value_name = "FORMAT")]
+    /// Log output format.
+    #[arg(
+        long,
+        global = true,
+        env = "MEETPOINT_LOG_FORMAT",
+        default_value = "text",
+        value_name = "FORMAT",
+        help_heading = heading::LOGGING
+    )]
     pub(crate) log_format: LogFormat,
-    /// Log level: off, error, warn, info, debug or trace; or directives per module, such as
-    /// warn,meetpoint_server::http=debug.
-    #[arg(long, global = true, env = "MEETPOINT_LOG", default_value = "info", value_name = "LEVEL", value_parser = crate::log::level)]
+    /// Log level: off, error, warn, info, debug or trace.
+    ///
+    /// Also accepts per-module directives, such as `warn,meetpoint_server::http=debug`.
+    #[arg(
+        long,
+        global = true,
+        env = "MEETPOINT_LOG",
+        default_value = "info",
+        value_name = "LEVEL",
+        value_parser = crate::log::level,
+        help_heading = heading::LOGGING
+    )]
     pub(crate) log_level: String,
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -111,128 +131,141 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run the rendezvous server.
     Serve(Box<ServeCommand>),
-    /// Run a public seed for a server elsewhere.
+    /// Run a public seed for a server hosted elsewhere.
     ///
-    /// A seed gives the cluster STUN, a relay and a way in. `meetpoint seeds invite` prints this command.
+    /// A seed provides the cluster with STUN, a relay and a public entry point. Run
+    /// `meetpoint seeds invite` to get the full command line for a new seed.
     Seed(Box<SeedCommand>),
-    /// Invite another machine.
+    /// Invite another machine to the cluster.
     ///
-    /// Prints a command that installs the program there and logs it in, without copying a join token.
+    /// Prints a command that installs Meetpoint on the other machine and logs it in, so that you
+    /// don't have to copy a join token.
     Invite(InviteArgs),
-    /// Remember a cluster on this machine.
+    /// Log in to a cluster and save the credentials.
     ///
-    /// `up`, `pipe`, `forward`, `offers` and `ping` then need no flags to join it.
+    /// After you log in, `up`, `pipe`, `forward`, `offers` and `ping` join the cluster without
+    /// additional flags.
     Login(LoginArgs),
-    /// Offer local services, such as an SSH server, to other nodes.
+    /// Offer local services, such as SSH, to other nodes.
     Up(Box<UpArgs>),
-    /// Replace this program by the newer one of the server.
+    /// Upgrade Meetpoint to the version provided by the server.
     ///
-    /// Also restarts the service of `up --install`.
+    /// Also restarts the service installed by `meetpoint up --install`.
     Upgrade(UpgradeArgs),
-    /// Add, publish or withdraw an offer while `up` runs here.
+    /// Add, publish or remove offers while `up` is running.
     ///
-    /// Open connections continue.
+    /// Existing connections are not interrupted.
     Offer(OfferArgs),
-    /// Print an expiring link to a published offer of this machine.
-    Link(LinkArgs),
-    /// Connect standard input and output to a node's offer.
+    /// Create an expiring link to a published offer.
     ///
-    /// For example: ssh -o ProxyCommand='meetpoint pipe %h:ssh'.
+    /// The offer must be published by this machine.
+    Link(LinkArgs),
+    /// Connect stdin and stdout to a service on another node.
+    ///
+    /// For example, use it with SSH: `ssh -o ProxyCommand='meetpoint pipe %h:ssh' NODE`.
     Pipe(PipeArgs),
-    /// Forward local ports to the offers of other nodes.
+    /// Forward local ports to services on other nodes.
     Forward(ForwardArgs),
     /// Run a SOCKS5 and HTTP proxy.
     ///
-    /// Programs reach nodes at NODE.meet:PORT, browsers at NODE.meet.internal:PORT, and with --via the internet by way of another machine.
+    /// Applications can connect to nodes as `NODE.meet:PORT`. In a browser, use
+    /// `NODE.meet.internal:PORT`. With --via, internet traffic is routed through another machine.
     Proxy(ProxyArgs),
-    /// Send files and folders to the inbox of a node.
+    /// Send files and directories to a node's inbox.
     ///
-    /// After an interruption, the same command resumes the transfer.
+    /// If the transfer is interrupted, run the same command again to resume it.
     Send(SendFilesArgs),
-    /// List the reachable machines with their offers.
+    /// List reachable machines and the services they offer.
     ///
-    /// For one machine, lists its offers and their users.
+    /// If you specify a machine, lists its offers and who is using them.
     Offers(OffersArgs),
-    /// Let plain `ssh NODE` reach the machines that offer `ssh`.
+    /// Configure OpenSSH so that `ssh NODE` works.
     ///
-    /// Adds entries to the configuration of OpenSSH.
+    /// Adds an entry to your OpenSSH configuration for each machine that offers `ssh`.
     SshConfig(SshConfigArgs),
-    /// Join as a node; connect to peers, or echo their streams.
+    /// Run a node that connects to peers or echoes their streams.
     Node(Box<NodeArgs>),
-    /// Start, inspect or control a member of the cluster layer.
+    /// Start, inspect and control cluster members.
     Cluster(MemberArgs),
-    /// Show a server and nodes behind NATs, all on this machine.
+    /// Run a local demo with a server and nodes behind NATs.
     Demo(DemoArgs),
-    /// Create, list and revoke join tokens; replace the API tokens.
+    /// Manage join tokens and rotate the admin and viewer tokens.
     Tokens(TokensArgs),
-    /// Create, list and revoke API tokens with scopes.
+    /// Create, list and revoke scoped API tokens.
     ApiTokens(ScopedTokensArgs),
-    /// Add, list and remove the backends whose passes admit nodes.
+    /// Manage the issuers trusted to sign passes (JWTs).
     Issuers(IssuersArgs),
-    /// Show, check, set or remove the access rules of a cluster.
+    /// Manage a cluster's access rules.
     Rules(RulesArgs),
-    /// Lock users out, list them, or let them in again.
+    /// Lock and unlock users.
     Users(LockoutsArgs),
     /// Create, list and remove cluster secrets.
     ///
-    /// Nodes can join with one instead of a token.
+    /// Nodes can join with a cluster secret instead of a join token.
     Secrets(ClusterSecretsArgs),
-    /// List, add, approve and delete the seeds of a cluster.
+    /// Manage a cluster's seeds.
     Seeds(SeedsArgs),
     /// Manage replicated servers.
     ///
-    /// List them with leader and lag, restart them, remove one, or recover from the last one left.
+    /// Without a subcommand, lists the servers, including the current leader and the replication
+    /// lag.
     Servers(ServersArgs),
-    /// List the nodes of a cluster, approve new ones, or change one.
+    /// List, approve and modify nodes.
     Nodes(NodesArgs),
-    /// Remove nodes permanently, list them, or let them join again.
+    /// Revoke nodes, and list or lift revocations.
     Revocations(RevocationsArgs),
-    /// List public addresses, and decide which machines may publish.
+    /// List public addresses and control who may publish.
     Publish(PublishingArgs),
-    /// List the leases of a cluster with their holders, or break one.
+    /// List leases and their holders, or break a lease.
     Leases(LeasesArgs),
-    /// Append to the logs of a cluster, and read them.
+    /// Read, append to and manage a cluster's logs.
     ///
-    /// Also manages their groups, and the messages that are kept for members.
+    /// Also manages consumer groups and the mailboxes that store messages for members.
     Log(LogArgs),
-    /// Manage the relay's users, secrets, allocations and quotas.
+    /// Manage relay users, secrets, allocations and quotas.
     Relay(RelayArgs),
     /// Verify the server's audit log.
     Audit(AuditArgs),
-    /// Show a server's events: joins, leaves, classes, paths, seeds.
-    Events(EventsArgs),
-    /// List sent notifications and their failures, or send a test.
-    Notifications(NotificationsArgs),
-    /// Back up a running server to one file.
+    /// Show server events, such as nodes joining and leaving.
     ///
-    /// The file has its registry, logs, keys and tokens.
+    /// Events also report changes to reachability classes, paths and seeds.
+    Events(EventsArgs),
+    /// Show notification delivery status, or send a test.
+    Notifications(NotificationsArgs),
+    /// Back up a running server to a single file.
+    ///
+    /// The backup contains the server's registry, logs, keys and tokens.
     Backup(BackupArgs),
     /// Restore a server's data directory from a backup.
     Restore(RestoreArgs),
-    /// Issue certificates for servers from a private authority.
+    /// Issue server certificates from a private CA.
     Ca(CaArgs),
-    /// Collect diagnostics for a bug report, without secrets.
+    /// Collect diagnostics for a bug report, with secrets removed.
     Bundle(BundleArgs),
-    /// Measure the round trip to a node.
+    /// Measure the round-trip time to a node.
     ///
-    /// Joins the cluster temporarily and connects to the node. Exit code 1 if it does not answer.
+    /// Joins the cluster temporarily and connects to the node. Exits with code 1 if the node does
+    /// not respond.
     Ping(PingArgs),
-    /// Examine this machine's network.
+    /// Diagnose this machine's network connectivity.
     ///
-    /// Shows its NAT, the reachability of servers, and which nodes it could connect to directly.
+    /// Reports the NAT type, whether the servers are reachable, and which nodes this machine could
+    /// connect to directly.
     Netcheck(NetcheckArgs),
-    /// Explain why two nodes have a direct path, or are relayed.
+    /// Explain why the path between two nodes is direct or relayed.
     ///
-    /// Also names the access rules that let each one reach the other.
+    /// Also lists the access rules that allow each node to reach the other.
     Explain(ExplainArgs),
     /// Show the status of a server.
     Status(StatusArgs),
-    /// Check whether a server is ready: exit code 0 if it is, else 1.
+    /// Check whether a server is ready.
+    ///
+    /// Exits with code 0 if the server is ready, and with code 1 otherwise.
     Healthcheck(HealthcheckArgs),
-    /// Show the configuration that a command would start with.
+    /// Show the effective configuration of a command.
     Config(ConfigArgs),
-    /// Print a shell completion script.
+    /// Generate a shell completion script.
     Completions(CompletionsArgs),
-    /// Write manual pages.
+    /// Generate man pages.
     Man(ManArgs),
 }

@@ -1,4 +1,7 @@
-//! The layout of `meetpoint --help` and `meetpoint serve -h`. Clap has no headings for commands, and its short help lists every flag.
+//! Custom layouts for `meetpoint --help` and `meetpoint serve -h`.
+//!
+//! These pages need their own templates because clap cannot group subcommands under headings, and
+//! its short help lists every flag.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -53,23 +56,23 @@ const GROUPS: [(&str, &[&str]); 5] = [
 
 /// Arguments, and what they do.
 const EXAMPLES: [(&str, &str); 3] = [
-    ("demo", "See it work on this machine"),
+    ("demo", "Try Meetpoint on this machine"),
     ("serve", "Run a server for a private network"),
     ("serve --public example.org", "Run a public server, with STUN and TURN"),
 ];
 
 /// The flags of `serve -h`, each with a text that fits a line of 80 columns.
 const SERVE_FLAGS: [(&str, &str); 10] = [
-    ("public", "Public name or IP address, or `auto`"),
-    ("data", "Directory of the registry, keys and tokens"),
-    ("http", "Listener for nodes, REST, /docs and dashboard"),
+    ("public", "Public hostname or IP address, or `auto`"),
+    ("data", "Data directory (registry, keys and tokens)"),
+    ("http", "Address for nodes, the API, docs and dashboard"),
     ("cluster-network-type", "DYNAMIC (default), PRIVATE or PUBLIC"),
-    ("seed", "An address at which nodes reach a server"),
-    ("tls-cert", "Your own certificate chain, in PEM"),
-    ("tls-key", "Its private key"),
-    ("trusted-proxy", "Network of your reverse proxies"),
-    ("metrics", "Listener for Prometheus, without a token"),
-    ("config", "TOML file with settings"),
+    ("seed", "Seed address that nodes can connect to"),
+    ("tls-cert", "TLS certificate chain (PEM)"),
+    ("tls-key", "Private key for --tls-cert"),
+    ("trusted-proxy", "IP range of trusted reverse proxies"),
+    ("metrics", "Address for unauthenticated Prometheus metrics"),
+    ("config", "Configuration file (TOML)"),
 ];
 
 /// The command line, with the help pages for these arguments.
@@ -113,9 +116,9 @@ fn serve_summary(serve: &Command) -> String {
         let flag = format!("--{long} <{}>", arg.get_value_names().unwrap_or_default().join(" "));
         let _ = writeln!(page, "  {flag:29}  {purpose}");
     }
-    page + "\nWithout flags, the cluster is private until a public seed is registered.\n\
-            A public host needs only --public: it sets up the seed, STUN and the relay.\n\
-            `meetpoint serve --help` lists all flags, with variables and defaults."
+    page + "\nBy default, the cluster is private until a public seed is registered.\n\
+            On a public host, --public is enough to set up the seed, STUN and the relay.\n\
+            See `meetpoint serve --help` for all flags, environment variables and defaults."
 }
 
 /// The start of a template, up to its first heading.

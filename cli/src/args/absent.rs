@@ -1,4 +1,4 @@
-//! Replaces the flags of the commands that need the `reach` feature, in a build without it.
+//! Placeholder arguments for builds without the `reach` feature.
 
 use std::ffi::OsString;
 

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint issuers`, `rules` and `users`.
+//! Arguments for `meetpoint issuers`, `rules` and `users`.
 
 use std::path::PathBuf;
 
@@ -18,26 +18,37 @@ pub(crate) struct IssuersArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IssuersCommand {
-    /// Accept the passes of a backend. This replaces an issuer of the same name.
+    /// Add an issuer of passes (JWTs).
+    ///
+    /// The server accepts passes signed by this issuer, which is typically your application's
+    /// backend. An existing issuer with the same name is replaced.
     Add {
         /// Name of the issuer.
         name: String,
-        /// File with its public keys, in PEM or as a JWK Set: Ed25519, P-256 or RSA.
+        /// File containing the issuer's public keys.
+        ///
+        /// The file must be in PEM or JWK Set format. Ed25519, P-256 and RSA keys are supported.
         #[arg(long, value_name = "FILE", required_unless_present = "jwks_url", conflicts_with = "jwks_url")]
         key: Option<PathBuf>,
-        /// URL from which the server fetches its JWK Set.
+        /// URL from which the server fetches the issuer's JWK Set.
         #[arg(long, value_name = "URL")]
         jwks_url: Option<String>,
-        /// The claim `iss` of its passes. Default: the name.
+        /// Expected `iss` claim.
+        ///
+        /// Defaults to the name of the issuer.
         #[arg(long, value_name = "ISS")]
         issuer: Option<String>,
-        /// The claim `aud` of its passes. Default: `meetpoint:CLUSTER`.
+        /// Expected `aud` claim.
+        ///
+        /// Defaults to `meetpoint:CLUSTER`.
         #[arg(long, value_name = "AUD")]
         audience: Option<String>,
     },
     /// List the issuers.
     List,
-    /// Remove an issuer, and disconnect the nodes that have its passes.
+    /// Remove an issuer.
+    ///
+    /// Nodes that joined with a pass from this issuer are disconnected.
     Remove {
         /// Name of the issuer.
         name: String,
@@ -56,19 +67,27 @@ pub(crate) struct RulesArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RulesCommand {
-    /// Print the rules in the form that `rules set` reads. Exit code 1 if the cluster has none.
+    /// Print the current access rules.
+    ///
+    /// The output can be used as input for `meetpoint rules set`. Exits with code 1 if the cluster
+    /// has no rules.
     Show,
-    /// Replace the rules, unless they have a mistake or a failing test. Connections that they forbid end.
+    /// Replace the access rules.
+    ///
+    /// The new rules are rejected if they are invalid or if any of their tests fail. Existing
+    /// connections that the new rules do not allow are closed.
     Set {
-        /// File with the rules, in JSON.
+        /// JSON file containing the rules.
         file: PathBuf,
     },
-    /// Check a file and run its tests, without a server. Exit code 1 for a mistake or a failing test.
+    /// Validate a rules file and run its tests.
+    ///
+    /// Does not need a server. Exits with code 1 if the rules are invalid or a test fails.
     Check {
-        /// File with the rules, in JSON.
+        /// JSON file containing the rules.
         file: PathBuf,
     },
-    /// Remove the rules, so that every node may reach every other.
+    /// Remove the access rules, allowing all nodes to connect.
     Remove,
 }
 
@@ -84,16 +103,22 @@ pub(crate) struct LockoutsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LockoutsCommand {
-    /// Lock a user out. The user's nodes are disconnected and can't join, and the user's relay credentials end.
+    /// Lock a user out of the cluster.
+    ///
+    /// The user's nodes are disconnected and cannot rejoin, and the user's relay credentials are
+    /// revoked.
     Lock {
-        /// The owner of nodes, which is the claim `sub` of passes.
+        /// User to lock out.
+        ///
+        /// This is the owner of the nodes. For nodes that join with a pass (JWT), it is the `sub`
+        /// claim.
         user: String,
     },
-    /// Let a user in again.
+    /// Unlock a user.
     Unlock {
-        /// The user, from the list.
+        /// User to unlock, as shown by `meetpoint users list`.
         user: String,
     },
-    /// List the users who are locked out.
+    /// List locked users.
     List,
 }

@@ -1,4 +1,4 @@
-//! The flags that give nodes an owner and tags.
+//! Options that assign an owner and tags to a node.
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -6,10 +6,12 @@ use serde_json::{Value, json};
 /// The owner and tags that the server attests.
 #[derive(Debug, Args)]
 pub(crate) struct AttributeArgs {
-    /// User to whom the node belongs, for access rules.
+    /// Owner of the node, for use in access rules.
     #[arg(long, value_name = "USER")]
     owner: Option<String>,
-    /// Tag of the node, for access rules. May be repeated.
+    /// Tag to assign to the node, for use in access rules.
+    ///
+    /// Can be repeated.
     #[arg(long = "tag", value_name = "TAG", value_delimiter = ',', value_parser = super::node::name)]
     tags: Vec<String>,
 }

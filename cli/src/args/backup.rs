@@ -1,9 +1,10 @@
-//! Flags of `meetpoint backup`, `restore` and `bundle`.
+//! Arguments for `meetpoint backup`, `restore` and `bundle`.
 
 use std::path::PathBuf;
 
 use clap::Args;
 
+use super::heading;
 use super::operator::ServerArgs;
 
 /// `meetpoint backup`.
@@ -14,8 +15,10 @@ pub(crate) struct BackupArgs {
     /// Overwrite FILE if it exists.
     #[arg(long)]
     pub(crate) force: bool,
-    /// Backup to write, with mode 0600; - is standard output. An incomplete backup is never left behind. The file contains the
-    /// server's private keys: protect it like them.
+    /// Output file, or `-` for stdout.
+    ///
+    /// The file is created with mode 0600. If the backup fails, no partial file is left behind. The
+    /// backup contains the server's private keys, so store it securely.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
 }
@@ -23,19 +26,23 @@ pub(crate) struct BackupArgs {
 /// `meetpoint restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// Data directory to restore. No server may be using it.
+    /// Data directory to restore into.
+    ///
+    /// The directory must not be in use by a running server.
     #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-data")]
     pub(crate) data: PathBuf,
-    /// Replace the registry in DIR. The old files are kept in DIR/replaced.
+    /// Replace an existing registry in DIR.
+    ///
+    /// The old files are moved to `DIR/replaced`.
     #[arg(long)]
     pub(crate) force: bool,
-    /// Only check FILE; restore nothing.
+    /// Verify the backup without restoring it.
     #[arg(long, conflicts_with = "force")]
     pub(crate) verify: bool,
     /// Print the result as JSON.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
-    /// Backup made by `meetpoint backup`; - is standard input.
+    /// Backup file created by `meetpoint backup`, or `-` for stdin.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
 }
@@ -45,10 +52,12 @@ pub(crate) struct RestoreArgs {
 pub(crate) struct BundleArgs {
     #[command(flatten)]
     pub(crate) server: ServerArgs,
-    /// Log file of the server to include, the last 4 MiB of it. May be repeated.
+    /// Server log file to include.
+    ///
+    /// Only the last 4 MiB are included. Can be repeated.
     #[arg(long = "log", value_name = "FILE")]
     pub(crate) logs: Vec<PathBuf>,
-    /// Archive to write (tar.gz). The file must not exist yet.
+    /// Output file (tar.gz), which must not already exist.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
 }

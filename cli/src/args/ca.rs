@@ -1,4 +1,4 @@
-//! Flags of `meetpoint ca`.
+//! Arguments for `meetpoint ca`.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -6,11 +6,23 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use meetpoint_proto::seed::Host;
 
+use super::heading;
+
 /// `meetpoint ca`.
 #[derive(Debug, Args)]
 pub(crate) struct CaArgs {
-    /// Folder of the certificate authority, with mode 0700. Anyone who can read `ca.key` in it can impersonate any server.
-    #[arg(long, env = "MEETPOINT_CA", value_name = "DIR", default_value = "./meetpoint-ca", global = true)]
+    /// Directory of the certificate authority (CA).
+    ///
+    /// The directory is created with mode 0700. Anyone who can read the `ca.key` file in it can
+    /// impersonate any server.
+    #[arg(
+        long,
+        env = "MEETPOINT_CA",
+        value_name = "DIR",
+        default_value = "./meetpoint-ca",
+        global = true,
+        help_heading = heading::CA
+    )]
     pub(crate) dir: PathBuf,
     #[command(subcommand)]
     pub(crate) command: CaCommand,
@@ -18,27 +30,40 @@ pub(crate) struct CaArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CaCommand {
-    /// Create an authority: its key `ca.key`, and `ca.pem`, which clients have to trust.
+    /// Create a certificate authority.
+    ///
+    /// Writes the private key to `ca.key` and the certificate to `ca.pem`. Clients must be
+    /// configured to trust `ca.pem`.
     Init {
-        /// Replace an existing authority. The certificates that it has issued become invalid.
+        /// Replace an existing CA.
+        ///
+        /// All certificates issued by the old CA become invalid.
         #[arg(long)]
         force: bool,
     },
-    /// Issue a server's certificate and key, for --tls-cert and --tls-key: NAME.pem and NAME.key, after its first name.
+    /// Issue a server certificate.
+    ///
+    /// Writes `NAME.pem` and `NAME.key`, where NAME is the first name you specify. Pass these files
+    /// to `meetpoint serve` as --tls-cert and --tls-key.
     Issue {
-        /// Renew a certificate. It keeps its key, so join tokens stay valid.
+        /// Renew an existing certificate.
+        ///
+        /// The private key is reused, so existing join tokens remain valid.
         #[arg(long)]
         force: bool,
-        /// Days for which the certificate is valid, at most 825.
+        /// Validity period in days, at most 825.
         #[arg(long, value_name = "DAYS", default_value = "825", value_parser = clap::value_parser!(u16).range(1..=825))]
         days: u16,
-        /// DNS names and IP addresses by which clients reach the server.
+        /// DNS names and IP addresses that clients use to reach the server.
         #[arg(value_name = "NAME", required = true, value_parser = server_name)]
         names: Vec<String>,
     },
-    /// Replace the authority. `ca.pem` then contains the old one as well: give it to all clients, then renew the servers' certificates.
+    /// Rotate the certificate authority.
+    ///
+    /// After the rotation, `ca.pem` contains both the new and the old CA certificate. Distribute it
+    /// to all clients, then renew the server certificates.
     Rotate {
-        /// Remove the previous authority.
+        /// Discard the old CA left over from the previous rotation.
         #[arg(long)]
         force: bool,
     },

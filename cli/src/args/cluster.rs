@@ -1,4 +1,4 @@
-//! Flags of `meetpoint cluster`.
+//! Arguments for `meetpoint cluster`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use meetpoint_proto::SeedAddr;
 
-use super::duration;
+use super::{duration, heading};
 
 /// `meetpoint cluster`.
 #[derive(Debug, Args)]
@@ -18,49 +18,78 @@ pub(crate) struct MemberArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
-    /// Start a member. Without --seed it founds the cluster and is its seed, unless this machine has a seed at the default port.
+    /// Start a cluster member.
+    ///
+    /// Without --seed, the member creates a new cluster and acts as its seed, unless a seed is
+    /// already running on this machine on the default port.
     Start(Box<StartArgs>),
-    /// List the members that a running member knows.
+    /// List the members known to a running member.
     Members(AtMemberArgs),
-    /// Show a member's state and how many members it reaches. Exit code 1 if it is not ready for requests.
+    /// Show a member's state and how many members it can reach.
+    ///
+    /// Exits with code 1 if the member is not ready to serve requests.
     Status(AtMemberArgs),
-    /// Print the members that join and leave, until Ctrl-C.
+    /// Watch members join and leave.
+    ///
+    /// Runs until you press Ctrl-C.
     Watch(AtMemberArgs),
-    /// List the problems of a running member and its cluster. Exit code 1 if there are any.
+    /// Check a running member and its cluster for problems.
+    ///
+    /// Exits with code 1 if any problems are found.
     Check(AtMemberArgs),
-    /// Explain how a running member is connected to another one, how much time a detour saves, and which weight that one has for its calls.
+    /// Explain how a running member is connected to another member.
+    ///
+    /// Also shows how much time is saved by a detour (a faster path through a third node), and the
+    /// other member's load-balancing weight for service calls.
     Explain {
-        /// Name or id of the other member.
+        /// Name or ID of the other member.
         name: String,
         #[command(flatten)]
         member: SocketArgs,
     },
-    /// Show or change the rule by which one side of a partition may go on.
+    /// Show or change the quorum rule.
+    ///
+    /// The quorum rule decides which side of a network partition may continue to operate.
     Quorum(QuorumArgs),
-    /// Restart all members, one after the other. Each shuts down gracefully, and its supervisor has to start it again.
+    /// Perform a rolling restart of all members.
+    ///
+    /// Each member shuts down gracefully in turn, and must be started again by its process
+    /// supervisor.
     Restart(RestartArgs),
-    /// Make another member hand over its work, leave the cluster and exit permanently.
+    /// Remove another member from the cluster permanently.
+    ///
+    /// The member hands over its work, leaves the cluster and exits.
     Remove {
-        /// Name or id of the member.
+        /// Name or ID of the member.
         name: String,
         #[command(flatten)]
         member: SocketArgs,
     },
-    /// Make a running member finish its current work, leave the cluster and exit.
+    /// Shut down a running member gracefully.
+    ///
+    /// The member finishes its current work, leaves the cluster and exits.
     Leave(AtMemberArgs),
-    /// Send a message to a member, and wait until its program has received it, or with --keep until the servers have stored it.
+    /// Send a message to a member.
+    ///
+    /// Waits until the member's application has received the message. With --keep, waits only until
+    /// the servers have stored it.
     Send(SendArgs),
-    /// Send a message to every living member, and print the names of those that have it. Exit code 1 if one has not.
+    /// Send a message to all live members.
+    ///
+    /// Prints the names of the members that received it. Exits with code 1 if delivery to any
+    /// member fails.
     Broadcast(BroadcastArgs),
-    /// Send a request to a member, and print the answer.
+    /// Send a request to a member and print the response.
     Request(RequestArgs),
-    /// Receive messages and requests of one name, and print them or pass them to a program.
+    /// Receive messages and requests with a given name.
+    ///
+    /// Each message is printed, or passed to a command if you specify one.
     Receive(ReceiveArgs),
-    /// Publish a message on a topic.
+    /// Publish a message to a topic.
     Publish(PublishArgs),
-    /// Print the messages of a topic.
+    /// Subscribe to a topic and print its messages.
     Subscribe(SubscribeArgs),
-    /// Read and write the state that all members share.
+    /// Read and write the state shared by all members.
     State(StateArgs),
 }
 
@@ -76,11 +105,18 @@ pub(crate) struct QuorumArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuorumCommand {
-    /// Show the rule, and whether this side meets it. This is the default.
+    /// Show the quorum rule and whether it is met (default).
     Show,
-    /// Set the rule for all members, also for those that start later, and wait until all have confirmed it.
+    /// Set the quorum rule for all members.
+    ///
+    /// Waits until all members have confirmed the change. The rule also applies to members that
+    /// start later.
     Set {
-        /// `majority`; `members NUMBER` for at least so many; `with MEMBER` for the side of that member; or `always` for every side.
+        /// Quorum rule: `majority`, `members NUMBER`, `with MEMBER` or `always`.
+        ///
+        /// During a partition, `majority` gives the quorum to the side with more than half of the
+        /// members, `members NUMBER` to any side with at least NUMBER members, `with MEMBER` to the
+        /// side that includes MEMBER, and `always` to every side.
         #[arg(required = true)]
         rule: Vec<String>,
     },
@@ -89,16 +125,18 @@ pub(crate) enum QuorumCommand {
 /// `meetpoint cluster restart`.
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
-    /// Number of members that may be down at the same time.
+    /// Maximum number of members that may be down at the same time.
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) max_unavailable: usize,
-    /// Pause after each restarted member.
+    /// Time to wait after restarting each member.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) delay: Option<Duration>,
-    /// Restart only members with this metadata, as in role=worker, or role for any value.
+    /// Restart only the members with matching metadata.
+    ///
+    /// Use KEY=VALUE, such as `role=worker`, or just KEY to match any value.
     #[arg(long, value_name = "TAG")]
     pub(crate) only: Option<String>,
-    /// Stop if a member is not back after this time.
+    /// Abort if a member does not come back within this time.
     #[arg(long, alias = "timeout", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     pub(crate) patience: Duration,
     #[command(flatten)]
@@ -108,7 +146,7 @@ pub(crate) struct RestartArgs {
 /// `meetpoint cluster send`.
 #[derive(Debug, Args)]
 pub(crate) struct SendArgs {
-    /// Name or id of the member.
+    /// Name or ID of the member.
     #[arg(value_name = "MEMBER")]
     pub(crate) to: String,
     #[command(flatten)]
@@ -124,18 +162,23 @@ pub(crate) struct BroadcastArgs {
     pub(crate) message: MessageArgs,
     #[command(flatten)]
     pub(crate) keep: KeepArgs,
-    /// Print JSON.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    /// Print the result as JSON.
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
 }
 
 /// The flags that have the servers keep a message.
 #[derive(Debug, Args)]
 pub(crate) struct KeepArgs {
-    /// Have the servers keep the message for up to this time, until the member takes it. The member may be away.
+    /// Store the message on the servers for up to this long.
+    ///
+    /// The message is stored until the member receives it, so the member does not have to be
+    /// online.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) keep: Option<Duration>,
-    /// Id that makes the command safe to repeat: a further message with the same member, name and id is not kept.
+    /// Idempotency key that makes the command safe to retry.
+    ///
+    /// A later message with the same recipient, name and ID is not stored again.
     #[arg(long, requires = "keep")]
     pub(crate) id: Option<String>,
 }
@@ -143,9 +186,12 @@ pub(crate) struct KeepArgs {
 /// A message, and the member that sends it.
 #[derive(Debug, Args)]
 pub(crate) struct MessageArgs {
-    /// Message name under which the member's program receives it.
+    /// Name of the message, which the receiving application listens for.
     pub(crate) name: String,
-    /// Payload, trimmed of white space; - reads standard input unchanged.
+    /// Message payload, or `-` to read it from stdin.
+    ///
+    /// Leading and trailing whitespace is trimmed from the argument. Data from stdin is sent
+    /// unchanged.
     #[arg(allow_hyphen_values = true)]
     pub(crate) payload: String,
     /// Priority of the message.
@@ -167,12 +213,12 @@ pub(crate) enum MemberPriority {
 /// `meetpoint cluster request`.
 #[derive(Debug, Args)]
 pub(crate) struct RequestArgs {
-    /// Name or id of the member.
+    /// Name or ID of the member.
     #[arg(value_name = "MEMBER")]
     pub(crate) to: String,
     #[command(flatten)]
     pub(crate) message: MessageArgs,
-    /// Timeout for the answer.
+    /// How long to wait for the response.
     #[arg(long, alias = "timeout", default_value = "10s", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) within: Duration,
 }
@@ -180,7 +226,7 @@ pub(crate) struct RequestArgs {
 /// Flags of the commands that run until Ctrl-C.
 #[derive(Debug, Args)]
 pub(crate) struct ListenArgs {
-    /// Exit after this number of messages.
+    /// Exit after receiving this many messages.
     #[arg(long, value_name = "N")]
     pub(crate) count: Option<u64>,
     #[command(flatten)]
@@ -190,10 +236,14 @@ pub(crate) struct ListenArgs {
 /// `meetpoint cluster receive`.
 #[derive(Debug, Args)]
 pub(crate) struct ReceiveArgs {
-    /// Name of the messages.
+    /// Message name to listen for.
     pub(crate) name: String,
-    /// Program that handles each message, one after the other. It reads the payload from its standard input, and MEETPOINT_FROM is the
-    /// sender's name. Its output answers a request; if it fails, the request fails. Without a program requests fail.
+    /// Command to run for each message.
+    ///
+    /// Messages are handled one at a time. The command receives the payload on stdin and the
+    /// sender's name in `MEETPOINT_FROM`. For a request, the command's output is sent as the
+    /// response, and the request fails if the command fails. If no command is specified, all
+    /// requests fail.
     #[arg(last = true)]
     pub(crate) command: Vec<String>,
     #[command(flatten)]
@@ -203,9 +253,12 @@ pub(crate) struct ReceiveArgs {
 /// `meetpoint cluster publish`.
 #[derive(Debug, Args)]
 pub(crate) struct PublishArgs {
-    /// Topic.
+    /// Name of the topic.
     pub(crate) topic: String,
-    /// Payload, trimmed of white space; - reads standard input unchanged.
+    /// Message payload, or `-` to read it from stdin.
+    ///
+    /// Leading and trailing whitespace is trimmed from the argument. Data from stdin is sent
+    /// unchanged.
     #[arg(allow_hyphen_values = true)]
     pub(crate) payload: String,
     #[command(flatten)]
@@ -215,9 +268,9 @@ pub(crate) struct PublishArgs {
 /// `meetpoint cluster subscribe`.
 #[derive(Debug, Args)]
 pub(crate) struct SubscribeArgs {
-    /// Topic.
+    /// Name of the topic.
     pub(crate) topic: String,
-    /// Begin with the newest message that the member has seen.
+    /// Start with the most recent message that the member has seen.
     #[arg(long)]
     pub(crate) last: bool,
     #[command(flatten)]
@@ -233,20 +286,23 @@ pub(crate) struct StateArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StateCommand {
-    /// List all keys with their values.
+    /// List all keys and their values.
     List(AtMemberArgs),
-    /// Print a value.
+    /// Print the value of a key.
     Get {
-        /// Key.
+        /// Name of the key.
         key: String,
         #[command(flatten)]
         member: SocketArgs,
     },
-    /// Write a value.
+    /// Set the value of a key.
     Set {
-        /// Key.
+        /// Name of the key.
         key: String,
-        /// Value, trimmed of white space; - reads standard input unchanged.
+        /// New value, or `-` to read it from stdin.
+        ///
+        /// Leading and trailing whitespace is trimmed from the argument. Data from stdin is stored
+        /// unchanged.
         #[arg(allow_hyphen_values = true)]
         value: String,
         #[command(flatten)]
@@ -254,12 +310,14 @@ pub(crate) enum StateCommand {
     },
     /// Delete a key.
     Delete {
-        /// Key.
+        /// Name of the key.
         key: String,
         #[command(flatten)]
         member: SocketArgs,
     },
-    /// Print changes, until Ctrl-C.
+    /// Watch the shared state for changes.
+    ///
+    /// Runs until you press Ctrl-C.
     Watch(ListenArgs),
 }
 
@@ -273,74 +331,121 @@ pub(crate) enum OnNewFounder {
 /// `meetpoint cluster start`.
 #[derive(Debug, Args)]
 pub(crate) struct StartArgs {
-    /// Name of the member, unique among the living members. Required, here or in the variable NODE_NAME.
+    /// Name of this member (required).
+    ///
+    /// The name must be unique among live members. It can also be set with the `NODE_NAME`
+    /// environment variable.
     #[arg(long, env = "MEETPOINT_NAME", value_parser = super::node::name)]
     pub(crate) name: Option<String>,
-    /// For a seed, its TCP and UDP port: 4369 by default. For other members, the port of their UDP socket: any free one by default.
-    #[arg(long, env = "MEETPOINT_CLUSTER_PORT")]
+    /// Port to listen on.
+    ///
+    /// A seed listens on this port for both TCP and UDP, and defaults to 4369. Other members use
+    /// only UDP, and default to any free port.
+    #[arg(long, env = "MEETPOINT_CLUSTER_PORT", help_heading = heading::NETWORK)]
     pub(crate) port: Option<u16>,
-    /// Address of the interface to use. Default: all.
-    #[arg(long, env = "MEETPOINT_BIND_IP", value_name = "IP")]
+    /// Local IP address to bind to.
+    ///
+    /// Defaults to all interfaces.
+    #[arg(long, env = "MEETPOINT_BIND_IP", value_name = "IP", help_heading = heading::NETWORK)]
     pub(crate) host: Option<IpAddr>,
     #[command(flatten)]
     pub(crate) network: super::node::NetworkArgs,
-    /// Seed of the cluster. May be repeated: the member joins through any that answers.
-    #[arg(long = "seed", env = "MEETPOINT_SEEDS", value_name = "NAME@HOST:PORT", value_delimiter = ',')]
+    /// Seed to join the cluster through.
+    ///
+    /// Can be repeated, in which case the member uses any seed that responds.
+    #[arg(
+        long = "seed",
+        env = "MEETPOINT_SEEDS",
+        value_name = "NAME@HOST:PORT",
+        value_delimiter = ',',
+        help_heading = heading::JOIN
+    )]
     pub(crate) seeds: Vec<SeedAddr>,
-    /// File with the secret that all members share. During a rotation it has two, one per line, the newer first.
-    #[arg(long, env = "MEETPOINT_CLUSTER_SECRET_FILE", value_name = "FILE")]
+    /// File containing the cluster secret shared by all members.
+    ///
+    /// While you rotate the secret, list both secrets, one per line, with the new one first.
+    #[arg(
+        long,
+        env = "MEETPOINT_CLUSTER_SECRET_FILE",
+        value_name = "FILE",
+        help_heading = heading::JOIN
+    )]
     pub(crate) cluster_secret_file: Option<PathBuf>,
-    /// Folder of a seed's registry and keys. Default: meetpoint-NAME in the current folder.
-    #[arg(long, env = "MEETPOINT_DATA", value_name = "FOLDER")]
+    /// Data directory for a seed's registry and keys.
+    ///
+    /// Defaults to `meetpoint-NAME` in the current directory.
+    #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
-    /// File with this member's private key, from which its id follows. Created with mode 0600 if it does not exist. The name is then
-    /// reserved for this member. Without the file, key and id are new at each start.
+    /// File containing this member's private key.
+    ///
+    /// The member's ID is derived from this key, and its name is reserved for it. If the file does
+    /// not exist, it is created with mode 0600. Without this option, the member gets a new key and
+    /// ID on every start.
     #[arg(long, env = "MEETPOINT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// Interval of the heartbeats. A crashed member is declared dead after about --heartbeat-misses intervals. All members should use the
-    /// same interval. Default: 1s.
+    /// Interval between heartbeats.
+    ///
+    /// A crashed member is declared dead after about --heartbeat-misses intervals. All members
+    /// should use the same interval. Defaults to 1s.
     #[arg(long, env = "MEETPOINT_HEARTBEAT_INTERVAL", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) heartbeat_interval: Option<Duration>,
-    /// Number of missed heartbeats after which a member is declared dead. Default: 7.
+    /// Number of missed heartbeats before a member is declared dead.
+    ///
+    /// Defaults to 7.
     #[arg(long, env = "MEETPOINT_HEARTBEAT_MISSES", value_name = "N")]
     pub(crate) heartbeat_misses: Option<u32>,
-    /// Reaction to a founder that has come back without its data folder and founded the cluster anew: join it, or leave and exit with code
-    /// 3. Default: join.
+    /// What to do if the founder loses its data and recreates the cluster.
+    ///
+    /// The founder is the member that created the cluster. With `join` (the default), this member
+    /// joins the new cluster. With `leave`, it leaves and exits with code 3.
     #[arg(long, env = "MEETPOINT_NEW_FOUNDER", value_name = "ACTION")]
     pub(crate) new_founder: Option<OnNewFounder>,
-    /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
-    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
+    /// Disable port mapping (PCP, NAT-PMP and UPnP).
+    ///
+    /// More connections may have to use the relay as a result.
+    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING", help_heading = heading::NETWORK)]
     pub(crate) no_port_mapping: bool,
-    /// Data center, announced to all members.
+    /// Data center name to advertise to other members.
     #[arg(long, env = "MEETPOINT_DATACENTER", value_name = "NAME")]
     pub(crate) datacenter: Option<String>,
-    /// Rack, announced to all members.
+    /// Rack name to advertise to other members.
     #[arg(long, env = "MEETPOINT_RACK", value_name = "NAME")]
     pub(crate) rack: Option<String>,
-    /// Other metadata of this member, for example role=worker. May be repeated.
+    /// Additional metadata for this member, such as `role=worker`.
+    ///
+    /// Can be repeated.
     #[arg(long = "tag", env = "MEETPOINT_TAGS", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = tag)]
     pub(crate) tags: Vec<(String, String)>,
-    /// Address for load balancers and Prometheus: /health is 200 while the member is ready for requests, else 503; /metrics.
+    /// Address on which to serve `/health` and `/metrics`.
+    ///
+    /// `/health` is intended for load balancers. It returns 200 while the member is ready to serve
+    /// requests, and 503 otherwise. `/metrics` serves Prometheus metrics.
     #[arg(long, env = "MEETPOINT_HEALTH", value_name = "IP:PORT")]
     pub(crate) health: Option<SocketAddr>,
-    /// Socket file by which the other commands reach this member. Default: meetpoint-NAME.sock in the current folder.
+    /// Path of the control socket to create.
+    ///
+    /// The other `cluster` subcommands use this socket to communicate with the member. Defaults to
+    /// `meetpoint-NAME.sock` in the current directory.
     #[arg(long, env = "MEETPOINT_SOCKET", value_name = "FILE")]
     pub(crate) socket: Option<PathBuf>,
     /// Print events as JSON, one object per line.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
 }
 
 fn tag(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE, as in role=worker")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE, for example role=worker")?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
 /// The flag that selects a running member.
 #[derive(Debug, Args)]
 pub(crate) struct SocketArgs {
-    /// Socket file of the member. Default: the one meetpoint-NAME.sock in the current folder.
-    #[arg(long, env = "MEETPOINT_SOCKET", value_name = "FILE")]
+    /// Path of the member's control socket.
+    ///
+    /// Defaults to the `meetpoint-NAME.sock` file in the current directory, if there is exactly
+    /// one.
+    #[arg(long, env = "MEETPOINT_SOCKET", value_name = "FILE", help_heading = heading::CONNECTION)]
     pub(crate) socket: Option<PathBuf>,
 }
 
@@ -349,7 +454,7 @@ pub(crate) struct SocketArgs {
 pub(crate) struct AtMemberArgs {
     #[command(flatten)]
     pub(crate) member: SocketArgs,
-    /// Print JSON.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    /// Print the result as JSON.
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
 }

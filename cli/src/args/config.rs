@@ -1,10 +1,10 @@
-//! Flags of `meetpoint config`, `completions` and `man`.
+//! Arguments for `meetpoint config`, `completions` and `man`.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{NodeArgs, ServeCommand};
+use super::{NodeArgs, ServeCommand, heading};
 
 /// `meetpoint config`.
 #[derive(Debug, Args)]
@@ -15,11 +15,14 @@ pub(crate) struct ConfigArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Show each setting that a command would start with, and whether it comes from a flag, a variable, the file or
-    /// the default. Secrets are hidden. Exit code 2 if the command would refuse the configuration.
+    /// Show a command's effective settings and their sources.
+    ///
+    /// For each setting, shows whether the value comes from a flag, an environment variable, the
+    /// configuration file or the default. Secrets are redacted. Exits with code 2 if the
+    /// configuration is invalid.
     Explain {
         /// Print the settings as JSON.
-        #[arg(long, env = "MEETPOINT_JSON")]
+        #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
         json: bool,
         #[command(subcommand)]
         command: ExplainedCommand,
@@ -29,23 +32,25 @@ pub(crate) enum ConfigCommand {
 /// The command whose configuration is shown. It is not run.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ExplainedCommand {
-    /// The rendezvous server.
+    /// Show the settings for `meetpoint serve`.
     Serve(Box<ServeCommand>),
-    /// A node.
+    /// Show the settings for `meetpoint node`.
     Node(Box<NodeArgs>),
 }
 
 /// `meetpoint completions`.
 #[derive(Debug, Args)]
 pub(crate) struct CompletionsArgs {
-    /// Shell for which the script is printed.
+    /// Shell to generate completions for.
     pub(crate) shell: clap_complete::Shell,
 }
 
 /// `meetpoint man`.
 #[derive(Debug, Args)]
 pub(crate) struct ManArgs {
-    /// Existing directory into which the pages are written, one per command.
+    /// Output directory, which must already exist.
+    ///
+    /// One page is written for each command.
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
 }

@@ -1,4 +1,4 @@
-//! Durations on the command line.
+//! Parser for duration arguments such as `30s` or `2m`.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
         Some(millis) if (1.0..=MAX_DURATION.as_secs_f64() * 1e3).contains(&millis) => {
             Ok(Duration::from_secs_f64(millis / 1e3))
         }
-        Some(_) => Err("expected 1ms to a year".to_owned()),
-        None => Err("expected a number and ms, s, m, h or d, as in 500ms, 30s, 2m".to_owned()),
+        Some(_) => Err("expected a duration between 1ms and 365d".to_owned()),
+        None => Err("expected a duration such as 500ms, 30s, 2m, 1h or 7d".to_owned()),
     }
 }
 

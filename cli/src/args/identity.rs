@@ -1,4 +1,4 @@
-//! Flags of `meetpoint tokens`, `secrets` and `revocations`.
+//! Arguments for `meetpoint tokens`, `secrets` and `revocations`.
 
 use std::path::PathBuf;
 
@@ -16,67 +16,91 @@ pub(crate) struct TokensArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokensCommand {
-    /// Create a join token. The server can show it only once.
+    /// Create a join token.
+    ///
+    /// The token is shown only once and cannot be retrieved later.
     Create {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Description, shown in the list of tokens.
+        /// Description to show in the token list.
         #[arg(long)]
         label: Option<String>,
-        /// Role that can join with the token: node or seed.
+        /// What the token can be used to join as: `node` or `seed`.
         #[arg(long, value_name = "SCOPE", default_value = "node")]
         scope: meetpoint_proto::TokenScope,
-        /// Node names that can join with the token; `*` matches any characters. Default: all names.
+        /// Restrict the token to node names that match this pattern.
+        ///
+        /// `*` matches any sequence of characters. By default, any name is allowed.
         #[arg(long, value_name = "PATTERN")]
         name_pattern: Option<meetpoint_proto::NamePattern>,
-        /// Lifetime of the token in seconds. Nodes that have joined by then remain members. Default: it does not expire.
+        /// Number of seconds until the token expires.
+        ///
+        /// Nodes that have already joined remain members after it expires. By default, the token
+        /// never expires.
         #[arg(long, value_name = "SECONDS")]
         expires_in: Option<u64>,
-        /// Number of nodes that can join with the token. Default: unlimited.
+        /// Maximum number of nodes that can join with the token.
+        ///
+        /// By default, there is no limit.
         #[arg(long, value_name = "COUNT")]
         max_uses: Option<u32>,
-        /// Make each new machine with this token wait until you approve it by `meetpoint nodes approve`.
+        /// Require approval for each new machine that uses the token.
+        ///
+        /// Approve machines with `meetpoint nodes approve`.
         #[arg(long)]
         approval: bool,
         #[command(flatten)]
         attributes: AttributeArgs,
     },
-    /// List the join tokens. The server does not store the tokens themselves, so only their ids are shown.
+    /// List join tokens.
+    ///
+    /// Tokens are listed by ID, because the server does not store the tokens themselves.
     List {
         #[command(flatten)]
         at: ClusterArgs,
     },
-    /// Revoke a join token: no new node can join with it. Nodes that have joined with it remain members, and can come
-    /// back.
+    /// Revoke a join token.
+    ///
+    /// New nodes can no longer join with the token. Nodes that have already joined with it remain
+    /// members and can still reconnect.
     Revoke {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Also remove all nodes that have joined with it: they are disconnected and can't come back.
+        /// Also revoke all nodes that joined with the token.
+        ///
+        /// These nodes are disconnected and cannot rejoin.
         #[arg(long)]
         with_nodes: bool,
-        /// Id of the token, from the list, or its label if no other token has that.
+        /// Token ID from `meetpoint tokens list`, or the token's label if it is unique.
         id: String,
     },
-    /// Replace the admin token. The new one is written to the file of --admin-token-file. Open connections continue.
+    /// Rotate the admin token.
+    ///
+    /// The new token is written to the file specified by --admin-token-file. Existing connections
+    /// are not interrupted.
     RotateAdmin {
         #[command(flatten)]
         server: ServerArgs,
         #[command(flatten)]
         overlap: OverlapArgs,
     },
-    /// Replace the viewer token. The new one is written to the file of --viewer-token-file, or printed without that
-    /// flag.
+    /// Rotate the viewer token.
+    ///
+    /// The new token is written to the file specified by --viewer-token-file. If that option is not
+    /// set, the token is printed instead.
     RotateViewer {
         #[command(flatten)]
         server: ServerArgs,
         #[command(flatten)]
         overlap: OverlapArgs,
     },
-    /// Stop accepting a replaced admin or viewer token at once.
+    /// Revoke the old admin or viewer token after a rotation.
+    ///
+    /// The old token stops working immediately, instead of at the end of the overlap period.
     DropReplaced {
         #[command(flatten)]
         server: ServerArgs,
-        /// Which token: admin or viewer.
+        /// Which token to revoke.
         role: ApiRole,
     },
 }
@@ -84,8 +108,9 @@ pub(crate) enum TokensCommand {
 /// How long a replaced token is still accepted.
 #[derive(Debug, Args)]
 pub(crate) struct OverlapArgs {
-    /// Seconds for which the old token is still accepted, so that you can give the new one to other programs.
-    /// Default: 600.
+    /// Number of seconds for which the old token remains valid.
+    ///
+    /// This gives you time to update other clients with the new token. Defaults to 600.
     #[arg(long, value_name = "SECONDS")]
     pub(crate) overlap: Option<u64>,
 }
@@ -108,24 +133,32 @@ pub(crate) struct ClusterSecretsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterSecretsCommand {
-    /// Add a cluster secret. A generated one is shown only once.
+    /// Add a cluster secret.
+    ///
+    /// If the server generates the secret, it is shown only once.
     Create {
         #[command(flatten)]
         at: ClusterArgs,
-        /// File that holds the secret to add. Default: the server generates one.
+        /// File containing the secret to add.
+        ///
+        /// By default, the server generates a secret.
         #[arg(long, env = "MEETPOINT_NEW_CLUSTER_SECRET_FILE", value_name = "FILE")]
         secret_file: Option<PathBuf>,
     },
-    /// List the cluster secrets. The server does not store the secrets themselves, so only their ids are shown.
+    /// List cluster secrets.
+    ///
+    /// Secrets are listed by ID, because the server does not store the secrets themselves.
     List {
         #[command(flatten)]
         at: ClusterArgs,
     },
-    /// Remove a cluster secret. Nodes that have joined with it remain members.
+    /// Remove a cluster secret.
+    ///
+    /// Nodes that have already joined with it remain members.
     Remove {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Id of the secret, from the list.
+        /// Secret ID, as shown by `meetpoint secrets list`.
         id: String,
     },
 }
@@ -139,25 +172,30 @@ pub(crate) struct RevocationsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RevocationsCommand {
-    /// List the removed nodes.
+    /// List revoked nodes.
     List {
         #[command(flatten)]
         at: ClusterArgs,
     },
-    /// Lock out a lost machine by its name: it is disconnected, its peers close their connections to it, and both its key and its join
-    /// token are revoked. With an id, only that node is removed.
+    /// Revoke a node, such as a lost or stolen machine.
+    ///
+    /// The node is disconnected, and its peers close their connections to it. If you specify a
+    /// name, both the machine's key and its join token are revoked. If you specify an ID, only that
+    /// node is revoked.
     Add {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Name of the machine, or id of its node.
+        /// Machine name or node ID.
         #[arg(value_name = "NODE")]
         id: String,
     },
-    /// Allow a removed node to join again. It needs a new join token.
+    /// Allow a revoked node to join again.
+    ///
+    /// The node needs a new join token.
     Lift {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Name or id of the node.
+        /// Name or ID of the node.
         #[arg(value_name = "NODE")]
         id: String,
     },

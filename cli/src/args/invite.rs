@@ -1,4 +1,4 @@
-//! Flags of `meetpoint invite`.
+//! Arguments for `meetpoint invite`.
 
 use std::time::Duration;
 
@@ -15,20 +15,24 @@ use super::operator::ClusterArgs;
 pub(crate) struct InviteArgs {
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
-    /// URL at which the other machine reaches the server. Default: the URL of a seed that is this server, else --server, else an address of
-    /// this machine.
+    /// Server URL for the invited machine to connect to.
+    ///
+    /// By default, uses the URL of a seed that points to this server. If there is none, falls back
+    /// to --server, and then to one of this machine's addresses.
     #[arg(long, value_name = "URL", value_parser = super::node::url)]
     pub(crate) url: Option<String>,
-    /// Lifetime of the invitation.
+    /// How long the invitation is valid.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     pub(crate) expires_in: Duration,
-    /// Print the QR code even if standard output is not a terminal.
+    /// Print the QR code even if stdout is not a terminal.
     #[arg(long)]
     pub(crate) qr: bool,
-    /// Print only the line that installs the program, for this shell.
+    /// Print only the install command for the given shell.
     #[arg(long, value_name = "SHELL")]
     pub(crate) install: Option<Shell>,
-    /// Service that the machine offers once the program is installed, as for `meetpoint up --install`. May be repeated.
+    /// Service for the invited machine to offer after installation.
+    ///
+    /// The service is set up as with `meetpoint up --install`. Can be repeated.
     #[arg(long = "offer", value_name = "NAME=ADDRESS", value_delimiter = ',')]
     pub(crate) offers: Vec<Offer>,
     #[command(flatten)]

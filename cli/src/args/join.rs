@@ -1,22 +1,26 @@
-//! The flags with which commands join a cluster, and those of `meetpoint login`.
+//! Options for joining a cluster, and arguments for `meetpoint login`.
 
 use std::path::PathBuf;
 
 use clap::Args;
 
+use super::heading;
 use super::typed_invitation::TypedInvitation;
 
 /// The server that a command joins at, with the credentials.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct JoinArgs {
-    /// Rendezvous server of the cluster: http://HOST:PORT or https://HOST:PORT. May be repeated. Default: that of
-    /// `meetpoint login`, or else http://127.0.0.1:8080.
+    /// URL of the rendezvous server (`http://HOST:PORT` or `https://HOST:PORT`).
+    ///
+    /// Can be repeated. Defaults to the server saved by `meetpoint login`, or to
+    /// `http://127.0.0.1:8080` if you are not logged in.
     #[arg(
         long,
         env = "MEETPOINT_RENDEZVOUS",
         value_name = "URL",
         value_delimiter = ',',
-        value_parser = super::node::url
+        value_parser = super::node::url,
+        help_heading = heading::JOIN
     )]
     pub(crate) rendezvous: Vec<String>,
     #[command(flatten)]
@@ -26,31 +30,51 @@ pub(crate) struct JoinArgs {
 /// The cluster to join, and the credentials for it.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct CredentialArgs {
-    /// Join token of the cluster. Default: that of `meetpoint login`, or the one in --join-token-file, if that file
-    /// exists.
-    #[arg(long, env = "MEETPOINT_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    /// Join token for the cluster.
+    ///
+    /// Defaults to the token saved by `meetpoint login`, or to the contents of --join-token-file if
+    /// that file exists.
+    #[arg(
+        long,
+        env = "MEETPOINT_JOIN_TOKEN",
+        hide_env_values = true,
+        value_name = "TOKEN",
+        help_heading = heading::JOIN
+    )]
     pub(crate) join_token: Option<String>,
-    /// File that holds the join token.
+    /// File containing the join token.
     #[arg(
         long,
         env = "MEETPOINT_JOIN_TOKEN_FILE",
         value_name = "FILE",
-        default_value = "./meetpoint-data/join-token"
+        default_value = "./meetpoint-data/join-token",
+        help_heading = heading::JOIN
     )]
     pub(crate) join_token_file: PathBuf,
-    /// Fingerprint of a server's certificate, if no join token contains it.
+    /// Expected fingerprint of the server's certificate.
+    ///
+    /// Not needed if the join token includes the fingerprint.
     #[arg(
         long = "fingerprint",
         env = "MEETPOINT_FINGERPRINT",
         value_name = "FINGERPRINT",
-        value_delimiter = ','
+        value_delimiter = ',',
+        help_heading = heading::JOIN
     )]
     pub(crate) fingerprints: Vec<meetpoint_proto::id::Fingerprint>,
-    /// Allow plain HTTP to servers on other machines.
-    #[arg(long, env = "MEETPOINT_INSECURE_HTTP")]
+    /// Allow plain HTTP connections to remote servers.
+    #[arg(long, env = "MEETPOINT_INSECURE_HTTP", help_heading = heading::JOIN)]
     pub(crate) insecure_http: bool,
-    /// Cluster to join. Default: that of `meetpoint login`, or else `default`.
-    #[arg(long, env = "MEETPOINT_CLUSTER", value_parser = super::node::name)]
+    /// Cluster to join.
+    ///
+    /// Defaults to the cluster saved by `meetpoint login`, or to `default` if you are not logged
+    /// in.
+    #[arg(
+        long,
+        env = "MEETPOINT_CLUSTER",
+        value_parser = super::node::name,
+        help_heading = heading::JOIN
+    )]
     pub(crate) cluster: Option<String>,
 }
 
@@ -59,13 +83,13 @@ pub(crate) struct CredentialArgs {
 pub(crate) struct LoginArgs {
     #[command(flatten)]
     pub(crate) right: CredentialArgs,
-    /// Rendezvous server of the cluster: http://HOST:PORT or https://HOST:PORT.
+    /// URL of the rendezvous server (`http://HOST:PORT` or `https://HOST:PORT`).
     #[arg(value_name = "URL", value_parser = typed_url)]
     pub(crate) server: String,
-    /// The invitation that `meetpoint invite` has printed, instead of a join token.
+    /// Invitation from `meetpoint invite`, used instead of a join token.
     #[arg(value_name = "INVITATION")]
     pub(crate) invitation: Option<TypedInvitation>,
-    /// The invitation, given as a flag.
+    /// Alternative to the INVITATION argument.
     #[arg(
         long = "invitation",
         id = "flag",
@@ -74,7 +98,9 @@ pub(crate) struct LoginArgs {
         conflicts_with = "invitation"
     )]
     pub(crate) flag: Option<TypedInvitation>,
-    /// Name of this machine, for `up` and `send`. Default: its host name.
+    /// Name of this machine, used by `up` and `send`.
+    ///
+    /// Defaults to the hostname.
     #[arg(long, env = "MEETPOINT_NAME", value_parser = super::node::name)]
     pub(crate) name: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint leases`.
+//! Arguments for `meetpoint leases`.
 
 use clap::{Args, Subcommand};
 
@@ -17,7 +17,9 @@ pub(crate) struct LeasesArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeasesCommand {
-    /// Take a lease from its holder, and give it to the node that waits for it.
+    /// Force the release of a lease.
+    ///
+    /// If another node is waiting for the lease, that node acquires it.
     Break {
         /// Name of the lease.
         name: String,

@@ -1,14 +1,20 @@
-//! Flags of `meetpoint demo` and `netcheck`.
+//! Arguments for `meetpoint demo` and `netcheck`.
 
 use clap::Args;
+
+use super::heading;
 
 /// `meetpoint demo`.
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// Run on loopback without NATs, even if this user can create network namespaces.
+    /// Run on the loopback interface, without simulated NATs.
+    ///
+    /// By default, the demo simulates NATs if you have permission to create network namespaces.
     #[arg(long, env = "MEETPOINT_LOOPBACK")]
     pub(crate) loopback: bool,
-    /// Exit after the demonstration. Without it, server and nodes keep running until Ctrl-C.
+    /// Exit when the demo is finished.
+    ///
+    /// By default, the server and nodes keep running until you press Ctrl-C.
     #[arg(long, env = "MEETPOINT_ONCE")]
     pub(crate) once: bool,
 }
@@ -16,27 +22,45 @@ pub(crate) struct DemoArgs {
 /// `meetpoint netcheck`.
 #[derive(Debug, Args)]
 pub(crate) struct NetcheckArgs {
-    /// Rendezvous server to test with: http://HOST:PORT or https://HOST:PORT. May be repeated. Packets go only to
-    /// these servers and to the local router. Default: that of `meetpoint login`, or else http://127.0.0.1:8080.
+    /// Rendezvous server to test against (`http://HOST:PORT` or `https://HOST:PORT`).
+    ///
+    /// Packets are sent only to these servers and to the local router. Can be repeated. Defaults to
+    /// the server saved by `meetpoint login`, or to `http://127.0.0.1:8080` if you are not logged
+    /// in.
     #[arg(
         long,
         env = "MEETPOINT_RENDEZVOUS",
         value_name = "URL",
         value_delimiter = ',',
-        value_parser = super::node::url
+        value_parser = super::node::url,
+        help_heading = heading::CONNECTION
     )]
     pub(crate) rendezvous: Vec<String>,
-    /// Join token of the server. Only the fingerprint of the server's certificate in it is used; no cluster is
-    /// joined. Default: that of `meetpoint login`.
-    #[arg(long, env = "MEETPOINT_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    /// Join token from which to read the server's certificate fingerprint.
+    ///
+    /// The token is not used to join the cluster. Defaults to the token saved by `meetpoint login`.
+    #[arg(
+        long,
+        env = "MEETPOINT_JOIN_TOKEN",
+        hide_env_values = true,
+        value_name = "TOKEN",
+        help_heading = heading::CONNECTION
+    )]
     pub(crate) join_token: Option<String>,
-    /// Fingerprint of the server's certificate, if no join token contains it.
-    #[arg(long, env = "MEETPOINT_FINGERPRINT", value_name = "FINGERPRINT")]
+    /// Expected fingerprint of the server's certificate.
+    ///
+    /// Not needed if the join token includes the fingerprint.
+    #[arg(
+        long,
+        env = "MEETPOINT_FINGERPRINT",
+        value_name = "FINGERPRINT",
+        help_heading = heading::CONNECTION
+    )]
     pub(crate) fingerprint: Option<meetpoint_proto::id::Fingerprint>,
-    /// Allow plain HTTP to servers on other machines.
-    #[arg(long, env = "MEETPOINT_INSECURE_HTTP")]
+    /// Allow plain HTTP connections to remote servers.
+    #[arg(long, env = "MEETPOINT_INSECURE_HTTP", help_heading = heading::CONNECTION)]
     pub(crate) insecure_http: bool,
-    /// Print the findings as JSON.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    /// Print the report as JSON.
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
 }

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint log`.
+//! Arguments for `meetpoint log`.
 
 use std::time::Duration;
 
@@ -17,36 +17,52 @@ pub(crate) struct LogArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LogCommand {
-    /// Append an entry, and print its number when a majority of the servers has it on disk. Creates the log if it is new.
+    /// Append an entry to a log.
+    ///
+    /// Prints the entry's sequence number once a majority of the servers have written it to disk.
+    /// The log is created if it does not exist.
     Append(AppendArgs),
-    /// Print the payloads of a log's entries, each followed by a line break unless it ends with one.
+    /// Print the entries of a log.
+    ///
+    /// Prints each payload followed by a newline, unless the payload already ends with one.
     Read(ReadArgs),
-    /// List the logs with their length, and how far their slowest group is behind.
+    /// List logs with their length and maximum consumer lag.
     List(ClusterArgs),
-    /// Show a log's length, settings and groups.
+    /// Show a log's length, settings and consumer groups.
     Show(OneLogArgs),
-    /// Create a log, or change the given settings of one. The others stay as they are.
+    /// Create a log or change its settings.
+    ///
+    /// Settings that you do not specify are left unchanged.
     Configure(ConfigureArgs),
-    /// Remove the oldest entries, also if a group has not finished with them.
+    /// Delete the oldest entries of a log.
+    ///
+    /// Entries are deleted even if a consumer group has not processed them yet.
     Trim {
         #[command(flatten)]
         of: OneLogArgs,
-        /// Lowest number that stays.
+        /// Sequence number of the first entry to keep.
         #[arg(long, value_name = "NUMBER")]
         before: u64,
     },
-    /// Delete a log with its entries and groups.
+    /// Delete a log, including its entries and consumer groups.
     Delete(OneLogArgs),
-    /// Delete a group. The next reader that joins creates it anew.
+    /// Delete a consumer group.
+    ///
+    /// The group is recreated when the next consumer joins it.
     DeleteGroup(GroupArgs),
-    /// List the entries on which a group has failed too often, with the last reason of each.
+    /// List a consumer group's dead letters.
+    ///
+    /// A dead letter is an entry that the group has failed to process too many times. The most
+    /// recent failure reason is shown for each entry.
     #[command(alias = "aside")]
     DeadLetters(GroupArgs),
-    /// Give dead letters to the group's readers again.
+    /// Redeliver dead letters to the consumer group.
     Retry(DeadLetterArgs),
-    /// Count dead letters as done.
+    /// Mark dead letters as processed without retrying them.
     Dismiss(DeadLetterArgs),
-    /// List how many messages are kept for which member, or delete them.
+    /// List or delete the messages stored for members.
+    ///
+    /// Without a subcommand, shows how many messages are waiting for each member.
     Mailboxes(MailboxesArgs),
 }
 
@@ -64,19 +80,27 @@ pub(crate) struct OneLogArgs {
 pub(crate) struct AppendArgs {
     #[command(flatten)]
     pub(crate) to: OneLogArgs,
-    /// Payload of up to 1 MiB; - reads standard input unchanged.
+    /// Payload of up to 1 MiB, or `-` to read it unchanged from stdin.
     #[arg(required_unless_present = "lines", allow_negative_numbers = true)]
     pub(crate) payload: Option<String>,
-    /// Append each line of standard input as an entry, in order and once, also if the server restarts meanwhile.
+    /// Append each line of stdin as a separate entry.
+    ///
+    /// Lines are appended in order and exactly once, even if the server restarts in the meantime.
     #[arg(long)]
     pub(crate) lines: bool,
-    /// What the entry is about. In a compacted log it replaces the earlier entry of this key.
+    /// Key of the entry.
+    ///
+    /// In a compacted log, the entry replaces any earlier entry with the same key.
     #[arg(long)]
     pub(crate) key: Option<String>,
-    /// Id that makes the command safe to repeat: a further append with it stores nothing. With --lines, line N has the id ID:N.
+    /// Idempotency key that makes the command safe to retry.
+    ///
+    /// A later append with the same ID is ignored. With --lines, line N is given the ID `ID:N`.
     #[arg(long)]
     pub(crate) id: Option<String>,
-    /// Fail unless the entry gets this number. With --lines, the lines must get consecutive numbers from it on.
+    /// Fail unless the entry is assigned this sequence number.
+    ///
+    /// With --lines, the entries must be assigned consecutive numbers starting at this one.
     #[arg(long, value_name = "NUMBER")]
     pub(crate) expect: Option<u64>,
 }
@@ -86,19 +110,23 @@ pub(crate) struct AppendArgs {
 pub(crate) struct ReadArgs {
     #[command(flatten)]
     pub(crate) of: OneLogArgs,
-    /// Number of the first entry. Default: the oldest one.
+    /// Sequence number to start from.
+    ///
+    /// Defaults to the oldest entry.
     #[arg(long, value_name = "NUMBER")]
     pub(crate) from: Option<u64>,
-    /// Go on with new entries until Ctrl-C, also after a restart of the server.
+    /// Keep printing new entries until you press Ctrl-C.
+    ///
+    /// Resumes automatically if the server restarts.
     #[arg(long, short)]
     pub(crate) follow: bool,
-    /// With --follow: leave out the entries that the log has already.
+    /// Skip existing entries (requires --follow).
     #[arg(long, requires = "follow", conflicts_with = "from")]
     pub(crate) new: bool,
-    /// Exit after this number of entries.
+    /// Exit after printing this many entries.
     #[arg(long, value_name = "N")]
     pub(crate) count: Option<u64>,
-    /// Add no line breaks, for binary payloads.
+    /// Do not add newlines (useful for binary payloads).
     #[arg(long)]
     pub(crate) raw: bool,
 }
@@ -108,22 +136,31 @@ pub(crate) struct ReadArgs {
 pub(crate) struct ConfigureArgs {
     #[command(flatten)]
     pub(crate) of: OneLogArgs,
-    /// Remove entries of this age, also if a group has not finished with them.
+    /// Maximum age of entries.
+    ///
+    /// Older entries are deleted even if a consumer group has not processed them yet.
     #[arg(long, value_name = "DURATION|off", value_parser = age)]
     pub(crate) max_age: Option<Retention>,
-    /// Remove the oldest entries beyond this size, with the suffix k, M or G, also if a group has not finished with them.
+    /// Maximum size of the log, with an optional k, M or G suffix.
+    ///
+    /// When the log exceeds this size, the oldest entries are deleted even if a consumer group has
+    /// not processed them yet.
     #[arg(long, value_name = "BYTES|off", value_parser = size)]
     pub(crate) max_bytes: Option<Retention>,
-    /// At --max-bytes, refuse appends and remove nothing.
+    /// Reject appends when --max-bytes is reached, instead of deleting old entries.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) refuse_when_full: Option<bool>,
-    /// Remove an entry when all groups have finished with it.
+    /// Delete each entry once all consumer groups have processed it.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) until_read: Option<bool>,
-    /// Keep only the newest entry of each key. Only for a new log.
+    /// Keep only the latest entry for each key.
+    ///
+    /// This can only be set when the log is created.
     #[arg(long)]
     pub(crate) compacted: bool,
-    /// How long the id of an entry is remembered. Default for a new log: 1d.
+    /// How long to remember entry IDs for deduplication.
+    ///
+    /// Defaults to 1d for a new log.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) id_window: Option<Duration>,
 }
@@ -142,7 +179,7 @@ fn size(text: &str) -> Result<Retention, String> {
 
 fn retention(text: &str, parse: impl Fn(&str) -> Result<u64, String>) -> Result<Retention, String> {
     let limit = (!text.eq_ignore_ascii_case("off")).then(|| parse(text));
-    limit.transpose().map(Retention).map_err(|error| format!("{error}; or off"))
+    limit.transpose().map(Retention).map_err(|error| format!("{error}; use `off` for no limit"))
 }
 
 /// The group that a command is about.
@@ -150,7 +187,7 @@ fn retention(text: &str, parse: impl Fn(&str) -> Result<u64, String>) -> Result<
 pub(crate) struct GroupArgs {
     #[command(flatten)]
     pub(crate) of: OneLogArgs,
-    /// Name of the group.
+    /// Name of the consumer group.
     pub(crate) group: String,
 }
 
@@ -160,9 +197,9 @@ pub(crate) struct GroupArgs {
 pub(crate) struct DeadLetterArgs {
     #[command(flatten)]
     pub(crate) by: GroupArgs,
-    /// Number of the entry.
+    /// Sequence number of the entry.
     pub(crate) number: Option<u64>,
-    /// All dead letters.
+    /// Apply to all dead letters.
     #[arg(long)]
     pub(crate) all: bool,
 }
@@ -179,7 +216,9 @@ pub(crate) struct MailboxesArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MailboxesCommand {
-    /// Delete all messages that are kept for a member. Their senders are not told.
+    /// Delete all messages stored for a member.
+    ///
+    /// The senders are not notified.
     Delete {
         #[command(flatten)]
         at: ClusterArgs,

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint node`.
+//! Arguments for `meetpoint node`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,140 +10,286 @@ use meetpoint_proto::name::{NodeName, name_like};
 use meetpoint_proto::text::trim;
 use meetpoint_proto::{ClusterNetwork, NetworkType, SeedAddr};
 
-use super::duration;
+use super::{duration, heading};
 
 /// `meetpoint node`.
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
-    /// Rendezvous server: http://HOST:PORT or https://HOST:PORT. With a known fingerprint TLS is used in both
-    /// cases. May be repeated: a node that loses its server tries the others. Without any server or source: 127.0.0.1:8080.
+    /// URL of a rendezvous server (`http://HOST:PORT` or `https://HOST:PORT`).
+    ///
+    /// If the server's fingerprint is known, TLS is used regardless of the scheme. Can be repeated,
+    /// so that the node can fail over to another server. If no server or discovery source is
+    /// configured, the node connects to 127.0.0.1:8080.
     #[arg(
         long,
         env = "MEETPOINT_RENDEZVOUS",
         value_name = "URL",
         value_delimiter = ',',
-        value_parser = url
+        value_parser = url,
+        help_heading = heading::JOIN
     )]
     pub(crate) rendezvous: Vec<String>,
-    /// Rendezvous server, given as a seed of the cluster or as a URL. May be repeated.
-    #[arg(long = "seed", env = "MEETPOINT_SEEDS", value_name = "NAME@HOST:PORT", value_delimiter = ',')]
+    /// Rendezvous server, specified as a seed address or a URL.
+    ///
+    /// Can be repeated.
+    #[arg(
+        long = "seed",
+        env = "MEETPOINT_SEEDS",
+        value_name = "NAME@HOST:PORT",
+        value_delimiter = ',',
+        help_heading = heading::JOIN
+    )]
     pub(crate) seeds: Vec<SeedOrUrl>,
-    /// Domain whose DNS SRV records `_meetpoint._tcp.DOMAIN` name rendezvous servers. Their certificates must
-    /// be valid for the domain or have a known fingerprint. May be repeated.
-    #[arg(long, env = "MEETPOINT_SEEDS_OF", value_name = "DOMAIN", value_delimiter = ',', value_parser = domain)]
+    /// Domain in which to look up rendezvous servers using DNS SRV records.
+    ///
+    /// The node queries `_meetpoint._tcp.DOMAIN`. Each server's certificate must be valid for the
+    /// domain or match a known fingerprint. Can be repeated.
+    #[arg(
+        long,
+        env = "MEETPOINT_SEEDS_OF",
+        value_name = "DOMAIN",
+        value_delimiter = ',',
+        value_parser = domain,
+        help_heading = heading::JOIN
+    )]
     pub(crate) seeds_of: Vec<String>,
-    /// Source that tells the node of rendezvous servers while it runs. `mdns`, `multicast[:GROUP:PORT]`:
-    /// servers on the LAN that run with --announce. `file:PATH`: a file with one server per line, `ADDRESS
-    /// [FINGERPRINT] [PRIORITY]`, or JSON; read again when it changes. A URL: such a file on the web.
-    /// `dns:DOMAIN`: as --seeds-of. These servers have to prove themselves like all others. May be repeated.
-    #[arg(long, env = "MEETPOINT_DISCOVER", value_name = "SOURCE", value_delimiter = ',')]
+    /// Source for discovering rendezvous servers at runtime.
+    ///
+    /// `mdns` and `multicast[:GROUP:PORT]` find servers on the LAN that were started with
+    /// --announce.
+    ///
+    /// `file:PATH` reads a server list from a file, and reloads it when it changes. The list is
+    /// either JSON or one server per line, in the format `ADDRESS [FINGERPRINT] [PRIORITY]`. An
+    /// HTTP or HTTPS URL downloads a list in the same format.
+    ///
+    /// `dns:DOMAIN` is equivalent to --seeds-of.
+    ///
+    /// Discovered servers are authenticated like any other server. Can be repeated.
+    #[arg(
+        long,
+        env = "MEETPOINT_DISCOVER",
+        value_name = "SOURCE",
+        value_delimiter = ',',
+        help_heading = heading::JOIN
+    )]
     pub(crate) discover: Vec<Discover>,
-    /// Time without an announcement after which the source `multicast` is reported as failed.
-    #[arg(long, env = "MEETPOINT_DISCOVER_TIMEOUT", value_name = "DURATION", default_value = "15s", value_parser = duration::parse)]
+    /// Report `multicast` discovery as failed after this long without an announcement.
+    #[arg(
+        long,
+        env = "MEETPOINT_DISCOVER_TIMEOUT",
+        value_name = "DURATION",
+        default_value = "15s",
+        value_parser = duration::parse,
+        help_heading = heading::JOIN
+    )]
     pub(crate) discover_timeout: Duration,
-    /// Longest delay before all servers are tried again, the first time. The delay is random; its limit
-    /// doubles after each round, up to --retry-max.
-    #[arg(long, env = "MEETPOINT_RETRY_BASE", value_name = "DURATION", default_value = "1s", value_parser = duration::parse)]
+    /// Initial backoff before retrying all servers.
+    ///
+    /// The actual delay is a random value up to this limit. The limit doubles after each round of
+    /// attempts, up to --retry-max.
+    #[arg(
+        long,
+        env = "MEETPOINT_RETRY_BASE",
+        value_name = "DURATION",
+        default_value = "1s",
+        value_parser = duration::parse,
+        help_heading = heading::JOIN
+    )]
     pub(crate) retry_base: Duration,
-    /// Longest delay between two rounds.
-    #[arg(long, env = "MEETPOINT_RETRY_MAX", value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
+    /// Maximum backoff between rounds of connection attempts.
+    #[arg(
+        long,
+        env = "MEETPOINT_RETRY_MAX",
+        value_name = "DURATION",
+        default_value = "30s",
+        value_parser = duration::parse,
+        help_heading = heading::JOIN
+    )]
     pub(crate) retry_max: Duration,
-    /// Exit with code 4 after this time without a server. Default: 30s at the start, never once the node has
+    /// Exit with code 4 if no server can be reached for this long.
+    ///
+    /// By default, the node gives up after 30s at startup, but retries indefinitely once it has
     /// joined.
-    #[arg(long, env = "MEETPOINT_GIVE_UP_AFTER", value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(
+        long,
+        env = "MEETPOINT_GIVE_UP_AFTER",
+        value_name = "DURATION",
+        value_parser = duration::parse,
+        help_heading = heading::JOIN
+    )]
     pub(crate) give_up_after: Option<Duration>,
-    /// Lifetime of port mappings that the node requests from its router (PCP, NAT-PMP, UPnP), from 4s to 24h.
-    /// After a crash of the node, the port stays open for the rest of it.
-    #[arg(long, env = "MEETPOINT_PORT_LEASE", value_name = "DURATION", default_value = "20m", value_parser = lease)]
+    /// Lifetime to request for port mappings (PCP, NAT-PMP and UPnP).
+    ///
+    /// Must be between 4s and 24h. If the node crashes, the port stays open on the router until the
+    /// mapping expires.
+    #[arg(
+        long,
+        env = "MEETPOINT_PORT_LEASE",
+        value_name = "DURATION",
+        default_value = "20m",
+        value_parser = lease,
+        help_heading = heading::NETWORK
+    )]
     pub(crate) port_lease: Duration,
-    /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
-    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
+    /// Disable port mapping (PCP, NAT-PMP and UPnP).
+    ///
+    /// More connections may have to use the relay as a result.
+    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING", help_heading = heading::NETWORK)]
     pub(crate) no_port_mapping: bool,
-    /// Use only the relay, over TCP, so that peers do not learn this node's address.
-    #[arg(long, env = "MEETPOINT_RELAY_ONLY")]
+    /// Connect only via the relay, over TCP.
+    ///
+    /// This hides the node's IP address from its peers.
+    #[arg(long, env = "MEETPOINT_RELAY_ONLY", help_heading = heading::NETWORK)]
     pub(crate) relay_only: bool,
-    /// Save power while there are no peers: send no UDP until the server wakes this node for one.
-    #[arg(long, env = "MEETPOINT_DORMANT")]
+    /// Save power while no peers are connected.
+    ///
+    /// The node sends no UDP traffic until the server wakes it up for an incoming connection.
+    #[arg(long, env = "MEETPOINT_DORMANT", help_heading = heading::NETWORK)]
     pub(crate) dormant: bool,
     /// Cluster to join.
-    #[arg(long, env = "MEETPOINT_CLUSTER", default_value = "default", value_parser = name)]
+    #[arg(
+        long,
+        env = "MEETPOINT_CLUSTER",
+        default_value = "default",
+        value_parser = name,
+        help_heading = heading::JOIN
+    )]
     pub(crate) cluster: String,
-    /// Name of this node, unique in the cluster.
+    /// Name of this node, which must be unique in the cluster.
     #[arg(long, env = "MEETPOINT_NAME", value_parser = name)]
     pub(crate) name: String,
-    /// Join token of the cluster, from the file `join-token` of the server's data directory.
-    #[arg(long, env = "MEETPOINT_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    /// Join token for the cluster.
+    ///
+    /// You can find it in the `join-token` file in the server's data directory.
+    #[arg(
+        long,
+        env = "MEETPOINT_JOIN_TOKEN",
+        hide_env_values = true,
+        value_name = "TOKEN",
+        help_heading = heading::JOIN
+    )]
     pub(crate) join_token: Option<String>,
-    /// File with cluster secrets, one per line, the newest first, instead of a join token.
-    #[arg(long, env = "MEETPOINT_CLUSTER_SECRET_FILE", value_name = "FILE")]
+    /// File containing cluster secrets, used instead of a join token.
+    ///
+    /// List one secret per line, with the newest first.
+    #[arg(
+        long,
+        env = "MEETPOINT_CLUSTER_SECRET_FILE",
+        value_name = "FILE",
+        help_heading = heading::JOIN
+    )]
     pub(crate) cluster_secret_file: Option<PathBuf>,
-    /// Fingerprint of a server's certificate, if no join token contains it. The server prints it at its
-    /// start. May be repeated.
+    /// Expected fingerprint of the server's certificate.
+    ///
+    /// The server prints its fingerprint at startup. Not needed if the join token includes the
+    /// fingerprint. Can be repeated.
     #[arg(
         long = "fingerprint",
         env = "MEETPOINT_FINGERPRINT",
         value_name = "FINGERPRINT",
-        value_delimiter = ','
+        value_delimiter = ',',
+        help_heading = heading::JOIN
     )]
     pub(crate) fingerprints: Vec<meetpoint_proto::id::Fingerprint>,
-    /// File for this node's membership certificate, saved at the cluster's home server, and needed to join at
-    /// others.
-    #[arg(long, env = "MEETPOINT_MEMBERSHIP_FILE", value_name = "FILE", requires = "key")]
+    /// File in which to store this node's membership certificate.
+    ///
+    /// The node receives the certificate from the cluster's home server, and needs it to join
+    /// through other servers.
+    #[arg(
+        long,
+        env = "MEETPOINT_MEMBERSHIP_FILE",
+        value_name = "FILE",
+        requires = "key",
+        help_heading = heading::JOIN
+    )]
     pub(crate) membership_file: Option<PathBuf>,
-    /// Capability of this node, for the registry: a name of your choice. May be repeated.
+    /// Application-defined capability to record in the registry.
+    ///
+    /// Can be repeated.
     #[arg(long = "capability", env = "MEETPOINT_CAPABILITIES", value_name = "NAME", value_delimiter = ',', value_parser = name)]
     pub(crate) capabilities: Vec<String>,
-    /// Data center of this node, for the registry.
+    /// Data center name to record in the registry.
     #[arg(long, env = "MEETPOINT_DATACENTER", value_name = "NAME", value_parser = name)]
     pub(crate) datacenter: Option<String>,
-    /// Rack of this node, for the registry.
+    /// Rack name to record in the registry.
     #[arg(long, env = "MEETPOINT_RACK", value_name = "NAME", value_parser = name)]
     pub(crate) rack: Option<String>,
-    /// Other metadata for the registry. May be repeated.
+    /// Additional metadata to record in the registry.
+    ///
+    /// Can be repeated.
     #[arg(long = "meta", env = "MEETPOINT_META", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = pair)]
     pub(crate) metadata: Vec<(String, String)>,
-    /// File with this node's private key, from which its id follows. Created with mode 0600 if it does not
-    /// exist. Without it, both are new at each start.
+    /// File containing this node's private key.
+    ///
+    /// The node ID is derived from this key. If the file does not exist, it is created with mode
+    /// 0600. Without this option, the node gets a new key and ID on every start.
     #[arg(long, env = "MEETPOINT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// UDP port of this node, for a firewall rule or a forwarded port. Default: that of --node-addr, or else any free one.
-    #[arg(long, env = "MEETPOINT_NODE_PORT")]
+    /// UDP port to listen on.
+    ///
+    /// Set this if you need a fixed port for a firewall rule or port forwarding. Defaults to the
+    /// port in --node-addr if that is set, and to any free port otherwise.
+    #[arg(long, env = "MEETPOINT_NODE_PORT", help_heading = heading::NETWORK)]
     pub(crate) port: Option<u16>,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,
-    /// Allow plain HTTP to servers on other machines.
-    #[arg(long, env = "MEETPOINT_INSECURE_HTTP")]
+    /// Allow plain HTTP connections to remote servers.
+    #[arg(long, env = "MEETPOINT_INSECURE_HTTP", help_heading = heading::JOIN)]
     pub(crate) insecure_http: bool,
-    /// Peer (name or id) to connect to as soon as it is present. The node sends 64 KiB through a stream,
-    /// checks the echo, and then pings the peer. May be repeated.
+    /// Name or ID of a peer to connect to as soon as it is online.
+    ///
+    /// The node sends 64 KiB over a stream, verifies the echoed data, and then pings the peer. Can
+    /// be repeated.
     #[arg(long, env = "MEETPOINT_CONNECT", value_name = "PEER", value_delimiter = ',', value_parser = peer)]
     pub(crate) connect: Vec<String>,
-    /// Connect only after the node knows its class and the behavior of its NAT.
+    /// Wait for reachability and NAT detection to finish before connecting.
     #[arg(long, env = "MEETPOINT_SETTLE", requires = "connect")]
     pub(crate) settle: bool,
-    /// Interval between the pings of --connect.
+    /// Interval between pings to the peers specified with --connect.
     #[arg(long, env = "MEETPOINT_PING_INTERVAL", value_name = "DURATION", default_value = "1s", value_parser = duration::parse)]
     pub(crate) ping_interval: Duration,
-    /// Echo the streams of peers.
+    /// Echo back any data that peers send on a stream.
     #[arg(long, env = "MEETPOINT_ECHO")]
     pub(crate) echo: bool,
     /// Print events as JSON, one object per line.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
 }
 
 /// The flags that declare the network of a node or member.
 #[derive(Debug, Args)]
 pub(crate) struct NetworkArgs {
-    /// Public address of this node, which the machine has itself or by a 1:1 NAT. The node listens at its UDP port.
-    #[arg(long, env = "MEETPOINT_NODE_ADDR", value_name = "IP:PORT", value_parser = socket)]
+    /// Public address of this node.
+    ///
+    /// The IP address must be assigned to this machine or mapped to it by a 1:1 NAT. The node
+    /// listens on the given UDP port.
+    #[arg(
+        long,
+        env = "MEETPOINT_NODE_ADDR",
+        value_name = "IP:PORT",
+        value_parser = socket,
+        help_heading = heading::NETWORK
+    )]
     pub(crate) node_addr: Option<SocketAddr>,
-    /// Network type that the cluster must have: PRIVATE, PUBLIC or DYNAMIC. With PRIVATE, the node sends
-    /// nothing to public addresses.
-    #[arg(long, env = "MEETPOINT_CLUSTER_NETWORK_TYPE", value_name = "TYPE")]
+    /// Required network type of the cluster: PRIVATE, PUBLIC or DYNAMIC.
+    ///
+    /// With PRIVATE, the node never sends traffic to public addresses.
+    #[arg(
+        long,
+        env = "MEETPOINT_CLUSTER_NETWORK_TYPE",
+        value_name = "TYPE",
+        help_heading = heading::NETWORK
+    )]
     pub(crate) cluster_network_type: Option<ClusterNetwork>,
-    /// Network type of this node: PUBLIC or PRIVATE. Default: the server determines it.
-    #[arg(long, env = "MEETPOINT_NODE_NETWORK_TYPE", value_name = "TYPE")]
+    /// Network type of this node: PUBLIC or PRIVATE.
+    ///
+    /// By default, the server detects it.
+    #[arg(
+        long,
+        env = "MEETPOINT_NODE_NETWORK_TYPE",
+        value_name = "TYPE",
+        help_heading = heading::NETWORK
+    )]
     pub(crate) node_network_type: Option<NetworkType>,
 }
 
@@ -203,14 +349,14 @@ fn text_of(error: impl std::error::Error) -> String {
 fn lease(text: &str) -> Result<Duration, String> {
     let lease = duration::parse(text)?;
     let fits = (Duration::from_secs(4)..=Duration::from_secs(24 * 3600)).contains(&lease);
-    fits.then_some(lease).ok_or_else(|| "expected 4s to 24h".to_owned())
+    fits.then_some(lease).ok_or_else(|| "expected a duration between 4s and 24h".to_owned())
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
-    let key = name(key).map_err(|error| format!("KEY: {error}"))?;
+    let key = name(key).map_err(|error| format!("invalid key: {error}"))?;
     if value.chars().any(char::is_control) {
-        return Err("VALUE: it can't have control characters".to_owned());
+        return Err("the value must not contain control characters".to_owned());
     }
     Ok((key, value.to_owned()))
 }
@@ -219,7 +365,7 @@ fn pair(text: &str) -> Result<(String, String), String> {
 pub(super) fn name(text: &str) -> Result<String, String> {
     let text = trim(text);
     text.parse::<NodeName>().map(|_| text.to_owned()).map_err(|error| match name_like(text) {
-        Some(name) => format!("{error}. For example: {name}"),
+        Some(name) => format!("{error}; try \"{name}\""),
         None => text_of(error),
     })
 }
@@ -227,7 +373,7 @@ pub(super) fn name(text: &str) -> Result<String, String> {
 fn peer(text: &str) -> Result<String, String> {
     // An id has only characters that a name may have.
     let is_name = text.parse::<NodeName>().is_ok();
-    if is_name { Ok(text.to_owned()) } else { Err("expected a peer's name or id".to_owned()) }
+    if is_name { Ok(text.to_owned()) } else { Err("expected a peer name or ID".to_owned()) }
 }
 
 fn socket(text: &str) -> Result<SocketAddr, String> {

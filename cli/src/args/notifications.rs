@@ -1,4 +1,4 @@
-//! Flags of `meetpoint notifications`.
+//! Arguments for `meetpoint notifications`.
 
 use clap::{Args, Subcommand};
 
@@ -17,6 +17,8 @@ pub(crate) struct NotificationsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NotificationsCommand {
-    /// Send a test notification on each channel. Exit code 1 if one of them fails.
+    /// Send a test notification to every channel.
+    ///
+    /// Exits with code 1 if delivery to any channel fails.
     Test,
 }

@@ -1,4 +1,4 @@
-//! The syntax of an offer, which both `meetpoint up` and `meetpoint invite` accept.
+//! Parser for the offer syntax shared by `meetpoint up` and `meetpoint invite`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -54,18 +54,19 @@ impl FromStr for Offer {
         }
         let (name, address) = text
             .split_once('=')
-            .ok_or("expected NAME=ADDRESS, for example ssh=22, or `internet` or `lan`")?;
-        let name = super::node::name(name.trim()).map_err(|error| format!("NAME: {error}"))?;
+            .ok_or("expected NAME=ADDRESS, for example ssh=22, or the keyword `internet` or `lan`")?;
+        let name = super::node::name(name.trim()).map_err(|error| format!("invalid offer name: {error}"))?;
         let address = address.trim();
         let found = match address.split_once(':') {
             Some(("unix", _)) if cfg!(windows) => {
-                return Err("ADDRESS: Windows can offer ports only, and no socket files".to_owned());
+                return Err("Unix sockets cannot be offered on Windows; use a port instead".to_owned());
             }
             Some(("unix", path)) => whole_path(path).map(Address::Unix),
             Some(("udp", address)) => host_and_port(address).map(Address::Udp),
             _ => host_and_port(address).map(Address::Tcp),
         };
-        let unknown = || format!("ADDRESS: {address:?} is no port, HOST:PORT, udp:PORT or unix:PATH");
+        let unknown =
+            || format!("invalid address {address:?}: expected PORT, HOST:PORT, udp:PORT or unix:PATH");
         Ok(Self { name, address: found.ok_or_else(unknown)? })
     }
 }

@@ -1,4 +1,5 @@
-//! The flags that all operator commands share, and those of `meetpoint nodes`, `explain`, `audit` and `status`.
+//! Options shared by all operator commands, and arguments for `meetpoint nodes`, `explain`, `audit`
+//! and `status`.
 
 use std::num::NonZeroU16;
 use std::path::PathBuf;
@@ -7,33 +8,58 @@ use clap::{Args, Subcommand};
 use meetpoint_server::AuditHead;
 
 use super::attributes::AttributeArgs;
+use super::heading;
 
 /// How an operator command connects to the server.
 #[derive(Debug, Args)]
 pub(crate) struct ServerArgs {
-    /// URL of the server: http://HOST:PORT or https://HOST:PORT.
-    #[arg(long, env = "MEETPOINT_SERVER", default_value = "http://127.0.0.1:8080", value_name = "URL")]
+    /// URL of the server (`http://HOST:PORT` or `https://HOST:PORT`).
+    #[arg(
+        long,
+        env = "MEETPOINT_SERVER",
+        default_value = "http://127.0.0.1:8080",
+        value_name = "URL",
+        help_heading = heading::CONNECTION
+    )]
     pub(crate) server: String,
-    /// File that holds the admin token.
+    /// File containing the admin token.
     #[arg(
         long,
         env = "MEETPOINT_ADMIN_TOKEN_FILE",
         default_value = "./meetpoint-data/admin-token",
-        value_name = "FILE"
+        value_name = "FILE",
+        help_heading = heading::CONNECTION
     )]
     pub(crate) admin_token_file: PathBuf,
-    /// File that holds the viewer token. If set, commands that only read use it instead of the admin token.
-    #[arg(long, env = "MEETPOINT_VIEWER_TOKEN_FILE", value_name = "FILE")]
+    /// File containing the viewer token.
+    ///
+    /// If set, read-only commands use this token instead of the admin token.
+    #[arg(
+        long,
+        env = "MEETPOINT_VIEWER_TOKEN_FILE",
+        value_name = "FILE",
+        help_heading = heading::CONNECTION
+    )]
     pub(crate) viewer_token_file: Option<PathBuf>,
-    /// Fingerprint of the server's certificate, for https to a self-signed one. `meetpoint serve` prints it
-    /// at its start. For a server on this machine, the join token beside the admin token has it.
-    #[arg(long, env = "MEETPOINT_FINGERPRINT", value_name = "FINGERPRINT")]
+    /// Expected fingerprint of the server's certificate.
+    ///
+    /// Needed for HTTPS if the server uses a self-signed certificate. `meetpoint serve` prints the
+    /// fingerprint at startup. For a local server, it is read from the join token in the same
+    /// directory as the admin token.
+    #[arg(
+        long,
+        env = "MEETPOINT_FINGERPRINT",
+        value_name = "FINGERPRINT",
+        help_heading = heading::CONNECTION
+    )]
     pub(crate) fingerprint: Option<meetpoint_proto::id::Fingerprint>,
-    /// Allow plain HTTP to a server on another machine. The token is then sent unencrypted.
-    #[arg(long, env = "MEETPOINT_INSECURE_HTTP")]
+    /// Allow plain HTTP connections to a remote server.
+    ///
+    /// The token is sent unencrypted.
+    #[arg(long, env = "MEETPOINT_INSECURE_HTTP", help_heading = heading::CONNECTION)]
     pub(crate) insecure_http: bool,
     /// Print the server's response as JSON.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
 }
 
@@ -43,7 +69,12 @@ pub(crate) struct ClusterArgs {
     #[command(flatten)]
     pub(crate) server: ServerArgs,
     /// Name of the cluster.
-    #[arg(long, env = "MEETPOINT_CLUSTER", default_value = "default")]
+    #[arg(
+        long,
+        env = "MEETPOINT_CLUSTER",
+        default_value = "default",
+        help_heading = heading::CONNECTION
+    )]
     pub(crate) cluster: String,
 }
 
@@ -55,69 +86,85 @@ pub(crate) struct NodesArgs {
     pub(crate) command: Option<NodesCommand>,
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
-    /// Forget the nodes that have been absent for at least this number of days, instead of listing them. They are not locked out, but need
-    /// a join token or a cluster secret again.
+    /// Remove nodes that have been offline for at least this many days.
+    ///
+    /// The nodes are not revoked, but they need a join token or cluster secret to join again.
     #[arg(long, value_name = "DAYS", conflicts_with = "name")]
     pub(crate) forget_away: Option<NonZeroU16>,
-    /// Show the details of this node: its name or its id. Default: a table of all nodes.
+    /// Name or ID of a node to show in detail.
+    ///
+    /// If omitted, all nodes are listed.
     #[arg(value_name = "NODE")]
     pub(crate) name: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodesCommand {
-    /// List the machines that wait for approval, because their join token was made with `--approval`.
+    /// List machines that are waiting for approval.
+    ///
+    /// A machine needs approval if its join token was created with --approval.
     Pending {
         #[command(flatten)]
         at: ClusterArgs,
     },
-    /// Let a machine that waits for approval join. It goes on by itself within seconds.
+    /// Approve a pending machine.
+    ///
+    /// The machine joins automatically within a few seconds.
     Approve {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Name of the machine, or its id as it has printed it.
+        /// Name of the machine, or the ID that it printed.
         #[arg(value_name = "MACHINE")]
         machine: String,
     },
-    /// Refuse a machine that waits for approval. Its key stays refused until `meetpoint revocations lift`.
+    /// Reject a pending machine.
+    ///
+    /// Its key remains blocked until you run `meetpoint revocations lift`.
     Deny {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Name of the machine, or its id as it has printed it.
+        /// Name of the machine, or the ID that it printed.
         #[arg(value_name = "MACHINE")]
         machine: String,
     },
-    /// Let a newly invited machine take the place of the one that has its name: the old one is locked out, and its grants stay.
+    /// Replace a machine with a newly invited one of the same name.
+    ///
+    /// The old machine is revoked, and its publishing grants carry over to the new one.
     // The refusal `name_taken` of earlier releases tells the operator to delete the node.
     #[command(alias = "delete")]
     Replace {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Name or id of the old machine's node.
+        /// Name or ID of the node to replace.
         #[arg(value_name = "NODE")]
         node: String,
     },
-    /// Set a node's owner, or replace its tags. The access rules apply to them at once.
+    /// Set a node's owner or replace its tags.
+    ///
+    /// The change takes effect in the access rules immediately.
     Set {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Name or id of the node.
+        /// Name or ID of the node.
         #[arg(value_name = "NODE")]
         node: String,
         #[command(flatten)]
         attributes: AttributeArgs,
-        /// Remove the owner unless --owner is given, and the tags unless --tag is given.
+        /// Clear the existing owner and tags before applying --owner and --tag.
         #[arg(long)]
         clear: bool,
     },
-    /// Give a machine another name, which it keeps whatever `--name` it is started with. Its connections go on.
+    /// Rename a machine.
+    ///
+    /// The new name overrides the --name that the machine is started with. Existing connections are
+    /// not interrupted.
     Rename {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Name or id of the node.
+        /// Name or ID of the node.
         #[arg(value_name = "NODE")]
         node: String,
-        /// The new name.
+        /// New name.
         #[arg(value_name = "NAME", value_parser = super::node::name)]
         name: String,
     },
@@ -128,9 +175,9 @@ pub(crate) enum NodesCommand {
 pub(crate) struct ExplainArgs {
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
-    /// First node: its id, or its name if it is present.
+    /// ID of the first node, or its name if it is online.
     pub(crate) a: String,
-    /// Second node.
+    /// ID of the second node, or its name if it is online.
     pub(crate) b: String,
 }
 
@@ -143,16 +190,20 @@ pub(crate) struct AuditArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
-    /// Verify the hash chain of the audit log: no entry was changed, removed or inserted. Prints the head of the
-    /// chain. Store the head elsewhere and pass it as --head later, to also detect a truncated or completely
-    /// rewritten log. Exit code 1 if the log is not intact.
+    /// Verify the integrity of the audit log.
+    ///
+    /// Checks the hash chain to detect modified, removed or inserted entries, and prints the head
+    /// of the chain. To also detect a truncated or completely rewritten log, store the head
+    /// somewhere else and pass it to --head next time. Exits with code 1 if verification fails.
     Verify {
         #[command(flatten)]
         server: ServerArgs,
-        /// Data directory (or a copy of one) to verify instead of a running server's log.
+        /// Verify the log in this data directory instead of querying a server.
+        ///
+        /// The directory can also be a copy.
         #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR")]
         data: Option<PathBuf>,
-        /// Head of the chain from an earlier run.
+        /// Chain head printed by an earlier run.
         #[arg(long, value_name = "NUMBER:HASH")]
         head: Option<AuditHead>,
     },

@@ -1,4 +1,5 @@
-//! Flags for public addresses: those of `meetpoint up` and `offer`, and the commands `link` and `publish`.
+//! Arguments for `meetpoint link` and `publish`, and parsers for the publishing options of
+//! `meetpoint up` and `offer`.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -18,13 +19,15 @@ use crate::os::config_dir::home;
 pub(crate) struct LinkArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Offer that is published with `--publish-with OFFER=links`.
+    /// Offer to create a link for.
+    ///
+    /// The offer must be published with `--publish-with OFFER=links`.
     #[arg(value_name = "OFFER", required_unless_present = "revoke_all")]
     pub(crate) offer: Option<String>,
-    /// How long the link is valid, as in 30m, 12h or 7d.
+    /// How long the link is valid, such as 30m, 12h or 7d.
     #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = crate::args::duration::parse)]
     pub(crate) lifetime: Duration,
-    /// End all links to the offers of this machine, and cut their visitors off.
+    /// Revoke all links to this machine's offers and disconnect their visitors.
     #[arg(long, conflicts_with = "offer")]
     pub(crate) revoke_all: bool,
 }
@@ -42,31 +45,45 @@ pub(crate) struct PublishingArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PublishingCommand {
-    /// Let a machine publish offers, or all machines of a join token. This replaces its earlier grant.
+    /// Grant a machine permission to publish offers.
+    ///
+    /// The grant can also apply to all machines that use a particular join token. It replaces any
+    /// previous grant for the same machine or token.
     Allow {
-        /// Name or id of a machine that has joined, or token:ID.
+        /// Name or ID of a machine that has joined, or `token:ID` for a join token.
         #[arg(value_name = "MACHINE")]
         publisher: String,
-        /// Address that it may have besides OFFER-MACHINE: a label below the public domain, a full name or a port. The first label may have
-        /// a `*`. May be repeated. Default: any free label below the public domain, and any free public port.
+        /// Address that the machine may use in addition to OFFER-MACHINE.
+        ///
+        /// This can be a subdomain of the server's public domain, a full domain name, or a port.
+        /// The first label of a name may contain a `*` wildcard. Can be repeated. By default, the
+        /// machine may use any available subdomain or public port.
         #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
         addresses: Vec<AddressPattern>,
-        /// Addresses that each machine may have. Default: 10.
+        /// Maximum number of addresses per machine.
+        ///
+        /// Defaults to 10.
         #[arg(long, value_name = "N")]
         max_addresses: Option<NonZeroU32>,
-        /// Requests and connections that the visitors of each machine may have open at a time. Default: 4096.
+        /// Maximum number of concurrent visitor requests and connections per machine.
+        ///
+        /// Defaults to 4096.
         #[arg(long, value_name = "N")]
         max_connections: Option<NonZeroU32>,
     },
-    /// Take a grant back. Its addresses are withdrawn, and their visitors are cut off.
+    /// Revoke permission to publish.
+    ///
+    /// The addresses published under the grant are removed, and their visitors are disconnected.
     Deny {
-        /// Name or id of a machine, or token:ID.
+        /// Name or ID of a machine, or `token:ID` for a join token.
         #[arg(value_name = "MACHINE")]
         publisher: String,
     },
-    /// Free the address of a machine that is away, so that another one can have it.
+    /// Release an address held by an offline machine.
+    ///
+    /// Another machine can then claim the address.
     Release {
-        /// The name, its label below the public domain, or the port.
+        /// Full domain name, subdomain or port to release.
         address: Address,
     },
 }
@@ -87,7 +104,9 @@ impl FromStr for Published {
         // Refuse an option in place of the address: read as a host name, it would leave the offer
         // unprotected.
         if let Some(option) = address.filter(|_| text.parse::<PublishedWith>().is_ok()) {
-            return Err(format!("{option} is an option: write --publish {offer} --publish-with {text}"));
+            return Err(format!(
+                "{option:?} is an option, not an address; use --publish {offer} --publish-with {text}"
+            ));
         }
         let address = address.map(str::parse).transpose().map_err(|error| format!("{error}"))?;
         Ok(Self { offer: super::node::name(offer.trim())?, address })
@@ -125,7 +144,8 @@ impl FromStr for PublishedWith {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        const EXPECTED: &str = "expected OFFER= and one of password-file:FILE, links, sealed, passthrough, https, proxy-protocol, host:NAME, limit:N";
+        const EXPECTED: &str = "expected OFFER=OPTION, where OPTION is password-file:FILE, links, sealed, \
+                                passthrough, https, proxy-protocol, host:NAME or limit:N";
         let (offer, option) = text.split_once('=').ok_or(EXPECTED)?;
         let (word, value) = option.split_once(':').unwrap_or((option, ""));
         let option = match (word.trim().to_ascii_lowercase().as_str(), value) {
@@ -146,7 +166,7 @@ impl FromStr for PublishedWith {
                 PublishOption::Host(host.to_owned())
             }
             ("limit", count) => {
-                PublishOption::Limit(count.parse().map_err(|_| "limit: expected a number from 1 on")?)
+                PublishOption::Limit(count.parse().map_err(|_| "invalid limit: expected a positive integer")?)
             }
             _ => return Err(EXPECTED.to_owned()),
         };

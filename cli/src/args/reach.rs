@@ -1,4 +1,4 @@
-//! Flags of `meetpoint up`, `offer` and the commands that reach other machines.
+//! Arguments for `meetpoint up`, `offer`, and the commands that connect to other machines.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,20 +10,31 @@ use meetpoint_ingress::AcmeDirectory;
 use meetpoint_proto::name::NodeName;
 use serde::{Deserialize, Serialize};
 
-use super::{JoinArgs, Offer, Published, PublishedWith};
+use super::{JoinArgs, Offer, Published, PublishedWith, heading};
 
 /// Flags with which commands such as `pipe` and `forward` join.
 #[derive(Debug, Args)]
 pub(crate) struct TemporaryNodeArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Name to join under, for offers that are restricted to certain nodes. Default: that of `meetpoint up`, if it runs on this machine, or
-    /// else a new one each time.
-    #[arg(long = "as", value_name = "NAME", value_parser = super::node::name)]
+    /// Node name to join as.
+    ///
+    /// Use this to access offers that are restricted to specific nodes. If `meetpoint up` is
+    /// running on this machine, its name is used by default. Otherwise, a new name is generated
+    /// each time.
+    #[arg(
+        long = "as",
+        value_name = "NAME",
+        value_parser = super::node::name,
+        help_heading = heading::JOIN
+    )]
     pub(crate) name: Option<String>,
-    /// File with the private key to join with, from which the id follows. Created with mode 0600 if it does not exist. One command at a
-    /// time can use it. Default: that of `meetpoint up`, if it runs on this machine, or else a new one each time.
-    #[arg(long, value_name = "FILE")]
+    /// File containing the private key to join with.
+    ///
+    /// The node ID is derived from this key. If the file does not exist, it is created with mode
+    /// 0600. Only one command can use a key at a time. If `meetpoint up` is running on this
+    /// machine, its key is used by default. Otherwise, a new key is generated each time.
+    #[arg(long, value_name = "FILE", help_heading = heading::JOIN)]
     pub(crate) key: Option<PathBuf>,
 }
 
@@ -32,26 +43,40 @@ pub(crate) struct TemporaryNodeArgs {
 pub(crate) struct UpArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Name of this machine, unique in the cluster. Default: that of `meetpoint login`, or else its host name.
+    /// Name of this machine, which must be unique in the cluster.
+    ///
+    /// Defaults to the name saved by `meetpoint login`, or to the hostname.
     #[arg(long, env = "MEETPOINT_NAME", value_parser = super::node::name)]
     pub(crate) name: Option<String>,
-    /// File with this node's private key, from which its id follows. Created with mode 0600 if it does not exist. Default: NAME.key in the
-    /// folder in which `meetpoint login` stores its settings.
+    /// File containing this node's private key.
+    ///
+    /// The node ID is derived from this key. If the file does not exist, it is created with mode
+    /// 0600. Defaults to `NAME.key` in the directory where `meetpoint login` saves its settings.
     #[arg(long, env = "MEETPOINT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// Service to offer to other nodes under a name: a TCP port of this machine, HOST:PORT, unix:PATH, or udp:PORT. The word
-    /// `internet` alone lets them use this machine's internet connection, and `lan` adds its private networks. May be repeated.
+    /// Service to offer to other nodes, such as `ssh=22`.
+    ///
+    /// ADDRESS is a local TCP port, `HOST:PORT`, `unix:PATH` or `udp:PORT`. Use `--offer internet`
+    /// to let other nodes use this machine's internet connection, and add `--offer lan` to also
+    /// give them access to its private networks. Can be repeated.
     #[arg(long = "offer", env = "MEETPOINT_OFFERS", value_name = "NAME=ADDRESS", value_delimiter = ',')]
     pub(crate) offers: Vec<Offer>,
-    /// Tag of this machine, for --allow on other machines. May be repeated.
+    /// Tag for this machine, which other machines can match with --allow.
+    ///
+    /// Can be repeated.
     #[arg(long = "tag", env = "MEETPOINT_CAPABILITIES", value_name = "TAG", value_delimiter = ',', value_parser = super::node::name)]
     pub(crate) tags: Vec<String>,
-    /// Node that may use an offer, by its name or id, or tag:TAG for all that have the tag. May be repeated. An offer without --allow is
-    /// open to all nodes of the cluster.
+    /// Allow only the given nodes to use an offer.
+    ///
+    /// NODE is a node name, a node ID, or `tag:TAG` for all nodes with that tag. Can be repeated.
+    /// An offer without --allow is available to every node in the cluster.
     #[arg(long = "allow", env = "MEETPOINT_ALLOW", value_name = "OFFER=NODE", value_delimiter = ',')]
     pub(crate) allowed: Vec<Allowed>,
-    /// Offer that anybody may reach through the server, if its operator allows it: by HTTPS at OFFER-NAME.DOMAIN, or with =ADDRESS at that
-    /// label below the server's domain, that full name, or that TCP port of the server. May be repeated.
+    /// Make an offer publicly accessible through the server.
+    ///
+    /// The server's operator must allow this. By default, the offer is served over HTTPS at
+    /// `OFFER-MACHINE.DOMAIN`. To use a different address, set ADDRESS to a subdomain of the
+    /// server's domain, a full domain name, or a TCP port on the server. Can be repeated.
     #[arg(
         long = "publish",
         env = "MEETPOINT_PUBLISH",
@@ -59,10 +84,21 @@ pub(crate) struct UpArgs {
         value_delimiter = ','
     )]
     pub(crate) published: Vec<Published>,
-    /// Option of a published offer. `password-file:FILE` asks visitors for the password in that file, and `links` admits them by `meetpoint
-    /// link`. `sealed` ends TLS on this machine, `passthrough` at the service. `https`: the service speaks HTTPS. `host:NAME` is the Host
-    /// that it gets. `proxy-protocol` tells it each visitor's address. `limit:N` allows N requests and connections at a time, instead of
-    /// 2048. May be repeated.
+    /// Set an option on a published offer.
+    ///
+    /// `password-file:FILE` requires visitors to enter the password stored in FILE. `links` allows
+    /// visitors who have a link created by `meetpoint link`.
+    ///
+    /// `sealed` terminates TLS on this machine instead of on the server. `passthrough` leaves TLS
+    /// termination to the service itself.
+    ///
+    /// `https` connects to the service using HTTPS. `host:NAME` sets the Host header sent to the
+    /// service. `proxy-protocol` sends each visitor's address to the service using the PROXY
+    /// protocol.
+    ///
+    /// `limit:N` limits concurrent requests and connections to N (2048 by default).
+    ///
+    /// Can be repeated.
     #[arg(
         long = "publish-with",
         env = "MEETPOINT_PUBLISH_WITH",
@@ -70,15 +106,21 @@ pub(crate) struct UpArgs {
         value_delimiter = ','
     )]
     pub(crate) published_with: Vec<PublishedWith>,
-    /// ACME directory of the authority that issues the certificates of sealed offers. Using it accepts its terms of service. Default: that
-    /// of Let's Encrypt.
+    /// ACME directory URL for obtaining the certificates of `sealed` offers.
+    ///
+    /// Defaults to Let's Encrypt. By using a certificate authority, you accept its terms of
+    /// service.
     #[arg(long, env = "MEETPOINT_ACME_DIRECTORY", value_name = "URL")]
     pub(crate) acme_directory: Option<AcmeDirectory>,
-    /// Folder for files that other nodes send. Without it, files are refused. In a terminal, you are asked about files from nodes that
-    /// --accept-from does not name.
+    /// Directory in which to save files sent by other nodes.
+    ///
+    /// Without this option, incoming files are rejected. When running in a terminal, Meetpoint
+    /// prompts you before accepting files from nodes that are not listed in --accept-from.
     #[arg(long, env = "MEETPOINT_INBOX", value_name = "DIR")]
     pub(crate) inbox: Option<PathBuf>,
-    /// Node whose files are accepted, by its name or id, or tag:TAG. May be repeated.
+    /// Accept files from this node without prompting.
+    ///
+    /// NODE is a node name, a node ID or `tag:TAG`. Can be repeated.
     #[arg(
         long = "accept-from",
         id = "accepted",
@@ -89,27 +131,42 @@ pub(crate) struct UpArgs {
         requires = "inbox"
     )]
     pub(crate) accepted: Vec<String>,
-    /// Let received files replace files of the same name in the inbox. Without this flag they are refused.
+    /// Allow incoming files to overwrite existing files in the inbox.
+    ///
+    /// By default, a file is rejected if one with the same name already exists.
     #[arg(long, env = "MEETPOINT_FORCE", requires = "inbox")]
     pub(crate) force: bool,
-    /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
-    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
+    /// Disable port mapping (PCP, NAT-PMP and UPnP).
+    ///
+    /// More connections may have to use the relay as a result.
+    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING", help_heading = heading::NETWORK)]
     pub(crate) no_port_mapping: bool,
-    /// Use only the relay, over TCP, so that peers do not learn this node's address.
-    #[arg(long, env = "MEETPOINT_RELAY_ONLY")]
+    /// Connect only via the relay, over TCP.
+    ///
+    /// This hides the node's IP address from its peers.
+    #[arg(long, env = "MEETPOINT_RELAY_ONLY", help_heading = heading::NETWORK)]
     pub(crate) relay_only: bool,
-    /// UDP port of this node, for a firewall rule or a forwarded port. Default: any free one.
-    #[arg(long, env = "MEETPOINT_NODE_PORT")]
+    /// UDP port to listen on.
+    ///
+    /// Set this if you need a fixed port for a firewall rule or port forwarding. Defaults to any
+    /// free port.
+    #[arg(long, env = "MEETPOINT_NODE_PORT", help_heading = heading::NETWORK)]
     pub(crate) port: Option<u16>,
-    /// If the cluster refuses this machine, retry instead of exiting: after a minute, then at growing intervals of up to an hour. The
-    /// service of --install uses this flag.
+    /// Keep retrying instead of exiting if the cluster rejects this machine.
+    ///
+    /// The first retry happens after one minute, and the interval then increases up to one hour.
+    /// The service created by --install uses this option.
     #[arg(long, env = "MEETPOINT_KEEP_TRYING")]
     pub(crate) keep_trying: bool,
-    /// Run this command as a service from now on, also after a reboot: with systemd, OpenRC, launchd or Windows. Root gets a service of the
-    /// system, other users one of their own; OpenRC and Windows need an administrator.
+    /// Install this command as a service that restarts after a reboot.
+    ///
+    /// Supports systemd, OpenRC, launchd and Windows services. Installs a system service when run
+    /// as root, and a user service otherwise. OpenRC and Windows require administrator privileges.
     #[arg(long)]
     pub(crate) install: bool,
-    /// Stop and remove the service of --install. The login and the machine's key stay.
+    /// Stop and remove the service created by --install.
+    ///
+    /// The saved login and the machine's key are kept.
     #[arg(long, conflicts_with = "install")]
     pub(crate) uninstall: bool,
 }
@@ -126,7 +183,7 @@ impl UpArgs {
 pub(crate) struct PipeArgs {
     #[command(flatten)]
     pub(crate) temporary: TemporaryNodeArgs,
-    /// The offer of a node.
+    /// Node and offer to connect to, such as `home:ssh`.
     #[arg(value_name = "NODE:OFFER")]
     pub(crate) target: Target,
 }
@@ -136,8 +193,10 @@ pub(crate) struct PipeArgs {
 pub(crate) struct ForwardArgs {
     #[command(flatten)]
     pub(crate) temporary: TemporaryNodeArgs,
-    /// The offer of a node, and the local address for it: a port of this machine, or IP:PORT; with udp: before it for a UDP port. May be
-    /// repeated.
+    /// Offer to connect to, followed by the local address to listen on.
+    ///
+    /// LISTEN is a local port or IP:PORT. Prefix it with `udp:` to forward UDP. You can specify
+    /// multiple pairs.
     #[arg(value_names = ["NODE:OFFER", "LISTEN"], num_args = 2.., required = true)]
     pub(crate) routes: Vec<String>,
 }
@@ -150,7 +209,10 @@ pub(crate) struct ProxyArgs {
     /// Address to listen on.
     #[arg(long, env = "MEETPOINT_PROXY_LISTEN", value_name = "IP:PORT", default_value = "127.0.0.1:1080")]
     pub(crate) listen: SocketAddr,
-    /// Machine through which all other hosts are reached, by its name or id. It has to run `meetpoint up --offer internet`.
+    /// Name or ID of the machine to route internet traffic through.
+    ///
+    /// Connections to hosts outside the cluster go through this machine, which must be running
+    /// `meetpoint up --offer internet`.
     #[arg(long, env = "MEETPOINT_PROXY_VIA", value_name = "NODE", value_parser = super::node::name)]
     pub(crate) via: Option<String>,
 }
@@ -160,10 +222,10 @@ pub(crate) struct ProxyArgs {
 pub(crate) struct SendFilesArgs {
     #[command(flatten)]
     pub(crate) temporary: TemporaryNodeArgs,
-    /// Files and folders.
+    /// Files and directories to send.
     #[arg(value_name = "PATH", required = true, num_args = 1..)]
     pub(crate) paths: Vec<PathBuf>,
-    /// Receiving node: its name or its id.
+    /// Name or ID of the receiving node.
     #[arg(value_name = "NODE", required = true, value_parser = recipient)]
     pub(crate) node: String,
 }
@@ -172,9 +234,10 @@ pub(crate) struct SendFilesArgs {
 fn recipient(text: &str) -> Result<String, String> {
     match text.split_once(':') {
         Some((node, "")) => Ok(node.to_owned()),
-        Some((node, _)) => {
-            Err(format!("the files go to the inbox of {node}: leave out what is behind the name"))
-        }
+        Some((node, _)) => Err(format!(
+            "destination paths are not supported, because files are always saved to the node's \
+                 inbox; specify just {node:?}"
+        )),
         None => Ok(text.to_owned()),
     }
 }
@@ -184,22 +247,37 @@ fn recipient(text: &str) -> Result<String, String> {
 pub(crate) struct OfferArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Offer to add, as for `meetpoint up --offer`. It replaces an offer of the same name.
+    /// Offer to add, in the same format as for `meetpoint up --offer`.
+    ///
+    /// An existing offer with the same name is replaced.
     #[arg(value_name = "NAME=ADDRESS", required_unless_present_any = ["remove", "published", "published_with", "unpublish"])]
     pub(crate) offers: Vec<Offer>,
-    /// Node that may use an offer, as for `meetpoint up --allow`. May be repeated.
+    /// Allow only the given nodes to use an offer.
+    ///
+    /// Works like `meetpoint up --allow`. Can be repeated.
     #[arg(long = "allow", value_name = "OFFER=NODE")]
     pub(crate) allowed: Vec<Allowed>,
-    /// Offer to withdraw. Open connections to it continue. May be repeated.
+    /// Remove an offer.
+    ///
+    /// Existing connections to it stay open. Can be repeated.
     #[arg(long, value_name = "NAME")]
     pub(crate) remove: Vec<String>,
-    /// Offer to publish, as for `meetpoint up --publish`. It replaces the offer's former addresses. May be repeated.
+    /// Make an offer publicly accessible through the server.
+    ///
+    /// Works like `meetpoint up --publish`, and replaces the offer's current public addresses. Can
+    /// be repeated.
     #[arg(long = "publish", value_name = "OFFER[=ADDRESS]")]
     pub(crate) published: Vec<Published>,
-    /// Option of a published offer, as for `meetpoint up --publish-with`. Its other options stay. May be repeated.
+    /// Set an option on a published offer.
+    ///
+    /// Works like `meetpoint up --publish-with`. The offer's other options are left unchanged. Can
+    /// be repeated.
     #[arg(long = "publish-with", value_name = "OFFER=OPTION")]
     pub(crate) published_with: Vec<PublishedWith>,
-    /// Offer whose public addresses and options are withdrawn. Its visitors are cut off. May be repeated.
+    /// Stop publishing an offer.
+    ///
+    /// Removes the offer's public addresses and options, and disconnects its visitors. Can be
+    /// repeated.
     #[arg(long, value_name = "OFFER")]
     pub(crate) unpublish: Vec<String>,
 }
@@ -209,13 +287,19 @@ pub(crate) struct OfferArgs {
 pub(crate) struct SshConfigArgs {
     #[command(flatten)]
     pub(crate) temporary: TemporaryNodeArgs,
-    /// Machines to write entries for. Default: all that are present and offer `ssh`.
+    /// Machines to add entries for.
+    ///
+    /// Defaults to all online machines that offer `ssh`.
     #[arg(value_name = "NODE")]
     pub(crate) nodes: Vec<String>,
-    /// Remove the entries of these machines, or all that this command has written.
+    /// Remove entries instead of adding them.
+    ///
+    /// If no machines are specified, all entries added by this command are removed.
     #[arg(long)]
     pub(crate) remove: bool,
-    /// Configuration file of OpenSSH. Default: ~/.ssh/config.
+    /// OpenSSH configuration file to update.
+    ///
+    /// Defaults to `~/.ssh/config`.
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
 }
@@ -225,11 +309,13 @@ pub(crate) struct SshConfigArgs {
 pub(crate) struct OffersArgs {
     #[command(flatten)]
     pub(crate) temporary: TemporaryNodeArgs,
-    /// Machine whose offers are listed: its name or its id. Default: all that are present.
+    /// Name or ID of the machine to list offers for.
+    ///
+    /// Defaults to all online machines.
     #[arg(value_name = "NODE")]
     pub(crate) node: Option<String>,
     /// Print the result as JSON.
-    #[arg(long, env = "MEETPOINT_JSON")]
+    #[arg(long, env = "MEETPOINT_JSON", help_heading = heading::OUTPUT)]
     pub(crate) json: bool,
 }
 
@@ -259,7 +345,7 @@ impl FromStr for Allowed {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (offer, node) = text.split_once('=').ok_or("expected OFFER=NODE, for example ssh=laptop")?;
-        let node = named(node.trim()).map_err(|error| format!("NODE: {error}"))?;
+        let node = named(node.trim()).map_err(|error| format!("invalid node: {error}"))?;
         Ok(Self { offer: offer.trim().to_owned(), node })
     }
 }
@@ -278,8 +364,8 @@ impl FromStr for Target {
         let parts = text
             .rsplit_once(':')
             .filter(|(node, offer)| node.parse::<NodeName>().is_ok() && !offer.is_empty());
-        let (node, offer) =
-            parts.ok_or_else(|| format!("{text:?}: expected NODE:OFFER, for example home:ssh"))?;
+        let (node, offer) = parts
+            .ok_or_else(|| format!("invalid target {text:?}: expected NODE:OFFER, for example home:ssh"))?;
         Ok(Self { node: node.to_owned(), offer: offer.to_owned() })
     }
 }
@@ -306,7 +392,7 @@ impl ForwardArgs {
         let route = |pair: &[String]| {
             let [target, listen] = pair else {
                 return Err(format!(
-                    "{}: say also where to listen, for example 127.0.0.1:9000",
+                    "missing listen address after {:?}; add a port or IP:PORT, for example 127.0.0.1:9000",
                     pair.join(" ")
                 ));
             };
@@ -315,8 +401,9 @@ impl ForwardArgs {
             let port = listen.strip_prefix("localhost:").unwrap_or(listen).parse::<u16>().ok();
             let addr =
                 port.map_or_else(|| listen.parse(), |port| Ok(SocketAddr::from(([127, 0, 0, 1], port))));
-            let listen =
-                addr.map_err(|_| format!("{target}: {listen:?} is no port or IP:PORT to listen at"))?;
+            let listen = addr.map_err(|_| {
+                format!("invalid listen address {listen:?} for {target}: expected a port or IP:PORT")
+            })?;
             Ok(Route { target: target.parse()?, listen, is_localhost: port.is_some(), is_udp })
         };
         self.routes.chunks(2).map(route).collect()

@@ -1,4 +1,6 @@
-//! Flags of `meetpoint relay`. Its subcommand for allocations is called `sessions`, like the REST path.
+//! Arguments for `meetpoint relay`.
+//!
+//! The subcommand that manages TURN allocations is named `sessions` to match the REST path.
 
 use std::path::PathBuf;
 
@@ -15,13 +17,15 @@ pub(crate) struct RelayArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RelayCommand {
-    /// Manage static users, whose credentials are valid until they are removed.
+    /// Manage static TURN users.
+    ///
+    /// A static user's credentials remain valid until the user is removed.
     #[command(subcommand)]
     Users(UsersCommand),
-    /// Manage the secrets from which time-limited credentials are derived.
+    /// Manage the secrets used to derive time-limited credentials.
     #[command(subcommand)]
     Secrets(SecretsCommand),
-    /// List or end the relay's allocations.
+    /// List or close TURN allocations.
     #[command(args_conflicts_with_subcommands = true)]
     Sessions {
         #[command(flatten)]
@@ -29,122 +33,150 @@ pub(crate) enum RelayCommand {
         #[command(subcommand)]
         command: Option<SessionsCommand>,
     },
-    /// List the relayed bytes by day and user. The traffic of nodes is not included.
+    /// Show relay traffic per day and user.
+    ///
+    /// Traffic from Meetpoint nodes is not included.
     Usage {
         #[command(flatten)]
         server: ServerArgs,
-        /// Only this month or day in UTC: 2026-11 or 2026-11-22.
+        /// Show only this month or day (UTC), such as 2026-11 or 2026-11-22.
         #[arg(long)]
         period: Option<String>,
-        /// Only this user.
+        /// Show only this user.
         #[arg(long)]
         user: Option<String>,
     },
-    /// Manage the bytes that users may relay each day.
+    /// Manage daily traffic quotas for relay users.
     #[command(subcommand)]
     Quotas(QuotasCommand),
-    /// Revoke a user's time-limited credentials, and end their allocations.
+    /// Revoke a user's time-limited credentials.
+    ///
+    /// The user's allocations are also closed.
     Revoke {
         #[command(flatten)]
         server: ServerArgs,
-        /// The user. That of a pass is CLUSTER/OWNER.
+        /// Relay username.
+        ///
+        /// For a user who authenticated with a pass (JWT), this is `CLUSTER/OWNER`.
         user: String,
     },
-    /// End an allocation. The same as `relay sessions end`.
+    /// Close an allocation (same as `relay sessions end`).
     Kill {
         #[command(flatten)]
         server: ServerArgs,
-        /// Id of the allocation, from the list.
+        /// Allocation ID, as shown by `meetpoint relay sessions`.
         id: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UsersCommand {
-    /// List the static users.
+    /// List static users.
     List {
         #[command(flatten)]
         server: ServerArgs,
     },
-    /// Add a static user, or change its password.
+    /// Add a static user or change a user's password.
     Set {
         #[command(flatten)]
         server: ServerArgs,
-        /// File that holds the password, 8 to 128 printable ASCII characters. Default: the server generates one,
-        /// which is shown once.
+        /// File containing the password.
+        ///
+        /// The password must be 8 to 128 printable ASCII characters. By default, the server
+        /// generates a password, which is shown only once.
         #[arg(long, env = "MEETPOINT_PASSWORD_FILE", value_name = "FILE")]
         password_file: Option<PathBuf>,
-        /// User name: 1 to 63 letters, digits and `.`, `_`, `-`, `+`, `@`.
+        /// Username.
+        ///
+        /// Must be 1 to 63 characters long, and may contain letters, digits, `.`, `_`, `-`, `+` and
+        /// `@`.
         name: String,
     },
-    /// Remove a static user. Its allocations can't be refreshed any more, and expire.
+    /// Remove a static user.
+    ///
+    /// The user's allocations can no longer be refreshed, and eventually expire.
     Remove {
         #[command(flatten)]
         server: ServerArgs,
-        /// User name.
+        /// Username.
         name: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretsCommand {
-    /// List the ids of the accepted secrets.
+    /// List the IDs of the secrets that are currently accepted.
     List {
         #[command(flatten)]
         server: ServerArgs,
     },
-    /// Use a new secret for new credentials, and print it. Older secrets are accepted until the credentials made with
-    /// them have expired.
+    /// Add and print a new secret for signing credentials.
+    ///
+    /// New credentials are derived from this secret. Older secrets are still accepted until all
+    /// credentials derived from them have expired.
     Add {
         #[command(flatten)]
         server: ServerArgs,
-        /// File that holds the new secret, 16 to 128 visible ASCII characters. Default: the server generates one.
+        /// File containing the new secret.
+        ///
+        /// The secret must be 16 to 128 visible ASCII characters. By default, the server generates
+        /// one.
         #[arg(long, env = "MEETPOINT_NEW_RELAY_SECRET_FILE", value_name = "FILE")]
         secret_file: Option<PathBuf>,
-        /// Shortest time for which the previous secret is still accepted, for programs that create credentials
-        /// themselves. Default: 43200 (12 hours).
+        /// Minimum number of seconds for which the previous secret remains valid.
+        ///
+        /// This gives you time to update applications that generate credentials themselves.
+        /// Defaults to 43200 (12 hours).
         #[arg(long, value_name = "SECONDS")]
         overlap: Option<u64>,
     },
-    /// Stop accepting a secret at once. All credentials made with it become invalid.
+    /// Revoke a secret immediately.
+    ///
+    /// All credentials derived from it become invalid.
     Drop {
         #[command(flatten)]
         server: ServerArgs,
-        /// Id of the secret, from the list.
+        /// Secret ID, as shown by `meetpoint relay secrets list`.
         id: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SessionsCommand {
-    /// List the current allocations of all servers and seeds.
+    /// List active allocations on all servers and seeds.
     List {
         #[command(flatten)]
         server: ServerArgs,
     },
-    /// End an allocation. Its client can create another one while its credentials are valid.
+    /// Close an allocation.
+    ///
+    /// The client can create a new allocation as long as its credentials are valid.
     End {
         #[command(flatten)]
         server: ServerArgs,
-        /// Id of the allocation, from the list.
+        /// Allocation ID, as shown by `meetpoint relay sessions`.
         id: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotasCommand {
-    /// List the daily quotas.
+    /// List daily quotas.
     List {
         #[command(flatten)]
         server: ServerArgs,
     },
-    /// Set a daily quota. A user who reaches it has no relay until midnight in UTC.
+    /// Set a user's daily quota.
+    ///
+    /// A user who reaches the quota cannot use the relay again until midnight UTC.
     Set {
         #[command(flatten)]
         server: ServerArgs,
-        /// The user, or `*` for the default. That of a pass is CLUSTER/OWNER.
+        /// Relay username, or `*` to set the default quota.
+        ///
+        /// For a user who authenticated with a pass (JWT), this is `CLUSTER/OWNER`.
         user: String,
-        /// Bytes of both directions, such as 500M or 20G.
+        /// Bytes per day in both directions combined, such as 500M or 20G.
         #[arg(value_parser = meetpoint_io::size::parse_size)]
         bytes: u64,
     },
@@ -152,7 +184,7 @@ pub(crate) enum QuotasCommand {
     Remove {
         #[command(flatten)]
         server: ServerArgs,
-        /// The user, from the list.
+        /// Relay username, as shown by `meetpoint relay quotas list`.
         user: String,
     },
 }

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint api-tokens`.
+//! Arguments for `meetpoint api-tokens`.
 
 use std::time::Duration;
 
@@ -21,23 +21,34 @@ pub(crate) struct ScopedTokensArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScopedTokensCommand {
-    /// Create a token. The server can show it only once. Commands take it by --admin-token-file.
+    /// Create an API token.
+    ///
+    /// The token is shown only once and cannot be retrieved later. To use it with other commands,
+    /// save it to a file and specify that file with --admin-token-file.
     Create {
-        /// Name of the token in lists and in the audit log.
+        /// Name that identifies the token in listings and in the audit log.
         name: String,
-        /// What the token may do. May be repeated.
+        /// Permission to grant to the token.
+        ///
+        /// Can be repeated.
         #[arg(long = "scope", value_name = "SCOPE", required = true, value_delimiter = ',', value_parser = SCOPES)]
         scopes: Vec<String>,
-        /// Bind the token to this cluster. Default: it is valid for all clusters, and for the server itself.
+        /// Restrict the token to this cluster.
+        ///
+        /// By default, the token is valid for all clusters and for server-wide operations.
         #[arg(long, env = "MEETPOINT_CLUSTER")]
         cluster: Option<String>,
-        /// Lifetime of the token, such as 90d. Default: it does not expire.
+        /// How long the token is valid, such as 90d.
+        ///
+        /// By default, the token never expires.
         #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
         expires_in: Option<Duration>,
     },
-    /// List the tokens with their last use.
+    /// List API tokens and when they were last used.
     List,
-    /// Revoke a token. The tokens and credentials that it has created stay valid.
+    /// Revoke an API token.
+    ///
+    /// Tokens and credentials that were created with it remain valid.
     Revoke {
         /// Name of the token.
         name: String,

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint seeds` and `meetpoint seed`.
+//! Arguments for `meetpoint seeds` and `meetpoint seed`.
 
 use std::time::Duration;
 
@@ -12,10 +12,12 @@ use super::operator::ClusterArgs;
 /// `meetpoint seed`.
 #[derive(Debug, Args)]
 pub(crate) struct SeedCommand {
-    /// Run the seed as the systemd service meetpoint-seed from now on, with these flags.
+    /// Install the seed as the systemd service `meetpoint-seed`.
+    ///
+    /// The service runs with the other flags that you specify.
     #[arg(long)]
     pub(crate) install: bool,
-    /// Stop and remove that service.
+    /// Stop and remove the service created by --install.
     #[arg(long, conflicts_with = "install")]
     pub(crate) uninstall: bool,
     #[command(flatten)]
@@ -49,7 +51,7 @@ pub(crate) struct SeedsArgs {
 pub(crate) struct SeedChangeArgs {
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
-    /// Only print what would happen to the cluster and its nodes.
+    /// Show how the cluster and its nodes would be affected, without changing anything.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
@@ -57,30 +59,41 @@ pub(crate) struct SeedChangeArgs {
 /// The flags about a seed's relay.
 #[derive(Debug, Args)]
 pub(crate) struct PlacementArgs {
-    /// Region of the seed, by which a backend can ask for relays; `-` removes it. Default: unchanged.
+    /// Region of the seed, or `-` to clear it.
+    ///
+    /// An application backend can request relays in a specific region. If omitted, the region is
+    /// left unchanged.
     #[arg(long, value_name = "NAME")]
     pub(crate) region: Option<String>,
-    /// Number of allocations at which the seed is full; 0 leaves only its own limit. Default: unchanged.
+    /// Number of allocations at which the seed is considered full.
+    ///
+    /// If set to 0, only the seed's own limit applies. If omitted, the capacity is left unchanged.
     #[arg(long, value_name = "N")]
     pub(crate) capacity: Option<u32>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SeedsCommand {
-    /// List the seeds, the results of their verification, and the state of their relays.
+    /// List seeds with their verification and relay status.
     List {
         #[command(flatten)]
         at: ClusterArgs,
     },
-    /// Add a seed, or change its address. The first approved public seed makes a DYNAMIC cluster effectively PUBLIC.
+    /// Add a seed or change its address.
+    ///
+    /// Once a DYNAMIC cluster has an approved public seed, it behaves like a PUBLIC cluster.
     Put {
         #[command(flatten)]
         change: SeedChangeArgs,
-        /// Network type of the seed: PUBLIC or PRIVATE. Default: that of its address.
+        /// Network type of the seed: PUBLIC or PRIVATE.
+        ///
+        /// By default, the type is inferred from the seed's address.
         #[arg(long, value_name = "TYPE")]
         network_type: Option<NetworkType>,
-        /// Public key with which the seed must prove itself: `seed_key` in its `meetpoint status`. Default: the key
-        /// that it presents at its first verification.
+        /// Public key that the seed must authenticate with.
+        ///
+        /// `meetpoint status` on the seed shows this key as `seed_key`. By default, the server
+        /// trusts the key that the seed presents when it is first verified.
         #[arg(long, value_name = "KEY")]
         public_key: Option<meetpoint_proto::PublicKey>,
         #[command(flatten)]
@@ -89,44 +102,58 @@ pub(crate) enum SeedsCommand {
         #[arg(value_name = "NAME@HOST:PORT")]
         seed: SeedAddr,
     },
-    /// Print the line that makes a public machine a seed. It can be used once, within a day.
+    /// Print a command that sets up a public machine as a seed.
+    ///
+    /// The command can be used only once, and expires after one day.
     Invite {
         #[command(flatten)]
         at: ClusterArgs,
         #[command(flatten)]
         placement: PlacementArgs,
-        /// Name of the seed, and the address at which the server dials it. Without one, the seed dials a public server.
+        /// Name of the seed and, optionally, the address at which the server can reach it.
+        ///
+        /// If you omit the address, the seed connects to the server instead, so the server must be
+        /// public.
         #[arg(value_name = "NAME[@HOST:PORT]", value_parser = invited_seed)]
         seed: InvitedSeed,
     },
-    /// Approve a seed that has registered itself. Seeds without approval do not affect the cluster's network type.
+    /// Approve a seed that registered itself.
+    ///
+    /// Unapproved seeds do not affect the cluster's network type.
     Approve {
         #[command(flatten)]
         change: SeedChangeArgs,
         /// Name of the seed.
         name: String,
     },
-    /// Move a seed's nodes to other relays, and send it no new clients.
+    /// Drain a seed by moving its nodes to other relays.
+    ///
+    /// No new clients are assigned to a drained seed.
     Drain {
         #[command(flatten)]
         at: ClusterArgs,
-        /// Wait until the seed has no allocations.
+        /// Wait until the seed has no allocations left.
         #[arg(long)]
         wait: bool,
-        /// Fail if the seed is not empty after this time. It goes on draining. Default: no limit.
+        /// Fail if the seed still has allocations after this long.
+        ///
+        /// The seed continues to drain even if the command times out. By default, there is no
+        /// timeout.
         #[arg(long, requires = "wait", value_name = "DURATION", value_parser = duration::parse)]
         patience: Option<Duration>,
         /// Name of the seed.
         name: String,
     },
-    /// Let a drained seed take nodes and clients again.
+    /// Allow a drained seed to accept nodes and clients again.
     Undrain {
         #[command(flatten)]
         at: ClusterArgs,
         /// Name of the seed.
         name: String,
     },
-    /// Delete a seed. Without a public seed, a DYNAMIC cluster becomes effectively PRIVATE again.
+    /// Delete a seed.
+    ///
+    /// If a DYNAMIC cluster has no public seeds left, it behaves like a PRIVATE cluster again.
     Delete {
         #[command(flatten)]
         change: SeedChangeArgs,

@@ -1,4 +1,7 @@
-//! Flags of `meetpoint serve`: those of the server library, and those for announcements on the LAN.
+//! Arguments for `meetpoint serve`.
+//!
+//! Most options are defined by the server library. This module adds the options for LAN
+//! announcements.
 
 use std::time::Duration;
 
@@ -19,26 +22,29 @@ pub(crate) struct ServeCommand {
 
 /// Announcements on the LAN.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Announcing")]
+#[command(next_help_heading = "LAN announcements")]
 pub(crate) struct AnnounceArgs {
-    /// Announce this server on its private networks, for nodes with --discover: by `mdns`, `multicast`, or
-    /// both if no value is given. If --http has a specific address, only on the network of that address.
+    /// Announce this server on its private networks.
+    ///
+    /// Nodes started with --discover can then find it. If no method is specified, both `mdns` and
+    /// `multicast` are used. If --http is bound to a specific address, the server is announced only
+    /// on that address's network.
     #[arg(
         long,
         env = "MEETPOINT_ANNOUNCE",
-        value_name = "BY",
+        value_name = "METHOD",
         value_delimiter = ',',
         num_args = 0..,
         default_missing_values = ["mdns", "multicast"]
     )]
     pub(crate) announce: Vec<AnnounceBy>,
-    /// Name in the announcements.
+    /// Server name to include in announcements.
     #[arg(long, env = "MEETPOINT_ANNOUNCE_NAME", value_name = "NAME", default_value = "server")]
     pub(crate) announce_name: meetpoint_proto::name::SeedName,
-    /// Multicast group for the announcements.
+    /// Multicast group to send announcements to.
     #[arg(long, env = "MEETPOINT_ANNOUNCE_GROUP", value_name = "GROUP:PORT", default_value_t)]
     pub(crate) announce_group: MulticastGroup,
-    /// Interval between two announcements to the multicast group.
+    /// Interval between multicast announcements.
     #[arg(long, env = "MEETPOINT_ANNOUNCE_INTERVAL", value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     pub(crate) announce_interval: Duration,
 }
@@ -46,9 +52,9 @@ pub(crate) struct AnnounceArgs {
 /// A way of announcing the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum AnnounceBy {
-    /// mDNS.
+    /// Multicast DNS.
     Mdns,
-    /// Datagrams to a multicast group.
+    /// UDP datagrams sent to a multicast group.
     Multicast,
 }
 

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint servers`.
+//! Arguments for `meetpoint servers`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,26 +21,32 @@ pub(crate) struct ServersArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ServersCommand {
-    /// Remove a server permanently, for example a broken one.
+    /// Remove a server permanently, for example after it has failed.
     Remove {
-        /// Name or raft address of the server.
+        /// Name or Raft address of the server.
         name: String,
     },
-    /// Restart all servers, one after the other and the leader last. Each shuts down gracefully, and its supervisor has to start it again.
+    /// Perform a rolling restart of all servers.
+    ///
+    /// Each server shuts down gracefully in turn, and must be started again by its process
+    /// supervisor. The leader is restarted last.
     Restart {
-        /// Pause after each restarted server.
+        /// Time to wait after restarting each server.
         #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
         delay: Option<Duration>,
-        /// Stop if a server is not back after this time.
+        /// Abort if a server does not come back within this time.
         #[arg(long, alias = "timeout", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
         patience: Duration,
     },
-    /// Make one server continue alone, after a majority of the servers was lost permanently. It must not be running.
+    /// Recover from the permanent loss of a majority of servers.
+    ///
+    /// Reconfigures one surviving server to run on its own. Stop that server before you run this
+    /// command.
     Recover {
-        /// Data directory of the remaining server.
+        /// Data directory of the surviving server.
         #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-data")]
         data: PathBuf,
-        /// Do not ask for confirmation.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },

@@ -1,4 +1,4 @@
-//! An invitation as text on the command line, in its short or its whole form.
+//! Parser for invitations entered on the command line, in either the short or the full format.
 
 use std::str::FromStr;
 
@@ -21,7 +21,7 @@ impl FromStr for TypedInvitation {
         let whole = text.parse::<JoinToken>().ok().filter(|token| token.fingerprint().is_some());
         let typed = whole.map(Self::Whole).or_else(|| text.parse().ok().map(Self::Short));
         typed.ok_or_else(|| {
-            "it is incomplete or has a typing error; copy the whole line of `meetpoint invite` again"
+            "the invitation is incomplete or mistyped; copy the whole line printed by `meetpoint invite`"
                 .to_owned()
         })
     }

@@ -1,4 +1,4 @@
-//! Flags of `meetpoint upgrade`.
+//! Arguments for `meetpoint upgrade`.
 
 use clap::Args;
 use data_encoding::HEXLOWER_PERMISSIVE;
@@ -11,7 +11,9 @@ use super::JoinArgs;
 pub(crate) struct UpgradeArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Public key with which the release has to be signed, as 64 hexadecimal digits. Default: the key of this program's own release.
+    /// Public key for verifying the new binary's signature, as 64 hex digits.
+    ///
+    /// Defaults to the release key built into this binary.
     #[arg(
         long,
         env = "MEETPOINT_RELEASE_KEY",
@@ -21,10 +23,12 @@ pub(crate) struct UpgradeArgs {
         value_parser = key
     )]
     pub(crate) release_key: Option<Box<VerifyingKey>>,
-    /// Take the server's program without checking a signature. Whoever controls the server then controls this machine.
+    /// Install the server's binary without verifying its signature.
+    ///
+    /// This gives anyone who controls the server full control of this machine.
     #[arg(long)]
     pub(crate) unsigned: bool,
-    /// Also take a program that is not newer than this one.
+    /// Install the binary even if it is not newer than the current one.
     #[arg(long)]
     pub(crate) force: bool,
 }

@@ -1,14 +1,106 @@
-//! The help texts name every flag with its environment variable.
+//! Tests for the help output, shell completions and man pages.
 
 use std::process::Command;
 
+use clap::Arg;
+
 use crate::cli::scratch::Scratch;
+
+/// Flags that many commands share. They must not be listed among a command's own options.
+const SHARED_FLAGS: [&str; 14] = [
+    "admin-token-file",
+    "as",
+    "fingerprint",
+    "insecure-http",
+    "join-token",
+    "join-token-file",
+    "json",
+    "log-format",
+    "log-level",
+    "no-port-mapping",
+    "node-addr",
+    "rendezvous",
+    "server",
+    "viewer-token-file",
+];
 
 fn help(command: &[&str]) -> String {
     let output =
         Command::new(env!("CARGO_BIN_EXE_meetpoint")).args(command).arg("--help").output().expect("it runs");
     assert!(output.status.success(), "{command:?}");
     String::from_utf8(output.stdout).expect("UTF-8")
+}
+
+/// Returns the heading under which a help page lists a flag.
+fn heading_of<'a>(page: &'a str, long: &str) -> Option<&'a str> {
+    let flag = format!("--{long}");
+    let mut heading = None;
+    for line in page.lines() {
+        if !line.starts_with(' ') {
+            heading = line.strip_suffix(':').or(heading);
+        }
+        // Flags start in column 6, after the optional short form. Descriptions are indented further.
+        if line.get(6..).and_then(|rest| rest.split([' ', '[']).next()) == Some(flag.as_str()) {
+            return heading;
+        }
+    }
+    None
+}
+
+/// Checks the help layout of all commands below `parent`, and returns how many it checked.
+fn check_layout(parent: &mut clap::Command) -> usize {
+    let inherited: Vec<Arg> = parent.get_arguments().filter(|arg| arg.is_global_set()).cloned().collect();
+    let mut checked = 0;
+
+    for command in parent.get_subcommands_mut().filter(|command| command.get_name() != "help") {
+        let page = command.render_long_help().to_string();
+        let first = page.lines().find(|line| *line == "Options:" || line.ends_with(" options:"));
+        assert_eq!(first, Some("Options:"), "the command's own options must come first:\n{page}");
+
+        for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
+            let Some(long) = arg.get_long() else {
+                assert_eq!(
+                    arg.get_help_heading(),
+                    None,
+                    "a heading leaked to a positional argument:\n{page}"
+                );
+                continue;
+            };
+            let heading = heading_of(&page, long).unwrap_or_else(|| panic!("--{long} is missing:\n{page}"));
+            let is_shared = SHARED_FLAGS.contains(&long) || inherited.contains(arg);
+            assert!(!is_shared || heading != "Options", "--{long} needs a heading:\n{page}");
+        }
+
+        checked += 1 + check_layout(command);
+    }
+    checked
+}
+
+#[test]
+fn own_options_come_before_shared_ones_in_every_command() {
+    let mut command = meetpoint_cli::command();
+    command.build();
+
+    let checked = check_layout(&mut command);
+    assert!(checked > 100, "only {checked} commands were checked");
+}
+
+#[test]
+fn shared_headings_do_not_leak_to_own_options() {
+    let check = |command: &[&str], long: &str, heading: &str| {
+        let page = help(command);
+        assert_eq!(heading_of(&page, long), Some(heading), "--{long}:\n{page}");
+    };
+
+    check(&["issuers", "add"], "key", "Options");
+    check(&["issuers", "add"], "server", "Connection options");
+    check(&["issuers", "add"], "json", "Output options");
+    check(&["issuers", "add"], "log-level", "Logging options");
+    check(&["tokens", "create"], "label", "Options");
+    check(&["ping"], "count", "Options");
+    check(&["ping"], "rendezvous", "Join options");
+    check(&["node"], "echo", "Options");
+    check(&["node"], "node-addr", "Network options");
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Generates `docs/reference/configuration.md` from the flags, and compares it with the committed file.
+//! Generates `docs/reference/configuration.md` from the command-line definitions, and checks that
+//! the committed file is up to date.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -24,51 +25,74 @@ const HEAD: &str = "# Configuration
 
 ## Common settings
 
-Most servers need only these flags of `meetpoint serve`. [deployment.md](deployment.md) has complete command lines.
+Most servers need only the following `meetpoint serve` flags. For complete examples, see the
+[deployment guide](../guides/deployment.md).
 
-| flag | variable | set it to |
+| Flag | Environment variable | Purpose |
 | --- | --- | --- |
 ";
 
-/// The flags of `serve` that most operators set, each with its purpose.
+/// The `serve` flags that most operators set, and the purpose of each.
 const COMMON_FLAGS: [(&str, &str); 7] = [
     (
         "public",
-        "give this server's public name or address. It makes the cluster public, with STUN and the relay",
+        "Set the server's public hostname or IP address. This makes the cluster public, with STUN and \
+         the relay enabled.",
     ),
-    ("stun", "choose the STUN addresses. With two, nodes can classify their NAT"),
-    ("http", "serve the control channel, REST and the dashboard on another address or port than 8080"),
-    ("data", "keep the registry, keys and tokens elsewhere than in `./meetpoint-data`"),
+    ("stun", "Choose the STUN addresses. With two addresses, nodes can detect their NAT type."),
+    (
+        "http",
+        "Change the listen address for the control channel, REST API and dashboard (port 8080 by default).",
+    ),
+    ("data", "Change where the registry, keys and tokens are stored (`./meetpoint-data` by default)."),
     (
         "tls-cert",
-        "use your own certificate, with `--tls-key`. Browsers need a publicly trusted one for TURN over TLS",
+        "Use your own certificate, together with `--tls-key`. Browsers require a publicly trusted \
+         certificate for TURN over TLS.",
     ),
     (
         "trusted-proxy",
-        "run behind a reverse proxy. Without it all clients share the proxy's address and limits",
+        "Run behind a reverse proxy. Without this flag, all clients appear to come from the proxy's \
+         address and share the same limits.",
     ),
-    ("metrics", "let Prometheus read `/metrics` without a token, on a private address"),
+    ("metrics", "Serve `/metrics` on a private address, so that Prometheus can scrape it without a token."),
 ];
 
-/// The rules for all flags.
+/// The rules that apply to all flags.
 const RULES: &str = "
 ## How settings are read
 
-Every setting is a flag, and nearly every flag has an environment variable. The tables below are generated from the help texts
-(`meetpoint serve --help`) by `MEETPOINT_UPDATE=1 cargo test --test e2e configuration`.
+Every setting is a command-line flag, and almost every flag can also be set with an environment
+variable.
 
-* A flag takes precedence over its variable, the variable over the file of `--config`, and the file over the default.
-* The variable of a repeatable flag is a comma-separated list: `MEETPOINT_STUN=203.0.113.10:3478,203.0.113.11:3478`.
-* The variable of a flag without a value is `true` or `false`: `MEETPOINT_OPEN_JOIN=true`.
-* An empty value counts as not set. So do the values that Kubernetes sets for a service called `meetpoint` (`tcp://10.0.0.1:8080`).
-* White space and quotes around a variable's value are removed, because `docker run --env-file` passes them on.
-* `MEETPOINT_SECRET_FILE` is deprecated, because it set `--secret-file` for three different secrets. It applies if the command's own variable is not set.
-  `secrets create` and `relay secrets add` ignore it, with a warning, if `MEETPOINT_RAFT_ADDR` is set or the file contains the servers' secret.
-* An unknown `MEETPOINT_*` variable gets a warning with the nearest name.
-* A leading `~` in a path is the user's home. A path in a variable or in the file is refused if it does not exist and has a comment, an unexpanded
-  variable or a stray quote. In TOML, put a path with backslashes in single quotes.
-* Put secrets into files or variables, not into flags: other users of a machine can see its command lines.
-* An invalid value is refused at the start, with exit code 2 and a message that names the flag.
+* Flags take precedence over environment variables, which take precedence over the `--config` file.
+  If a setting appears in none of them, its default is used.
+* To set a repeatable flag from the environment, use a comma-separated list:
+  `MEETPOINT_STUN=203.0.113.10:3478,203.0.113.11:3478`.
+* To set a flag that takes no value from the environment, use `true` or `false`:
+  `MEETPOINT_OPEN_JOIN=true`.
+* Empty values are treated as unset. The values that Kubernetes injects for a service named
+  `meetpoint`, such as `tcp://10.0.0.1:8080`, are also ignored.
+* Whitespace and quotes around the value of an environment variable are stripped, because
+  `docker run --env-file` does not remove them.
+* An unknown `MEETPOINT_*` variable causes a warning that suggests the closest valid name.
+* A leading `~` in a path expands to your home directory.
+* A path from the environment or the configuration file is rejected if it does not exist and appears
+  to contain a comment, an unexpanded variable or a stray quote. In TOML, use single quotes around
+  paths that contain backslashes.
+* If a value is invalid, the command exits at startup with code 2 and an error message that
+  identifies the flag.
+
+Provide secrets in files or environment variables rather than in flags, because other users on the
+same machine can see your command lines.
+
+`MEETPOINT_SECRET_FILE` is deprecated, because it sets `--secret-file` for three unrelated secrets.
+It is still used as a fallback when the command-specific variable is not set. However,
+`secrets create` and `relay secrets add` ignore it and print a warning if `MEETPOINT_RAFT_ADDR` is
+set, or if the file contains the secret shared by the replicated servers.
+
+The tables below are generated from the `--help` text. To regenerate them, run
+`MEETPOINT_UPDATE=1 cargo test --test e2e configuration`.
 ";
 
 /// A flag as the page shows it.
@@ -116,7 +140,7 @@ fn allowed(path: &[&str], arg: &Arg) -> String {
     };
     let is_list = matches!(arg.get_action(), ArgAction::Append)
         || arg.get_num_args().is_some_and(|range| range.max_values() > ValueRange::SINGLE.max_values());
-    let several = if is_list { "may be repeated" } else { "" };
+    let several = if is_list { "repeatable" } else { "" };
     let parts = [one.as_str(), several].into_iter().filter(|part| !part.is_empty());
     parts.collect::<Vec<_>>().join("; ")
 }
@@ -153,7 +177,8 @@ fn flag(path: &[&str], arg: &Arg) -> Flag {
 
 fn table(page: &mut String, flags: impl Iterator<Item = Flag>) {
     let cell = |text: &str| text.replace('|', "\\|").replace('<', "&lt;");
-    page.push_str("\n| flag | variable | default | allowed | meaning |\n| --- | --- | --- | --- | --- |\n");
+    page.push_str("\n| Flag | Environment variable | Default | Allowed values | Description |\n");
+    page.push_str("| --- | --- | --- | --- | --- |\n");
     for Flag { name, variable, default, allowed, meaning } in flags {
         let cells = [name, variable, default, allowed, meaning].map(|text| cell(&text));
         let _ = writeln!(page, "| {} |", cells.join(" | "));
@@ -172,6 +197,8 @@ fn section(page: &mut String, program: &Command, path: &[&str]) {
             headings.push(heading);
         }
     }
+    // As in the help output, the flags without a heading come first.
+    headings.sort_by_key(Option::is_some);
     for heading in headings {
         if let Some(heading) = heading {
             let _ = write!(page, "\n### {heading}\n");
@@ -198,7 +225,8 @@ fn shared(page: &mut String, command: &Command) {
         }
     }
     page.push_str(
-        "\n## The operator's commands\n\nThese flags are shared by most of them. `meetpoint COMMAND --help` lists all flags of a command.\n",
+        "\n## Operator commands\n\nMost operator commands accept the following flags. Run \
+         `meetpoint COMMAND --help` to see all\nflags for a specific command.\n",
     );
     let shared = by_name.into_iter().map(|(_, all)| all).filter(|all| all.len() > commands.len() / 2);
     table(page, shared.filter_map(most_common));
@@ -231,7 +259,7 @@ fn page() -> String {
     command.build();
     let mut page = introduction(&command);
     let everywhere = command.get_arguments().filter(|arg| arg.is_global_set());
-    page.push_str("\n## Every command\n");
+    page.push_str("\n## Global options\n");
     table(&mut page, everywhere.map(|arg| flag(&[], arg)));
     for path in PROGRAMS {
         section(&mut page, &command, path);
@@ -249,6 +277,7 @@ fn the_configuration_reference_is_generated_from_the_flags() {
     let written = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == page,
-        "docs/reference/configuration.md differs from the flags: {UPDATE_VARIABLE}=1 cargo test --test e2e configuration"
+        "docs/reference/configuration.md is out of date; regenerate it with \
+         {UPDATE_VARIABLE}=1 cargo test --test e2e configuration"
     );
 }

@@ -1,0 +1,12 @@
+//! Headings under which `--help` lists the options that several commands share.
+//!
+//! A command's own options have no heading, so clap lists them first. Set these headings on each
+//! field with `help_heading`. Avoid `next_help_heading` on a shared struct, because it also applies
+//! to every field declared after the one that flattens the struct.
+
+pub(super) const CA: &str = "CA options";
+pub(super) const CONNECTION: &str = "Connection options";
+pub(super) const JOIN: &str = "Join options";
+pub(super) const LOGGING: &str = "Logging options";
+pub(super) const NETWORK: &str = "Network options";
+pub(super) const OUTPUT: &str = "Output options";
