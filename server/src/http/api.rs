@@ -1,4 +1,4 @@
-//! The handlers of the REST interface, with one module for each tag of the OpenAPI contract.
+//! REST API handlers, with one module per OpenAPI tag.
 
 pub(crate) mod access;
 pub(crate) mod api_tokens;

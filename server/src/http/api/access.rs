@@ -1,4 +1,4 @@
-//! REST: the issuers, access rules and lockouts that apply to an application's users.
+//! Endpoints that control access for an application's users: issuers, access rules and lockouts.
 
 pub(crate) mod issuers;
 pub(crate) mod lockouts;

@@ -1,4 +1,4 @@
-//! REST: lists and replaces the admin token and the viewer token.
+//! Endpoints for listing and rotating the admin token and the viewer token.
 
 pub(crate) mod scoped;
 
@@ -22,56 +22,66 @@ const DEFAULT_OVERLAP_S: u64 = 600;
 /// A week: longer than anybody needs to hand out a token.
 const MAX_OVERLAP_S: u64 = 604_800;
 
-/// A request to replace a token.
+/// Options for rotating the admin token or the viewer token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TokenReplacement {
-    /// Seconds for which the present token stays valid. Ten minutes if absent; 0 revokes it at once.
+    /// How long the current token remains valid after the rotation, in seconds. Defaults to 600
+    /// (ten minutes). Use 0 to revoke it immediately.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 0, maximum = 604_800, example = 600)]
     overlap_s: Option<u64>,
 }
 
-/// A token of the REST interface, without its value.
+/// Information about the admin token or the viewer token. The token's value is not included.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ApiTokenView {
-    /// `admin` or `viewer`.
+    /// The token's role: `admin` or `viewer`.
     #[schema(example = "admin")]
     role: &'static str,
-    /// `data` (a file of the data directory; can be replaced here), `file` (one that a flag names) or `flag`.
+    /// Where the token is configured:
+    ///
+    /// * `data`: in a file in the data directory. Such a token can be rotated through the API.
+    /// * `file`: in a file specified by a command-line flag.
+    /// * `flag`: directly as the value of a command-line flag.
     #[schema(example = "data")]
     source: &'static str,
-    /// Until when the previous token is valid, if it is.
+    /// When the previous token expires, in milliseconds since the Unix epoch. `null` if no previous
+    /// token is still valid.
     before_until_unix_ms: Option<i64>,
 }
 
-/// The tokens of the REST interface.
+/// The built-in API tokens.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ApiTokenList {
     /// The admin token and the viewer token.
     items: Vec<ApiTokenView>,
-    /// The role of the token that this request has: `admin` if it allows everything, else `viewer`.
+    /// The role of the token used for this request: `admin` if it has full access, and `viewer`
+    /// otherwise.
     #[schema(example = "admin")]
     caller: &'static str,
 }
 
-/// A token that has just been made.
+/// A newly generated admin or viewer token.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedApiToken {
-    /// `admin` or `viewer`.
+    /// The token's role: `admin` or `viewer`.
     #[schema(example = "admin")]
     role: &'static str,
-    /// The token. It is also in the server's data directory.
+    /// The new token. The server also stores it in its data directory.
     value: String,
-    /// Until when the previous token is valid, if it is.
+    /// When the previous token expires, in milliseconds since the Unix epoch. `null` if it is no
+    /// longer valid.
     before_until_unix_ms: Option<i64>,
 }
 
-/// Lists the admin and viewer tokens, without their values.
+/// List the admin and viewer tokens
+///
+/// Token values are not included in the response.
 #[utoipa::path(
     get, path = "/v1/api-tokens", tag = "api-tokens", operation_id = "list_api_tokens", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = ApiTokenList, description = "The tokens")
+        (status = OK, body = ApiTokenList, description = "Information about both tokens")
     )
 )]
 pub(crate) async fn list(Caller(token): Caller, State(app): State<App>) -> Json<ApiTokenList> {
@@ -88,13 +98,14 @@ pub(crate) async fn list(Caller(token): Caller, State(app): State<App>) -> Json<
     Json(ApiTokenList { items: views.collect(), caller: caller.as_str() })
 }
 
-/// Replaces a token of the REST interface.
+/// Rotate the admin or viewer token
 ///
-/// The present one stays valid for `overlap_s`, so that other programs can be given the new one; an older one does not. Streams that were
-/// opened with a token end with it.
+/// The current token remains valid for `overlap_s` seconds, which gives you time to update your
+/// clients. A token left over from an earlier rotation is revoked immediately. When a token
+/// expires, any streams that were opened with it are closed.
 #[utoipa::path(
     post, path = "/v1/api-tokens/{role}", tag = "api-tokens", operation_id = "replace_api_token", security(("admin" = [])),
-    params(("role" = String, Path, description = "`admin` or `viewer`")),
+    params(("role" = String, Path, description = "The token's role: `admin` or `viewer`")),
     request_body = TokenReplacement,
     responses(
         (status = CREATED, body = CreatedApiToken, description = "The new token")
@@ -109,7 +120,8 @@ pub(crate) async fn replace(
     let role = known(&role)?;
     let overlap_s = body.overlap_s.unwrap_or(DEFAULT_OVERLAP_S);
     if overlap_s > MAX_OVERLAP_S {
-        return Err(Problem::new(ProblemCode::Invalid, format!("overlap_s: at most {MAX_OVERLAP_S}")));
+        let detail = format!("overlap_s: must be at most {MAX_OVERLAP_S} (one week), got {overlap_s}");
+        return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let (tokens, service) = (Arc::clone(&app.keys.api_tokens), Arc::clone(&app.service));
     let overlap_ms = i64::try_from(overlap_s * 1000).unwrap_or(i64::MAX);
@@ -123,12 +135,14 @@ pub(crate) async fn replace(
     Ok((StatusCode::CREATED, Json(created)))
 }
 
-/// Revokes the previous token.
+/// Revoke the previous admin or viewer token
+///
+/// After a rotation, this revokes the old token without waiting for the overlap period to elapse.
 #[utoipa::path(
     delete, path = "/v1/api-tokens/{role}/before", tag = "api-tokens", operation_id = "drop_replaced_api_token", security(("admin" = [])),
-    params(("role" = String, Path, description = "`admin` or `viewer`")),
+    params(("role" = String, Path, description = "The token's role: `admin` or `viewer`")),
     responses(
-        (status = NO_CONTENT, description = "Only the token in use is accepted")
+        (status = NO_CONTENT, description = "The previous token was revoked; only the current token is accepted")
     )
 )]
 pub(crate) async fn drop_before(
@@ -144,5 +158,8 @@ pub(crate) async fn drop_before(
 
 fn known(role: &str) -> Result<Role, Problem> {
     let known = Role::ALL.into_iter().find(|known| known.as_str() == role);
-    known.ok_or_else(|| Problem::new(ProblemCode::NotFound, "there are the tokens `admin` and `viewer`"))
+    known.ok_or_else(|| {
+        let detail = format!("unknown token role {role:?}: expected `admin` or `viewer`");
+        Problem::new(ProblemCode::NotFound, detail)
+    })
 }

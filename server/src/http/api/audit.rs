@@ -1,4 +1,4 @@
-//! REST: reads the audit log.
+//! Endpoint for reading the audit log.
 
 mod query;
 
@@ -16,46 +16,49 @@ use crate::store::audit::{AuditFilter, AuditRow};
 use crate::types::audit_chain::AuditHead;
 use crate::util::page::Page;
 
-/// An entry of the audit log.
+/// An audit log entry.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AuditView {
-    /// The entry's number. The first one is 1; there are no gaps.
+    /// The entry's sequence number. Sequence numbers start at 1 and have no gaps.
     #[schema(minimum = 1)]
     seq: u64,
-    /// The time of the action.
+    /// When the action was performed, in milliseconds since the Unix epoch.
     at_unix_ms: i64,
-    /// The initiator: `admin`, `server`, `token:` with a scoped token's name, `node:` with the node's id, or `seed:` with the seed's key.
+    /// Who performed the action: `admin`, `server`, `token:NAME` for a scoped API token, `node:ID`
+    /// for a node, or `seed:KEY` for a seed.
     #[schema(example = "admin")]
     actor: String,
-    /// The address that the request came from. Null if the server did it by itself.
+    /// The source address of the request. `null` if the server initiated the action.
     #[schema(example = "20.0.0.7")]
     source: Option<String>,
-    /// The action.
+    /// The action that was performed.
     #[schema(example = "join_token.create")]
     action: String,
-    /// The object of the action.
+    /// The resource that the action was performed on.
     #[schema(example = "default/aaaaaaaaaaaaaaaa")]
     target: String,
-    /// Details.
+    /// Additional information, which depends on the action.
     #[schema(value_type = Object)]
     detail: Value,
-    /// SHA-256 over this entry and the hash of the one before, in hexadecimal.
+    /// The hex-encoded SHA-256 hash of this entry and the previous entry's hash.
     #[schema(min_length = 64, max_length = 64)]
     hash: String,
 }
 
-/// A page of the audit log.
+/// A page of audit log entries.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AuditPage {
     /// The entries, oldest first.
     items: Vec<AuditView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
-    /// Number and hash of the last entry that `--audit-retention` has dropped; the hash of the next one covers it. Absent
-    /// if the log is complete.
+    /// The sequence number and hash of the last entry deleted by `--audit-retention`, as
+    /// `SEQ:HASH`. The hash chain of the remaining entries starts from this hash. `null` if no
+    /// entries have been deleted.
     #[schema(example = "4711:5a0e…")]
     dropped: Option<String>,
-    /// The number of the newest entry, whatever the filter. The newest N entries come after `last` minus N.
+    /// The sequence number of the newest entry, ignoring any filters. To fetch the newest N
+    /// entries, set `after` to this value minus N.
     #[schema(example = 4800)]
     last: u64,
 }
@@ -83,18 +86,20 @@ async fn check_anchor(app: &App, anchor: AuditHead) -> Result<(), Problem> {
     if is_stored || anchor == dropped || anchor.seq < dropped.seq {
         return Ok(());
     }
-    let detail = "the audit log's history was replaced by a restore or a recovery: read it from its start";
+    let detail = "the audit log's history was replaced during a restore or recovery; \
+                  read the log again from the beginning";
     Err(Problem::new(ProblemCode::BadCursor, detail))
 }
 
-/// Lists who did what, when and from where.
+/// List audit log entries
 ///
-/// The entries form a hash chain, which `meetpoint audit verify` checks.
+/// Each entry records who performed an action, when, and from which address. The entries form a
+/// hash chain, which you can verify with `meetpoint audit verify`.
 #[utoipa::path(
     get, path = "/v1/audit", tag = "audit", operation_id = "list_audit_entries", security(("viewer" = []), ("admin" = [])),
     params(AuditQuery),
     responses(
-        (status = OK, body = AuditPage, description = "A page of the log, the oldest entry first")
+        (status = OK, body = AuditPage, description = "A page of audit log entries, oldest first")
     )
 )]
 pub(crate) async fn list(

@@ -1,4 +1,4 @@
-//! `POST /v1/backup`: the registry, keys and tokens as one file.
+//! The `POST /v1/backup` endpoint, which returns the registry, keys and tokens as a single file.
 
 use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
@@ -17,16 +17,19 @@ use crate::util::clock::UnixMs;
 /// RFC 9530, section 3: the digest of the whole.
 const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
 
-/// Makes a backup.
+/// Create a backup
 ///
-/// A backup is a SQLite file with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
-/// can impersonate this server and its clusters. `Repr-Digest` is its SHA-256. The server goes on meanwhile; one backup is made at a
-/// time.
+/// The backup is a SQLite file that contains snapshots of the registry and the logs, along with the
+/// keys and tokens from the data directory. Store it securely: anyone who obtains it can
+/// impersonate this server and its clusters.
+///
+/// The server keeps serving requests during the backup. Only one backup can run at a time. The
+/// `Repr-Digest` header contains the SHA-256 digest of the file.
 #[utoipa::path(
     post, path = "/v1/backup", tag = "backup", operation_id = "make_backup", security(("admin" = [])),
     responses(
-        (status = OK, body = String, content_type = "application/vnd.sqlite3", description = "The backup",
-            headers(("repr-digest" = String, description = "`sha-256=:BASE64:` (RFC 9530)")))
+        (status = OK, body = String, content_type = "application/vnd.sqlite3", description = "The backup file",
+            headers(("repr-digest" = String, description = "The SHA-256 digest of the file, as `sha-256=:BASE64:` (RFC 9530)")))
     )
 )]
 pub(crate) async fn make(

@@ -1,4 +1,4 @@
-//! REST: lists, adds, changes and removes clusters.
+//! Endpoints for listing, adding, updating and removing clusters.
 
 use axum::Json;
 use axum::extract::State;
@@ -17,77 +17,83 @@ use crate::util::clock::UnixMs;
 /// The highest `max_nodes` of a cluster: about 200 MB of registry.
 const MAX_NODES: u32 = 1_000_000;
 
-/// A cluster.
+/// A cluster served by this server.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ClusterView {
     /// The cluster's name.
     #[schema(example = "default")]
     name: String,
-    /// Whether the cluster's home is another server. Its members are then admitted by their membership certificates, and are not
-    /// stored.
+    /// Whether this is a foreign cluster, that is, one with a different home server. Members of a
+    /// foreign cluster authenticate with their membership certificates and are not stored in this
+    /// server's registry.
     foreign: bool,
-    /// The type that the cluster was created with: `PRIVATE`, `PUBLIC` or `DYNAMIC`. A foreign cluster shows `DYNAMIC`.
+    /// The network type that the cluster was created with: `PRIVATE`, `PUBLIC` or `DYNAMIC`. Always
+    /// `DYNAMIC` for a foreign cluster.
     #[serde(rename = "type")]
     #[schema(example = "DYNAMIC")]
     kind: &'static str,
-    /// The effective network type: `PUBLIC` or `PRIVATE`. A foreign cluster has the type of this server's own cluster.
+    /// The effective network type: `PUBLIC` or `PRIVATE`. For a foreign cluster, this is the
+    /// effective network type of this server's own cluster.
     #[schema(example = "PUBLIC")]
     effective: &'static str,
-    /// The cluster's public key, which another server needs to admit its members (`--foreign-cluster`).
+    /// The cluster's public key. Other servers need it to admit the cluster's members (see
+    /// `--foreign-cluster`).
     public_key: String,
     /// Whether nodes can join without a token.
     open_join: bool,
-    /// Whether nodes that can only be relayed are admitted.
+    /// Whether the cluster admits nodes that are reachable only through a relay.
     admit_relayed: bool,
     /// The maximum number of registered nodes. `null` for a foreign cluster.
     #[schema(example = 100_000)]
     max_nodes: Option<i64>,
-    /// The number of registered nodes, present or not. 0 for a foreign cluster.
+    /// The number of registered nodes, both online and offline. Always 0 for a foreign cluster.
     nodes: i64,
-    /// The number of present nodes.
+    /// The number of online nodes.
     nodes_present: usize,
-    /// When the cluster was created.
+    /// When the cluster was created, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
 }
 
-/// Changes to a cluster.
+/// The cluster settings to update.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ClusterChange {
-    /// Admit nodes that can only be relayed.
+    /// Whether to admit nodes that are reachable only through a relay.
     admit_relayed: Option<bool>,
-    /// The maximum number of registered nodes. Lowering it removes no node.
+    /// The maximum number of registered nodes. Lowering the limit does not remove existing nodes.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 1_000_000, example = 1000)]
     max_nodes: Option<u32>,
 }
 
-/// A cluster to serve.
+/// A request to add a cluster.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewCluster {
     /// The cluster's name.
     #[schema(example = "fleet")]
     name: String,
-    /// `PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). The type can't be changed later.
+    /// The network type: `PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). It cannot be changed
+    /// later.
     #[serde(rename = "type")]
     kind: Option<String>,
-    /// `public_key` of the cluster at its home, if that is another server.
+    /// To add a foreign cluster, set this to the cluster's `public_key` as reported by its home
+    /// server.
     public_key: Option<String>,
 }
 
-/// All clusters of the server.
+/// The clusters served by this server.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ClusterList {
-    /// The clusters, ordered by name.
+    /// The clusters, sorted by name.
     items: Vec<ClusterView>,
 }
 
-/// Lists the clusters.
+/// List clusters
 #[utoipa::path(
     get, path = "/v1/clusters", tag = "clusters", operation_id = "list_clusters", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = ClusterList, description = "The clusters")
+        (status = OK, body = ClusterList, description = "The clusters served by this server")
     )
 )]
 pub(crate) async fn list(_: Reader, State(app): State<App>) -> Result<Json<ClusterList>, Problem> {
@@ -103,7 +109,7 @@ pub(crate) async fn list(_: Reader, State(app): State<App>) -> Result<Json<Clust
     Ok(Json(ClusterList { items }))
 }
 
-/// Shows a cluster.
+/// Get a cluster
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "get_cluster", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -123,16 +129,17 @@ pub(crate) async fn get(
     Ok(Json(view))
 }
 
-/// Adds a cluster.
+/// Add a cluster
 ///
-/// A cluster is served now and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
-/// cluster that is served already changes nothing.
+/// The server starts serving the cluster immediately and remembers it across restarts. By default,
+/// this server becomes the cluster's home server. To add a cluster with a different home server (a
+/// foreign cluster), set `public_key`. Adding a cluster that already exists has no effect.
 #[utoipa::path(
     post, path = "/v1/clusters", tag = "clusters", operation_id = "add_cluster", security(("admin" = [])),
     request_body = NewCluster,
     responses(
         (status = CREATED, body = ClusterView, description = "The cluster was added"),
-        (status = OK, body = ClusterView, description = "The cluster was served already")
+        (status = OK, body = ClusterView, description = "The cluster already exists")
     )
 )]
 pub(crate) async fn add(
@@ -146,7 +153,10 @@ pub(crate) async fn add(
     let name: ClusterName = new.name.parse().map_err(|error| invalid("name", &error))?;
     let (view, is_new) = match (new.public_key, new.kind) {
         (Some(_), Some(_)) => {
-            return Err(invalid("type", &"a foreign cluster has the one of its home; leave it out"));
+            return Err(invalid(
+                "type",
+                &"must be omitted for a foreign cluster; its home server sets the type",
+            ));
         }
         (Some(key), None) => {
             let key: PublicKey = key.parse().map_err(|error| invalid("public_key", &error))?;
@@ -164,10 +174,13 @@ pub(crate) async fn add(
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(view)))
 }
 
-/// Removes a cluster.
+/// Remove a cluster
 ///
-/// A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A cluster whose home is
-/// this server must have no registered nodes; its tokens and secrets are removed with it.
+/// If this server is the cluster's home server, the cluster must not have any registered nodes. Its
+/// tokens and secrets are deleted along with it.
+///
+/// Removing a foreign cluster disconnects its members from this server. If the foreign cluster is
+/// configured with a command-line flag, it is added again the next time the server starts.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "remove_cluster", security(("admin" = [])),
     responses(
@@ -184,14 +197,14 @@ pub(crate) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Changes a cluster.
+/// Update a cluster
 ///
-/// Omitted fields stay as they are.
+/// Omitted fields are left unchanged.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "change_cluster", security(("admin" = [])),
     request_body = ClusterChange,
     responses(
-        (status = OK, body = ClusterView, description = "The cluster as it is now")
+        (status = OK, body = ClusterView, description = "The updated cluster")
     )
 )]
 pub(crate) async fn change(
@@ -200,8 +213,11 @@ pub(crate) async fn change(
     Path(cluster): Path<String>,
     Body(change): Body<ClusterChange>,
 ) -> Result<Json<ClusterView>, Problem> {
-    if change.max_nodes.is_some_and(|most| !(1..=MAX_NODES).contains(&most)) {
-        return Err(Problem::new(ProblemCode::Invalid, "max_nodes: from 1 to 1000000"));
+    if let Some(max_nodes) = change.max_nodes
+        && !(1..=MAX_NODES).contains(&max_nodes)
+    {
+        let detail = format!("max_nodes: must be between 1 and {MAX_NODES}, got {max_nodes}");
+        return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let ClusterChange { admit_relayed, max_nodes } = change;
     let max_nodes = max_nodes.map(i64::from);

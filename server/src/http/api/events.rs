@@ -1,7 +1,9 @@
-//! `GET /v1/events`: events as a WebSocket or as an event stream. `asyncapi.yaml` is the contract.
+//! The `GET /v1/events` endpoint, which streams events over a WebSocket or as server-sent events.
+//! The protocol is specified in `asyncapi.yaml`.
 //!
-//! A stream has a position in the hub's ring and a connection. A slow connection delays only itself. Streams end with the
-//! server, and their number is limited separately from requests.
+//! Each stream tracks its own position in the event hub's ring buffer, so a slow client does not
+//! delay other clients. Streams are closed when the server shuts down. The number of concurrent
+//! streams is limited separately from the number of requests.
 
 mod query;
 mod socket;
@@ -63,18 +65,21 @@ impl Streams {
 
     /// Takes a permit for one more stream.
     pub(crate) fn permit(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        let full =
-            |_| Problem::new(ProblemCode::Overloaded, "there are as many event streams as there may be");
+        let full = |_| {
+            let detail = format!("too many open event streams (limit {MAX_STREAMS})");
+            Problem::new(ProblemCode::Overloaded, detail)
+        };
         Arc::clone(&self.permits).try_acquire_owned().map_err(full)
     }
 }
 
-/// A ticket that opens one WebSocket.
+/// A single-use ticket for authenticating a WebSocket connection.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Ticket {
-    /// Give it as `ticket` in the query. It can be used once.
+    /// The value to send in the `ticket` query parameter. It can be used only once.
     ticket: String,
-    /// When the ticket expires, half a minute after its creation.
+    /// When the ticket expires, in milliseconds since the Unix epoch. Tickets are valid for 30
+    /// seconds.
     expires_unix_ms: i64,
 }
 
@@ -97,21 +102,19 @@ impl FromRequestParts<App> for Watcher {
                 scopes::authorize(app, parts, token).await.map_err(Denied::into_response)?;
                 Ok(Self(token))
             }
-            _ => {
-                Err(Denied::Unauthorized("the ticket was used, has ended, or was never given")
-                    .into_response())
-            }
+            _ => Err(Denied::Unauthorized("the ticket is unknown, expired or already used").into_response()),
         }
     }
 }
 
-/// Makes a ticket that opens one WebSocket.
+/// Create a single-use WebSocket ticket
 ///
-/// This is for clients that can't set headers. Never put a token into a URL.
+/// Clients that cannot set the `Authorization` header, such as browsers, can authenticate a
+/// WebSocket connection by putting a ticket in the URL. Never put an API token in a URL.
 #[utoipa::path(
     post, path = "/v1/events/tickets", tag = "events", operation_id = "create_event_ticket", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = CREATED, body = Ticket, description = "The ticket")
+        (status = CREATED, body = Ticket, description = "The new ticket")
     )
 )]
 pub(crate) async fn create_ticket(
@@ -119,22 +122,25 @@ pub(crate) async fn create_ticket(
     State(app): State<App>,
 ) -> Result<(StatusCode, Json<Ticket>), Problem> {
     let ticket = app.access.streams.tickets.issue(Instant::now(), token).map_err(ServiceError::from)?;
-    let ticket =
-        ticket.ok_or_else(|| Problem::new(ProblemCode::Overloaded, "too many tickets wait to be used"))?;
+    let ticket = ticket
+        .ok_or_else(|| Problem::new(ProblemCode::Overloaded, "too many unused tickets; try again later"))?;
     let expires_unix_ms = UnixMs::now().plus(tickets::TICKET_LIFETIME).0;
     Ok((StatusCode::CREATED, Json(Ticket { ticket, expires_unix_ms })))
 }
 
-/// Streams events.
+/// Stream events
 ///
-/// The answer is an event stream or, if the request asks to upgrade, a WebSocket. `/asyncapi.yaml` describes the events. Resume with
-/// `after` or Last-Event-ID; a `system:gap` tells of events that are no longer kept.
+/// Events are delivered as server-sent events, or over a WebSocket if the client requests an
+/// upgrade. The event types are documented in `/asyncapi.yaml`.
+///
+/// To resume a stream, use the `after` parameter or the `Last-Event-ID` header. If some of the
+/// missed events are no longer available, the server sends a `system:gap` event.
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "watch_events", security(("viewer" = []), ("admin" = [])),
-    params(WatchQuery, ("Last-Event-ID" = Option<String>, Header, description = "The `id` of the last event that was received")),
+    params(WatchQuery, ("Last-Event-ID" = Option<String>, Header, description = "The `id` of the last event that the client received")),
     responses(
-        (status = OK, body = String, content_type = "text/event-stream", description = "The events, without end"),
-        (status = SWITCHING_PROTOCOLS, description = "A WebSocket")
+        (status = OK, body = String, content_type = "text/event-stream", description = "A continuous stream of server-sent events"),
+        (status = SWITCHING_PROTOCOLS, description = "The connection was upgraded to a WebSocket")
     )
 )]
 pub(crate) async fn watch(
@@ -150,7 +156,8 @@ pub(crate) async fn watch(
     let after = query.after(&headers)?;
     let is_socket = wants_socket(&headers);
     if !is_socket && !accepts_event_stream(&headers) {
-        return Err(Problem::new(ProblemCode::NotAcceptable, "Accept has another media type"));
+        let detail = "the Accept header must allow text/event-stream";
+        return Err(Problem::new(ProblemCode::NotAcceptable, detail));
     }
     let permit = app.access.streams.permit()?;
     let events = match (after, query.last) {

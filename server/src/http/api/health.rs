@@ -1,7 +1,9 @@
-//! The probes `/healthz` and `/readyz`.
+//! The `/healthz` and `/readyz` probes.
 //!
-//! Readiness is tested actively: a write becomes durable, the broker answers, the STUN server answers a Binding, and the relay carries
-//! a datagram from one allocation to another. The result is cached for a second, because the probe is public.
+//! The readiness probe actively checks that a write is committed to disk, that the broker responds,
+//! that the STUN server responds to a Binding request, and that the relay forwards a datagram
+//! between two allocations. Because the probe is unauthenticated, its result is cached for one
+//! second.
 
 pub(crate) mod process;
 pub(crate) mod readiness_check;
@@ -51,7 +53,7 @@ pub(crate) struct Readiness(Arc<Mutex<Option<TimedChecks>>>);
 
 type TimedChecks = (Instant, Vec<Check>);
 
-/// The answer of the liveness probe.
+/// The response of the liveness probe.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Health {
     /// Always `ok`.
@@ -59,33 +61,34 @@ pub(crate) struct Health {
     status: &'static str,
 }
 
-/// The answer of the readiness probe.
+/// The response of the readiness probe.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Ready {
     /// Always `ok`.
     #[schema(example = "ok")]
     status: &'static str,
-    /// The checks.
+    /// The results of the individual checks.
     checks: Vec<Check>,
 }
 
-/// Liveness probe.
+/// Check whether the server is alive
 ///
-/// Succeeds as long as the process answers.
+/// This liveness probe succeeds as long as the process is able to respond.
 #[utoipa::path(get, path = "/healthz", tag = "health", responses((status = OK, body = Health, description = "The process is alive")))]
 pub(crate) async fn healthz() -> Json<Health> {
     Json(Health { status: "ok" })
 }
 
-/// Readiness probe.
+/// Check whether the server is ready
 ///
-/// Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space. A
-/// replicated server must also have caught up with the leader.
+/// This readiness probe checks that the server can commit a write to disk, query its broker,
+/// respond to a STUN Binding request and relay a datagram, and that there is enough free disk
+/// space. A replicated server must also have caught up with the leader.
 #[utoipa::path(
     get, path = "/readyz", tag = "health",
     responses(
         (status = OK, body = Ready, description = "The server is ready"),
-        (status = SERVICE_UNAVAILABLE, body = Problem, content_type = "application/problem+json", description = "Not ready; `checks` say what fails, and the detail names it")
+        (status = SERVICE_UNAVAILABLE, body = Problem, content_type = "application/problem+json", description = "The server is not ready. `detail` gives the reason, and `checks` shows which checks failed")
     )
 )]
 pub(crate) async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Problem> {
@@ -121,7 +124,10 @@ pub(crate) fn check_disk_answers(troubles: &Troubles) -> Result<(), Problem> {
 
 pub(crate) fn check_not_draining(drain: &Drain) -> Result<(), Problem> {
     if drain.is_on() {
-        return Err(Problem::new(ProblemCode::NotReady, "the server is draining, and accepts no new nodes"));
+        return Err(Problem::new(
+            ProblemCode::NotReady,
+            "the server is draining and is not accepting new nodes",
+        ));
     }
     Ok(())
 }
@@ -131,7 +137,7 @@ fn judged(checks: Vec<Check>) -> Result<Json<Ready>, Problem> {
     if failed.is_empty() {
         Ok(Json(Ready { status: "ok", checks }))
     } else {
-        let detail = format!("failing: {}", failed.join(", "));
+        let detail = format!("readiness checks failed: {}", failed.join(", "));
         Err(Problem::new(ProblemCode::NotReady, detail).checks(checks))
     }
 }
@@ -143,7 +149,7 @@ pub(crate) fn check_caught_up(lag: std::io::Result<Lag>) -> Result<(), Problem> 
         Ok(lag) => format!("this server is catching up with the leader (changes behind: {})", lag.changes),
         // A leader of an earlier release has responded, but cannot report the lag.
         Err(error) if error.kind() == std::io::ErrorKind::Unsupported => return Ok(()),
-        Err(error) => format!("no leader confirms that this server has caught up: {error}"),
+        Err(error) => format!("failed to get the replication status from the leader: {error}"),
     };
     Err(Problem::new(ProblemCode::NotReady, detail))
 }
@@ -157,17 +163,17 @@ pub(crate) async fn of_process(stun: SocketAddr, data: &Path) -> Result<Json<Rea
 async fn try_all(app: &App) -> Vec<Check> {
     let registry = tried(
         "registry",
-        "free space for the data directory, see that its disk completes writes, or look for what the log says of the registry",
+        "make sure that the disk holding the data directory has free space and is completing writes, \
+         and check the server log for registry errors",
         async { app.service.probe(UnixMs::now()).await.is_ok() },
     );
-    let broker =
-        tried("broker", "restart the server and keep its log: the broker should always answer", async {
-            app.broker.query(|_| ()).await.is_ok()
-        });
+    let broker = tried("broker", "the broker is unresponsive; save the log and restart the server", async {
+        app.broker.query(|_| ()).await.is_ok()
+    });
     let (stun, disk) = (stun_answers(app.stun.probe_addr), disk_has_room(app.diagnostics.metrics.data()));
     let relayed = tried(
         "relay",
-        "see that --relay-ip is an address of this machine, and that --relay-ports are free",
+        "check that --relay-ip is a local address and that the ports in --relay-ports are not in use",
         async {
             match app.stun.relay() {
                 // Without its address the relay refuses every allocation as if it were full, which the probe would accept.
@@ -183,14 +189,14 @@ async fn try_all(app: &App) -> Vec<Check> {
 }
 
 async fn stun_answers(stun: SocketAddr) -> Check {
-    let hint = "see that no firewall of this machine stops UDP to --stun from the machine itself";
+    let hint = "check that the local firewall allows UDP from this machine to the --stun address";
     tried("stun", hint, async { binding(stun).await.unwrap_or(false) }).await
 }
 
 async fn disk_has_room(data: &Path) -> Check {
     // If the free space can't be determined, assume that there is enough.
     let has_room = async { free_bytes(data).is_none_or(|free| free >= MIN_FREE_BYTES) };
-    tried("disk", "free space for the data directory: at least 8 MiB", has_room).await
+    tried("disk", "free up disk space; the data directory needs at least 8 MiB", has_room).await
 }
 
 async fn tried(name: &'static str, hint: &'static str, attempt: impl Future<Output = bool>) -> Check {

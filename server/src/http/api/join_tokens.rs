@@ -1,4 +1,4 @@
-//! REST: join tokens, and the invitations and logins that create them.
+//! Endpoints for join tokens, including the invitation and login flows that create them.
 
 pub(crate) mod invitations;
 pub(crate) mod logins;

@@ -1,4 +1,5 @@
-//! REST: registered nodes, with the broker's view of those that are present.
+//! Endpoints for registered nodes. Responses combine registry data with the broker's live state for
+//! online nodes.
 
 pub(crate) mod attributes;
 pub(crate) mod leases;
@@ -36,69 +37,79 @@ use query::{AwayQuery, ListQuery, SearchQuery};
 /// A registered node.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct NodeView {
-    /// The node's public key, in base32.
+    /// The node's ID, which is its public key in base32.
     id: String,
-    /// The name, which is unique in the cluster.
+    /// The node's name, which is unique within the cluster.
     #[schema(example = "alice")]
     name: String,
-    /// The user to whom the node belongs, by its pass, its join token or the operator.
+    /// The user who owns the node. The owner comes from the node's pass (JWT) or join token, or is
+    /// set by an operator.
     owner: Option<String>,
-    /// The node's tags, from the same source.
+    /// The node's tags. They come from the node's pass (JWT) or join token, or are set by an
+    /// operator.
     tags: Vec<String>,
-    /// The name of the issuer by whose pass the node has joined.
+    /// The name of the issuer that signed the node's pass (JWT), if the node joined with one.
     issuer: Option<String>,
-    /// When that pass ends.
+    /// When the node's pass (JWT) expires, in milliseconds since the Unix epoch.
     pass_expires_unix_ms: Option<u64>,
-    /// Whether the registry forgets the node when it leaves.
+    /// Whether the node is deleted from the registry when it leaves.
     ephemeral: bool,
-    /// Whether the operator can rename the node.
+    /// Whether an operator can rename the node.
     renamable: bool,
-    /// The network type that the node declares: `PUBLIC` or `PRIVATE`.
+    /// The network type declared by the node: `PUBLIC` or `PRIVATE`.
     declared: Option<&'static str>,
-    /// How peers outside the node's private network reach it now: `private_only`, `hole_punching`, `relay_only` or `public`. `null` if
-    /// the node is not connected, or not classified yet.
+    /// How peers outside the node's private network can currently reach it: `private_only`,
+    /// `hole_punching`, `relay_only` or `public`. `null` if the node is not connected or has not
+    /// been classified yet.
     #[schema(example = "hole_punching")]
     reachability: Option<&'static str>,
-    /// The node's public address, if it is connected and one is known.
+    /// The node's public address. `null` if the node is not connected or the address is unknown.
     #[schema(example = "20.0.0.7:40001")]
     public_address: Option<String>,
-    /// The node's class at its last classification.
+    /// The node's network class, as of the last time it was classified.
     #[schema(example = "Private")]
     class: Option<&'static str>,
-    /// The evidence for the class: `declared`, `observed` or `proven`.
+    /// How the network class was determined: `declared`, `observed` or `proven`.
     evidence: Option<&'static str>,
-    /// The node's observed address at that time.
+    /// The node's address as seen by the server, as of the last time the node was classified.
     #[schema(example = "20.0.0.7:40001")]
     observed: Option<String>,
     /// The node's software version.
     version: String,
-    /// The operating system, if the node reports it.
+    /// The node's operating system, if reported.
     #[schema(example = "linux")]
     system: Option<String>,
-    /// The capabilities that the node declares.
+    /// The capabilities declared by the node.
     capabilities: Vec<String>,
-    /// The datacenter that the node declares.
+    /// The datacenter declared by the node.
     #[schema(example = "fra1")]
     datacenter: Option<String>,
-    /// The rack that the node declares.
+    /// The rack declared by the node.
     rack: Option<String>,
-    /// Further key-value pairs that the node declares.
+    /// Additional key-value pairs declared by the node.
     metadata: BTreeMap<String, String>,
-    /// When the node's resume token expires, which only servers of earlier releases ask for. `null` if the operator has ended the
-    /// node's session, so that it needs a join token or a cluster secret to come back.
+    /// When the node's resume token expires, in milliseconds since the Unix epoch. Only servers
+    /// running older builds require a resume token.
+    ///
+    /// `null` if an operator has terminated the node's session. The node then needs a join token or
+    /// a cluster secret to reconnect.
     session_expires_unix_ms: Option<i64>,
-    /// The id of the join token with which the node joined. `null` if it joined by another right, or has not shown a token since the
-    /// server began to record that.
+    /// The ID of the join token that the node joined with. `null` if the node used another kind of
+    /// credential, or if it last presented a token before the server started recording this field.
     join_token: Option<String>,
-    /// When the node first joined.
+    /// When the node first joined, in milliseconds since the Unix epoch.
     first_seen_unix_ms: i64,
-    /// When the node last joined or left. While it is present, this is renewed within two hours.
+    /// When the node last joined or left, in milliseconds since the Unix epoch. While the node is
+    /// online, this is updated at least every two hours.
     last_seen_unix_ms: i64,
-    /// The node's presence, if it is connected.
+    /// The node's current session. `null` if the node is not connected.
     presence: Option<Presence>,
-    /// The time of the node's last announcement, if it is present by announcing itself, without a connection.
+    /// When the node last announced itself, in milliseconds since the Unix epoch. Set only for a
+    /// node that stays online by sending announcements instead of keeping a control connection
+    /// open.
     announced_unix_ms: Option<i64>,
-    /// The last refusal, if the node was refused and is not present.
+    /// The most recent rejection, if the node is offline and the server has rejected its attempt to
+    /// join.
     refused: Option<Refusal>,
 }
 
@@ -121,45 +132,49 @@ impl NodeActivity {
     }
 }
 
-/// A node's stay at this server, from its welcome to its disconnect.
+/// A node's session on this server. It starts when the node is admitted and lasts until the node
+/// disconnects.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Presence {
-    /// The presence's id.
+    /// The session ID.
     session: String,
     /// The source address of the control connection.
     #[schema(example = "20.0.0.7:51234")]
     source: String,
-    /// The node's observed addresses, newest first.
+    /// The node's addresses as seen by the server, newest first.
     observed: Vec<String>,
-    /// The mapping behavior (RFC 4787) of the node's NAT, as the node has measured it.
+    /// The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
     mapping: Option<&'static str>,
-    /// The filtering behavior (RFC 4787) of the node's NAT, as the node has measured it.
+    /// The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
     filtering: Option<&'static str>,
-    /// The longest silence, in seconds, after which the node's NAT still had the mapping.
+    /// The longest idle period that the node's NAT mapping was observed to survive, in seconds.
     nat_lifetime_s: Option<u32>,
-    /// Whether there is another NAT behind the node's router, as the node has measured it.
+    /// Whether the node detected a second NAT upstream of its router.
     double_nat: Option<bool>,
-    /// The number of NATs between the node and the internet, as the node has measured it.
+    /// The number of NATs between the node and the internet, as measured by the node.
     nat_depth: Option<Depth>,
-    /// Whether the node reports that its UDP does not reach this server.
+    /// Whether the node reports that it cannot reach this server over UDP.
     udp_blocked: bool,
-    /// Whether the control channel uses HTTP long polling, because no WebSocket passes.
+    /// Whether the control channel has fallen back to HTTP long polling because WebSockets are
+    /// blocked.
     long_polling: bool,
-    /// The control channel's smoothed round trip.
+    /// The smoothed round-trip time of the control channel, in milliseconds.
     rtt_ms: Option<f64>,
-    /// The offers that the node declares, for example by `meetpoint up --offer`: at most 64.
+    /// The services that the node offers, for example with `meetpoint up --offer`. At most 64 are
+    /// listed.
     offers: Vec<OfferView>,
-    /// Since when the node is present.
+    /// When the session started, in milliseconds since the Unix epoch.
     since_unix_ms: i64,
 }
 
-/// Something that other nodes can use at a node.
+/// A service that a node offers to other nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OfferView {
     /// The offer's name.
     #[schema(example = "ssh")]
     name: String,
-    /// The names of the nodes that use the offer now: at most 128 over all offers of a node.
+    /// The names of the nodes that are currently using the offer. At most 128 names are listed
+    /// across all of a node's offers.
     used_by: Vec<String>,
 }
 
@@ -172,19 +187,21 @@ impl From<&Offer> for OfferView {
 /// The number of NATs between a node and the internet.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Depth {
-    /// The upper bound.
+    /// An upper bound on the number of NATs.
     #[schema(minimum = 1, maximum = 255)]
     at_most: u8,
-    /// Proven by a router that answers from the public address; otherwise concluded from the routers with private addresses.
+    /// Whether the bound was confirmed by a router that responded from the node's public address.
+    /// If `false`, the bound was inferred from the number of routers with private addresses along
+    /// the route.
     proven: bool,
 }
 
 /// A page of nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct NodePage {
-    /// Ordered by id.
+    /// The nodes, sorted by ID.
     items: Vec<NodeView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -250,7 +267,9 @@ impl Presence {
     }
 }
 
-/// Lists a cluster's nodes, present or not.
+/// List nodes
+///
+/// The list includes all registered nodes of the cluster, both online and offline.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/nodes", tag = "nodes", operation_id = "list_nodes", security(("viewer" = []), ("admin" = [])),
     params(SearchQuery, PageQuery<NodeId>),
@@ -286,22 +305,23 @@ pub(crate) async fn list(
     Ok(Json(NodePage { items: items.collect(), next }))
 }
 
-/// The result of a removal.
+/// The result of removing multiple nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RemovedNodes {
-    /// How many nodes were removed.
+    /// The number of nodes that were removed.
     #[schema(example = 2)]
     pub(crate) removed: u64,
 }
 
-/// Forgets nodes that have been absent for long.
+/// Delete nodes that have been offline for a long time
 ///
-/// This makes room for new ones. They are not locked out: like new nodes, they can join with a join token or a cluster secret.
+/// Use this to make room for new nodes. The deleted nodes are not revoked, so they can join again
+/// with a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes", tag = "nodes", operation_id = "forget_nodes", security(("admin" = [])),
     params(AwayQuery),
     responses(
-        (status = OK, body = RemovedNodes, description = "Forgotten")
+        (status = OK, body = RemovedNodes, description = "The matching nodes were deleted")
     )
 )]
 pub(crate) async fn forget(
@@ -316,7 +336,7 @@ pub(crate) async fn forget(
     Ok(Json(RemovedNodes { removed }))
 }
 
-/// Shows a node.
+/// Get a node
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "get_node", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -340,23 +360,24 @@ async fn view(app: &App, cluster: &str, id: &str) -> Result<Json<NodeView>, Prob
     Ok(Json(NodeView::new(row, attestation, activity, UnixMs::now())))
 }
 
-/// Changes to a node.
+/// A request to rename a node.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeChange {
-    /// The new name.
+    /// The node's new name.
     #[schema(min_length = 1, max_length = 63, pattern = "^[A-Za-z0-9][A-Za-z0-9._-]*$", example = "work")]
     name: String,
 }
 
-/// Renames a node.
+/// Rename a node
 ///
-/// The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
+/// The new name is tied to the node's key and overrides the name that the node is started with. If
+/// the node is online, it rejoins under the new name without interrupting its peer connections.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "rename_node", security(("admin" = [])),
     request_body = NodeChange,
     responses(
-        (status = OK, body = NodeView, description = "The node")
+        (status = OK, body = NodeView, description = "The renamed node")
     )
 )]
 pub(crate) async fn rename(
@@ -369,34 +390,36 @@ pub(crate) async fn rename(
     let name = body.name.parse::<NodeName>().map_err(|error| invalid(error.to_string()))?;
     if body.name.parse::<NodeId>().is_ok() {
         return Err(invalid(
-            "it has the form of a node's id, so nobody could reach the node by it".to_owned(),
+            "must not look like a node ID, because peers could not address the node by name".to_owned(),
         ));
     }
     app.service.rename_node(UnixMs::now(), &actor, &cluster, parse_id(&id)?, name).await?;
     view(&app, &cluster, &id).await
 }
 
-/// A node's owner and tags. What is absent is removed.
+/// The owner and tags to assign to a node. Omitted fields are cleared.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeAttributes {
-    /// The owner of the node: at most 255 ASCII characters, or 63 of any kind.
+    /// The node's owner. At most 255 characters if all of them are ASCII, and at most 63 otherwise.
     #[schema(pattern = r"^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$", example = "user-42")]
     owner: Option<String>,
-    /// The tags of the node.
+    /// The node's tags.
     #[serde(default)]
     #[schema(max_items = 16)]
     tags: Vec<Tag>,
 }
 
-/// Sets a node's owner and tags.
+/// Set a node's owner and tags
 ///
-/// They apply at once, and to the later commands of an invited machine. Those of a node with a pass can't be set.
+/// The change takes effect immediately. For an invited machine, it also applies to any commands
+/// that are run on that machine later. You cannot change the owner or tags of a node that joined
+/// with a pass (JWT).
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/nodes/{id}/attributes", tag = "nodes", operation_id = "set_node_attributes", security(("admin" = [])),
     request_body = NodeAttributes,
     responses(
-        (status = OK, body = NodeView, description = "The node")
+        (status = OK, body = NodeView, description = "The updated node")
     )
 )]
 pub(crate) async fn set_attributes(
@@ -410,13 +433,14 @@ pub(crate) async fn set_attributes(
     view(&app, &cluster, &id).await
 }
 
-/// Removes a node, disconnects it and tells all members.
+/// Remove a node
 ///
-/// The node can't join again until the revocation is lifted.
+/// The node is revoked and disconnected, and all members of the cluster are notified. The node
+/// cannot rejoin until its revocation is lifted.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "remove_node", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Removed")
+        (status = NO_CONTENT, description = "The node was removed")
     )
 )]
 pub(crate) async fn remove(
@@ -428,14 +452,14 @@ pub(crate) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Replaces a machine by a newly invited one.
+/// Replace a machine with a newly invited one
 ///
-/// The new machine has to have logged in under the node's name. The old one's keys and own join token are revoked, and the new one gets
-/// its name and its grant to publish.
+/// The new machine must already have logged in under this node's name. The old machine's keys and
+/// join token are revoked, and the new machine takes over its name and its permission to publish.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/nodes/{id}/replace", tag = "nodes", operation_id = "replace_node", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Replaced")
+        (status = NO_CONTENT, description = "The machine was replaced")
     )
 )]
 pub(crate) async fn replace(
@@ -447,13 +471,14 @@ pub(crate) async fn replace(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Disconnects a node and revokes its resume token.
+/// Terminate a node's session
 ///
-/// The node stays registered, and can come back with a join token or a cluster secret.
+/// The node is disconnected and its resume token is revoked. It remains registered and can
+/// reconnect with a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}/session", tag = "nodes", operation_id = "end_node_session", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Ended")
+        (status = NO_CONTENT, description = "The session was terminated")
     )
 )]
 pub(crate) async fn end_session(
@@ -466,5 +491,5 @@ pub(crate) async fn end_session(
 }
 
 pub(crate) fn parse_id(text: &str) -> Result<NodeId, Problem> {
-    text.parse().map_err(|error| Problem::new(ProblemCode::BadNodeId, format!("node id: {error}")))
+    text.parse().map_err(|error| Problem::new(ProblemCode::BadNodeId, format!("invalid node ID: {error}")))
 }

@@ -1,4 +1,4 @@
-//! REST: the allocations of all servers and seeds.
+//! Endpoints for listing and deleting TURN allocations across all servers and seeds.
 
 pub(crate) mod credentials;
 mod ice;
@@ -28,62 +28,63 @@ use crate::service::Action;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
-/// The relayed traffic in one direction.
+/// Counters for the traffic relayed in one direction.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TrafficView {
-    /// Datagrams.
+    /// The number of datagrams.
     packets: u64,
-    /// Payload bytes.
+    /// The number of payload bytes.
     bytes: u64,
 }
 
-/// An allocation on the relay.
+/// A TURN allocation.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SessionView {
-    /// The allocation's id.
+    /// The allocation's ID.
     id: String,
-    /// The server or seed that has the allocation, by its id in `GET /v1/sites`.
+    /// The ID of the server or seed that hosts the allocation, as listed by `GET /v1/sites`.
     #[schema(example = "seed:paris")]
     relay: String,
-    /// The seed's cluster; null for a server.
+    /// The cluster that the seed belongs to. `null` if the allocation is hosted by a server.
     cluster: Option<String>,
-    /// The allocation's user.
+    /// The user who owns the allocation.
     user: String,
     /// The client's address.
     #[schema(example = "20.0.0.7:40001")]
     client: String,
-    /// The client's transport: `udp`, `tcp` or `tls`.
+    /// The transport that the client uses: `udp`, `tcp` or `tls`.
     #[schema(example = "udp")]
     transport: &'static str,
     /// The allocation's relayed addresses.
     relayed: Vec<String>,
-    /// Seconds until the allocation expires unless its client refreshes it.
+    /// The number of seconds until the allocation expires, unless the client refreshes it.
     lifetime_left_s: u64,
-    /// From the client to peers.
+    /// Traffic relayed from the client to its peers.
     to_peer: TrafficView,
-    /// From peers to the client.
+    /// Traffic relayed from peers to the client.
     to_client: TrafficView,
 }
 
 /// A page of allocations.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SessionPage {
-    /// Ordered by id.
+    /// The allocations, sorted by ID.
     items: Vec<SessionView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
-    /// The relays whose allocations this page lacks.
+    /// The relays that could not be queried. Their allocations are missing from this page.
     missing: Vec<MissingRelayView>,
 }
 
-/// A relay that has not listed its allocations.
+/// A relay that could not be queried for its allocations.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct MissingRelayView {
-    /// The server's or seed's id in `GET /v1/sites`.
+    /// The ID of the server or seed, as listed by `GET /v1/sites`.
     relay: String,
-    /// The seed's cluster; null for a server.
+    /// The cluster that the seed belongs to. `null` if the relay is a server.
     cluster: Option<String>,
-    /// `silent`: it does not answer. `outdated`: it needs an upgrade.
+    /// `silent` if the relay did not respond, or `outdated` if it runs an older build and must be
+    /// upgraded.
     #[schema(example = "silent")]
     reason: &'static str,
 }
@@ -132,14 +133,18 @@ impl From<Missing> for MissingRelayView {
 
 impl From<Missing> for Problem {
     fn from(missing: Missing) -> Self {
-        let MissingRelayView { relay, reason, .. } = missing.into();
-        Self::new(ProblemCode::RelayUnreachable, format!("the relay {relay} is {reason}"))
+        let reason = match missing.fault {
+            Fault::Silent => "is not responding",
+            Fault::Outdated => "runs an older build and must be upgraded",
+        };
+        Self::new(ProblemCode::RelayUnreachable, format!("relay {} {reason}", missing.relay.id))
     }
 }
 
-/// Lists the allocations of all servers and seeds.
+/// List relay allocations
 ///
-/// A page that ends within a seed may have fewer than `limit` entries.
+/// Returns the TURN allocations on all servers and seeds. A page that stops partway through a
+/// seed's allocations may contain fewer than `limit` entries.
 #[utoipa::path(
     get, path = "/v1/relay/sessions", tag = "relay", operation_id = "list_relay_sessions", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<u128>),
@@ -159,14 +164,14 @@ pub(crate) async fn list(
     Ok(Json(SessionPage { items: items.into_iter().map(SessionView::from).collect(), next, missing }))
 }
 
-/// Deletes an allocation.
+/// Delete a relay allocation
 ///
-/// Its client can make another one as long as its credentials are valid.
+/// The client can create a new allocation as long as its credentials are valid.
 #[utoipa::path(
     delete, path = "/v1/relay/sessions/{id}", tag = "relay", operation_id = "end_relay_session", security(("admin" = [])),
-    params(("id" = String, Path, description = "The allocation's id")),
+    params(("id" = String, Path, description = "The allocation's ID")),
     responses(
-        (status = NO_CONTENT, description = "Ended")
+        (status = NO_CONTENT, description = "The allocation was deleted")
     )
 )]
 pub(crate) async fn end(
@@ -175,7 +180,7 @@ pub(crate) async fn end(
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
     relay(&app)?;
-    let unknown = || Problem::new(ProblemCode::UnknownRelaySession, "there is no such allocation");
+    let unknown = || Problem::new(ProblemCode::UnknownRelaySession, "allocation not found");
     let id: u128 = id.parse().map_err(|_| unknown())?;
     let Some(listed) = app.service.fleet().session(id).await? else {
         let seed = unlinked_seeds(&app).into_iter().find(|seed| seed.relay.has_session(id));
@@ -198,7 +203,11 @@ fn relay(app: &App) -> Result<(), Problem> {
     let is_on = app.stun.relay().is_some()
         || app.service.fleet().reports().iter().any(|report| !report.site.relay.ips.is_empty())
         || !unlinked_seeds(app).is_empty();
-    if is_on { Ok(()) } else { Err(Problem::new(ProblemCode::RelayOff, "this server does not relay")) }
+    if is_on {
+        Ok(())
+    } else {
+        Err(Problem::new(ProblemCode::RelayOff, "the relay is not enabled on this server"))
+    }
 }
 
 /// The enrolled seeds on other machines that have no link now.

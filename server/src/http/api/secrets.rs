@@ -1,4 +1,4 @@
-//! REST: lists, adds and drops cluster secrets.
+//! Endpoints for listing, adding and deleting cluster secrets.
 
 use axum::Json;
 use axum::extract::State;
@@ -14,38 +14,40 @@ use crate::service::ServiceError;
 use crate::store::cluster_secrets::ClusterSecretRow;
 use crate::util::clock::UnixMs;
 
-/// A cluster secret to add.
+/// A request to add a cluster secret.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewClusterSecret {
-    /// A secret that was created elsewhere, `mps1...`. If absent, the server creates one.
+    /// An existing secret to import, starting with `mps1`. If omitted, the server generates one.
     #[schema(min_length = 60, max_length = 60)]
     #[serde(default, deserialize_with = "secret")]
     secret: Option<String>,
 }
 
-/// A cluster secret, without its value.
+/// Information about a cluster secret. The secret's value is not included.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ClusterSecretView {
-    /// Identifies the secret without revealing it. Nodes and the cluster's other servers use the same id.
+    /// The secret's public ID, which does not reveal its value. Nodes and the cluster's other
+    /// servers use the same ID for this secret.
     id: String,
-    /// When the secret was added.
+    /// When the secret was added, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
 }
 
-/// A cluster secret that was just added.
+/// A newly added cluster secret.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedClusterSecret {
-    /// The secret's id and creation time.
+    /// The secret's ID and creation time.
     secret: ClusterSecretView,
-    /// The secret itself, if this request has made it. It is shown here, once, and kept nowhere.
+    /// The generated secret, or `null` if you imported one. The server does not store this value,
+    /// so it cannot be retrieved later.
     value: Option<String>,
 }
 
-/// The cluster secrets in use.
+/// The active secrets of a cluster.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ClusterSecretList {
-    /// The newest first. There are at most eight.
+    /// Up to eight secrets, newest first.
     items: Vec<ClusterSecretView>,
 }
 
@@ -55,11 +57,13 @@ impl From<&ClusterSecretRow> for ClusterSecretView {
     }
 }
 
-/// Lists the cluster secrets in use, without their values.
+/// List cluster secrets
+///
+/// Secret values are not included in the response.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/secrets", tag = "cluster-secrets", operation_id = "list_cluster_secrets", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = ClusterSecretList, description = "The cluster secrets")
+        (status = OK, body = ClusterSecretList, description = "The active cluster secrets")
     )
 )]
 pub(crate) async fn list(
@@ -71,9 +75,10 @@ pub(crate) async fn list(
     Ok(Json(ClusterSecretList { items: rows.iter().map(ClusterSecretView::from).collect() }))
 }
 
-/// Adds a cluster secret; nodes can join with any of them.
+/// Add a cluster secret
 ///
-/// To replace one, add another, give it to the nodes, and drop the old one: no node is disconnected.
+/// Nodes can join with any of the cluster's secrets. To rotate a secret without disconnecting any
+/// nodes, add a new secret, distribute it to the nodes, and then delete the old one.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/secrets", tag = "cluster-secrets", operation_id = "add_cluster_secret", security(("admin" = [])),
     request_body = NewClusterSecret,
@@ -96,14 +101,14 @@ pub(crate) async fn add(
     Ok((StatusCode::CREATED, Json(CreatedClusterSecret { secret: (&row).into(), value })))
 }
 
-/// Drops a cluster secret.
+/// Delete a cluster secret
 ///
-/// Nodes that have joined with it stay members and can come back.
+/// Nodes that have already joined with the secret remain members and can still reconnect.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/secrets/{id}", tag = "cluster-secrets", operation_id = "drop_cluster_secret", security(("admin" = [])),
-    params(("id" = String, Path, description = "The secret's id")),
+    params(("id" = String, Path, description = "The secret's ID")),
     responses(
-        (status = NO_CONTENT, description = "Dropped")
+        (status = NO_CONTENT, description = "The secret was deleted")
     )
 )]
 pub(crate) async fn remove(

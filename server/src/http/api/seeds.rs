@@ -1,4 +1,4 @@
-//! REST: a cluster's seeds, and the registration of a server as a seed.
+//! Endpoints for managing a cluster's seeds, and for servers to register themselves as seeds.
 
 pub(crate) mod drain;
 mod effect;
@@ -31,144 +31,154 @@ use effect::{Baseline, SeedEffect};
 use query::DryRunQuery;
 
 /// The warning when a seed that a flag names is changed.
-const FLAG_SEED_WARNING: &str =
-    "this seed is listed in the server's --seed, so the next start will undo this change; change --seed too";
+const FLAG_SEED_WARNING: &str = "this seed is configured with --seed, so the change will be reverted at the \
+                                 next restart unless you also update that flag";
 
-/// A rendezvous server as an entry of a cluster.
+/// A seed: a rendezvous server that is registered as an entry point to a cluster.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SeedView {
-    /// The name, which is unique in the cluster.
+    /// The seed's name, which is unique within the cluster.
     #[schema(example = "seed1")]
     name: String,
-    /// An IP address or a DNS name.
+    /// The seed's IP address or DNS name.
     #[schema(example = "rendezvous.example.org")]
     host: String,
     /// The seed's control port.
     #[schema(example = 8080)]
     port: u16,
-    /// Whether the seed counts as public and reachable.
+    /// Whether the seed is considered publicly reachable.
     public: bool,
-    /// How the seed was registered: `flag`, `operator` or `self`.
+    /// How the seed was registered: with a command-line flag (`flag`), by an operator (`operator`)
+    /// or by the seed itself (`self`).
     #[schema(example = "operator")]
     origin: &'static str,
-    /// Whether the operator has approved the seed. Only approved seeds count for the cluster's effective network type.
+    /// Whether an operator has approved the seed. Only approved seeds affect the cluster's
+    /// effective network type.
     approved: bool,
-    /// The seed's declared network type: `PUBLIC`, `PRIVATE`, or none.
+    /// The seed's declared network type: `PUBLIC`, `PRIVATE`, or `null` if none was declared.
     #[schema(example = "PUBLIC")]
     network_type: Option<&'static str>,
-    /// The seed key that the server at this address has to prove.
+    /// The seed key. The server at this address must prove that it owns this key.
     public_key: Option<String>,
-    /// `unverified`, `up`, `down` or `refused`.
+    /// The seed's verification status: `unverified`, `up`, `down` or `refused`.
     #[schema(example = "up")]
     status: &'static str,
-    /// Why the seed is not up: a stable code.
+    /// A stable code that explains why the seed is not `up`.
     #[schema(example = "seed_unreachable")]
     reason: Option<&'static str>,
-    /// Advice on what to do.
+    /// A suggested fix for the problem in `reason`.
     hint: Option<&'static str>,
-    /// Why the server's latest attempt to link to the seed failed; `null` if the seed has a link or is not dialled.
+    /// The error from the server's most recent attempt to connect to the seed. `null` if the seed
+    /// is connected or if the server does not dial it.
     link_error: Option<String>,
-    /// When the seed was last verified.
+    /// When the seed was last verified, in milliseconds since the Unix epoch.
     verified_unix_ms: Option<i64>,
-    /// When the seed was registered.
+    /// When the seed was registered, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
     /// The region of the seed's relay.
     region: Option<String>,
-    /// The number of allocations at which the seed is full, if the operator has set one.
+    /// The number of allocations at which the seed's relay is considered full, if configured.
     capacity: Option<u32>,
-    /// Whether the operator has the seed drained.
+    /// Whether an operator has put the seed into the draining state.
     draining: bool,
-    /// The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if the seed is private, is not approved,
-    /// or is a server of this service.
+    /// The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if
+    /// the seed is private, is not approved, or points to this server or one of its replicas.
     #[schema(example = "open")]
     state: Option<&'static str>,
-    /// The allocations at the seed's relay; `null` if it does not report them.
+    /// The number of allocations on the seed's relay. `null` if the seed does not report it.
     allocations: Option<u64>,
 }
 
-/// All seeds of a cluster.
+/// The seeds of a cluster.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SeedList {
-    /// Ordered by name.
+    /// The seeds, sorted by name.
     items: Vec<SeedView>,
 }
 
-/// A seed that was changed.
+/// The result of adding, updating or deleting a seed.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SeedChanged {
-    /// The seed after the change, or before it if it was deleted.
+    /// The seed after the change. For a deletion, this is the seed's last state.
     seed: SeedView,
-    /// A warning about this change.
+    /// A warning about the change, if any.
     warning: Option<&'static str>,
-    /// Whether this was a dry run, which has changed nothing.
+    /// Whether this was a dry run. If `true`, nothing was changed.
     dry_run: bool,
-    /// What the change does to the cluster and its connected nodes.
+    /// The effect of the change on the cluster and its connected nodes.
     effect: SeedEffect,
 }
 
-/// A seed as the operator wants it.
+/// The desired configuration of a seed.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SeedBody {
-    /// An IP address, or a DNS name of up to 253 characters.
+    /// The seed's IP address, or a DNS name of up to 253 characters.
     #[schema(example = "rendezvous.example.org")]
     host: String,
     /// The seed's control port.
     #[schema(minimum = 1, maximum = 65535, example = 8080)]
     #[serde(deserialize_with = "number::required")]
     port: u16,
-    /// `PUBLIC` or `PRIVATE`; refused if its address says otherwise.
+    /// The seed's network type: `PUBLIC` or `PRIVATE`. The request is rejected if the type
+    /// contradicts the seed's address.
     #[schema(example = "PUBLIC")]
     network_type: Option<String>,
-    /// The seed's `seed_key`, as its `/v1/status` shows it. If absent, the first key that the seed proves is pinned.
+    /// The seed key, as reported in the `seed_key` field of the seed's `/v1/status` endpoint. If
+    /// omitted, the key is pinned the first time the seed is verified.
     public_key: Option<String>,
-    /// Whether the operator approves the seed; true if absent.
+    /// Whether the seed is approved. Defaults to `true`.
     approved: Option<bool>,
-    /// The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+    /// The region of the seed's relay. Omit the field to keep the current region, or send an empty
+    /// string to clear it.
     #[schema(pattern = "^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$", example = "eu")]
     region: Option<String>,
-    /// The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+    /// The number of allocations at which the seed's relay is considered full. Omit the field to
+    /// keep the current value, or send 0 to clear it.
     #[serde(default, deserialize_with = "number::whole")]
     #[schema(example = 5000)]
     capacity: Option<u32>,
 }
 
-/// Changes to a seed.
+/// A request to change whether a seed is approved.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SeedChange {
-    /// Whether the operator approves the seed.
+    /// Whether the seed is approved.
     approved: bool,
 }
 
-/// A server's registration as a seed, signed with its seed key and with a join token.
+/// A server's request to register as a seed. It is signed with both the server's seed key and a
+/// join token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RegistrationBody {
-    /// The name that the server wants as a seed.
+    /// The requested seed name.
     #[schema(example = "seed2")]
     name: String,
-    /// An IP address, or a DNS name of up to 253 characters.
+    /// The seed's IP address, or a DNS name of up to 253 characters.
     #[schema(example = "rendezvous2.example.org")]
     host: String,
     /// The seed's control port.
     #[schema(minimum = 1, maximum = 65535, example = 8080)]
     #[serde(deserialize_with = "number::required")]
     port: u16,
-    /// `PUBLIC` or `PRIVATE`; refused if its address says otherwise.
+    /// The seed's network type: `PUBLIC` or `PRIVATE`. The request is rejected if the type
+    /// contradicts the seed's address.
     #[schema(example = "PUBLIC")]
     network_type: Option<String>,
-    /// The server's seed key.
+    /// The seed key of the registering server.
     public_key: String,
-    /// The id of the join token.
+    /// The ID of the join token.
     token: String,
-    /// When the registration was signed, by the clock that this server's `/v1/status` shows. Must be later than in the previous
+    /// When the request was signed, in milliseconds since the Unix epoch. Use the receiving
+    /// server's clock, as reported by `/v1/status`. The value must be greater than in the previous
     /// registration.
     #[serde(deserialize_with = "number::required")]
     issued_unix_ms: u64,
-    /// The signature by the seed key.
+    /// The signature created with the seed key.
     signature: String,
-    /// The signature by the join token's key.
+    /// The signature created with the join token's key.
     token_signature: String,
 }
 
@@ -212,11 +222,11 @@ impl SeedChanged {
     }
 }
 
-/// Lists a cluster's seeds.
+/// List the seeds of a cluster
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/seeds", tag = "seeds", operation_id = "list_seeds", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = SeedList, description = "The seeds")
+        (status = OK, body = SeedList, description = "The cluster's seeds")
     )
 )]
 pub(crate) async fn list(
@@ -228,7 +238,7 @@ pub(crate) async fn list(
     Ok(Json(SeedList { items: seeds.into_iter().map(|row| SeedView::new(&app, &cluster, row)).collect() }))
 }
 
-/// Shows a seed.
+/// Get a seed
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "get_seed", security(("viewer" = []), ("admin" = [])),
     params(("name" = String, Path, description = "The seed's name")),
@@ -244,16 +254,17 @@ pub(crate) async fn get(
     Ok(Json(SeedView::new(&app, &cluster, app.service.seed(&cluster, &name)?)))
 }
 
-/// Adds a seed or replaces one.
+/// Add or replace a seed
 ///
-/// A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
+/// When a `DYNAMIC` cluster gets its first approved public seed, its effective network type changes
+/// to `PUBLIC`.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "put_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name"), DryRunQuery),
     request_body = SeedBody,
     responses(
-        (status = OK, body = SeedChanged, description = "Replaced, or a dry run"),
-        (status = CREATED, body = SeedChanged, description = "Added")
+        (status = OK, body = SeedChanged, description = "The seed was replaced, or the request was a dry run"),
+        (status = CREATED, body = SeedChanged, description = "The seed was added")
     )
 )]
 pub(crate) async fn put(
@@ -281,13 +292,13 @@ pub(crate) async fn put(
     Ok((created(is_new), Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))))
 }
 
-/// Approves a seed, or takes the approval back.
+/// Approve a seed or withdraw its approval
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "change_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name"), DryRunQuery),
     request_body = SeedChange,
     responses(
-        (status = OK, body = SeedChanged, description = "Changed, or a dry run")
+        (status = OK, body = SeedChanged, description = "The seed was updated, or the request was a dry run")
     )
 )]
 pub(crate) async fn change(
@@ -307,14 +318,15 @@ pub(crate) async fn change(
     Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
 }
 
-/// Deletes a seed.
+/// Delete a seed
 ///
-/// A DYNAMIC cluster becomes PRIVATE with its last public one.
+/// If you delete the last public seed of a `DYNAMIC` cluster, its effective network type changes to
+/// `PRIVATE`.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "delete_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name"), DryRunQuery),
     responses(
-        (status = OK, body = SeedChanged, description = "Deleted, or a dry run")
+        (status = OK, body = SeedChanged, description = "The seed was deleted, or the request was a dry run")
     )
 )]
 pub(crate) async fn remove(
@@ -333,16 +345,16 @@ pub(crate) async fn remove(
     Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
 }
 
-/// A server registers itself as a seed.
+/// Register the calling server as a seed
 ///
-/// It needs no admin token: it signs with its seed key and with a join token. The cluster does not depend on it until the operator
-/// approves it.
+/// No admin token is required, because the request is signed with the server's seed key and a join
+/// token. The cluster does not rely on the new seed until an operator approves it.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/seeds", tag = "seeds", operation_id = "register_seed",
     request_body = RegistrationBody,
     responses(
-        (status = OK, body = SeedView, description = "The seed was registered already; this is its current state"),
-        (status = CREATED, body = SeedView, description = "Registered")
+        (status = OK, body = SeedView, description = "The seed was already registered. The response contains its current state"),
+        (status = CREATED, body = SeedView, description = "The seed was registered")
     )
 )]
 pub(crate) async fn register(
@@ -386,7 +398,7 @@ const fn created(is_new: bool) -> StatusCode {
 
 pub(crate) fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, Problem> {
     if port == 0 {
-        return Err(invalid("port", &"from 1 to 65535"));
+        return Err(invalid("port", &"must be between 1 and 65535, got 0"));
     }
     Ok(SeedAddr {
         name: name.parse().map_err(|error| invalid("name", &error))?,

@@ -1,4 +1,5 @@
-//! REST: the servers that share a registry, and the middleware for requests while there are several.
+//! Endpoints for managing replicated servers, and the middleware that handles requests in a
+//! replicated deployment.
 
 pub(crate) mod sites;
 
@@ -71,7 +72,7 @@ pub(crate) async fn ask_forwarding_server(State(app): State<App>, request: Reque
             next.run(Request::from_parts(parts, body)).await
         }
         Err(error) => {
-            let detail = format!("the server that was asked does not answer the leading one: {error}");
+            let detail = format!("the leader failed to query the server that received this request: {error}");
             Problem::new(ProblemCode::NotReady, detail).into_response()
         }
     }
@@ -106,7 +107,7 @@ pub(crate) async fn confirm(State(app): State<App>, request: Request, next: Next
         && !servers.confirm().await
     {
         let problem =
-            Problem::new(ProblemCode::NotLeading, "too few other servers confirm that this one leads");
+            Problem::new(ProblemCode::NotLeading, "failed to confirm leadership with a majority of servers");
         return problem.into_response();
     }
     next.run(request).await
@@ -131,41 +132,44 @@ fn wants_newest(headers: &HeaderMap) -> bool {
     wishes.flat_map(|value| value.split(',')).any(|wish| wish.trim().eq_ignore_ascii_case("no-cache"))
 }
 
-/// One of several servers.
+/// A replicated server.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ServerView {
-    /// The server's name: that of its first seed, or its address.
+    /// The server's name, which is the name of its first seed or, if it has none, its address.
     #[schema(example = "a")]
     name: String,
-    /// The address at which the other servers reach this one.
+    /// The address that the other servers use to reach this server.
     #[schema(example = "10.0.1.1:8081")]
     raft_addr: String,
-    /// `leader`, `follower`, `edge` if it does not vote, or `learner` until it votes in all Raft groups.
+    /// The server's role: `leader`, `follower`, `edge` (a non-voting server) or `learner` (not yet
+    /// a voter in all Raft groups).
     #[schema(example = "follower")]
     role: &'static str,
-    /// The number of changes to the registry, the logs and the block directory that the server lacks.
-    /// `null` if it does not respond.
+    /// The number of changes to the registry, the logs and the block directory that the server has
+    /// not replicated yet. `null` if the server is not responding.
     behind: Option<u64>,
-    /// Whether the server has all data except the changes of the last five seconds. It is not ready
-    /// until then.
+    /// Whether the server has replicated all changes that are more than five seconds old. A server
+    /// does not report itself as ready until it has caught up.
     caught_up: bool,
-    /// When the server's process was started, in milliseconds since 1970. `null` if not known yet.
+    /// When the server process started, in milliseconds since the Unix epoch. `null` if not yet
+    /// known.
     started_unix_ms: Option<i64>,
-    /// The server's troubles: `disk_hung`, `diverged`, `server_behind` or `server_down`.
+    /// Problems detected on the server. The possible codes are `disk_hung`, `diverged`,
+    /// `server_behind` and `server_down`.
     warnings: Vec<StatusWarning>,
 }
 
-/// The servers.
+/// A list of replicated servers.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ServerList {
-    /// Empty if this server is the only one.
+    /// The servers. Empty if this is a standalone server.
     items: Vec<ServerView>,
 }
 
-/// Lists the servers that have this registry.
+/// List replicated servers
 #[utoipa::path(
     get, path = "/v1/servers", tag = "server", operation_id = "list_servers", security(("viewer" = []), ("admin" = [])),
-    responses((status = OK, body = ServerList, description = "The servers"))
+    responses((status = OK, body = ServerList, description = "The servers that replicate this registry"))
 )]
 pub(crate) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> {
     let troubles = app.raft_group.troubles.of_all.lock().clone();
@@ -187,13 +191,16 @@ pub(crate) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> 
     Json(ServerList { items: app.raft_group.list().into_iter().map(view).collect() })
 }
 
-/// Removes a server for good, for example one that is broken.
+/// Permanently remove a replicated server
 ///
-/// The server exits. It can rejoin with an empty data directory: move the old one aside, and keep it
-/// until the server has caught up.
+/// Use this for a server that has failed, for example. If the removed server is still running, it
+/// exits.
+///
+/// A removed server can rejoin with an empty data directory. Move the old directory aside, and keep
+/// it until the server has caught up.
 #[utoipa::path(
     delete, path = "/v1/servers/{server}", tag = "server", operation_id = "remove_server", security(("admin" = [])),
-    params(("server" = String, Path, description = "The server's name or its address")),
+    params(("server" = String, Path, description = "The server's name or address")),
     responses((status = NO_CONTENT, description = "The server was removed"))
 )]
 pub(crate) async fn remove(
@@ -223,12 +230,13 @@ async fn operate(
     done.await
 }
 
-/// Restarts a server.
+/// Restart a replicated server
 ///
-/// It shuts down in order, so that its supervisor (systemd, Docker, Kubernetes) starts it again.
+/// The server shuts down gracefully and relies on its supervisor (such as systemd, Docker or
+/// Kubernetes) to start it again.
 #[utoipa::path(
     post, path = "/v1/servers/{server}/restart", tag = "server", operation_id = "restart_server", security(("admin" = [])),
-    params(("server" = String, Path, description = "The server's name or its address")),
+    params(("server" = String, Path, description = "The server's name or address")),
     responses((status = NO_CONTENT, description = "The server is shutting down"))
 )]
 pub(crate) async fn restart(

@@ -1,4 +1,5 @@
-//! REST: the server's public status, which contains no address and no node's name.
+//! The public status endpoint. It requires no authentication, so the response must not contain
+//! addresses or node names.
 
 pub(crate) mod history;
 pub(crate) mod metrics;
@@ -21,38 +22,38 @@ use crate::service::DEFAULT_CLUSTER;
 use crate::types::warning::{CapacityWarning, Warning};
 use crate::util::clock::UnixMs;
 
-/// The server's state.
+/// The server's status.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Status {
     /// The server's version.
     #[schema(example = "0.1.0")]
     version: String,
-    /// The effective network type of the cluster `default`: `PUBLIC` or `PRIVATE`.
+    /// The effective network type of the `default` cluster: `PUBLIC` or `PRIVATE`.
     #[schema(example = "PUBLIC")]
     effective: &'static str,
     /// Warnings for the operator.
     warnings: Vec<StatusWarning>,
-    /// The key with which this server proves that it is a seed (`/v1/seed-proof`).
+    /// The public key that this server uses to prove its identity as a seed (see `/v1/seed-proof`).
     seed_key: String,
-    /// The ports on which the server answers STUN.
+    /// The ports on which the server listens for STUN requests.
     stun: StunPorts,
-    /// The time since the server's start.
+    /// The time since the server started, in milliseconds.
     uptime_ms: u64,
-    /// The server's clock.
+    /// The server's current time, in milliseconds since the Unix epoch.
     now_unix_ms: i64,
-    /// The clusters the server serves.
+    /// The clusters served by this server.
     clusters: Vec<ClusterStatus>,
 }
 
-/// The ports on which a server answers STUN.
+/// The ports on which a server listens for STUN requests.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StunPorts {
     /// The UDP port.
     #[schema(example = 3478)]
     pub(crate) udp: u16,
-    /// The TCP port, if there is one.
+    /// The TCP port, if enabled.
     pub(crate) tcp: Option<u16>,
-    /// The TLS port, if there is one.
+    /// The TLS port, if enabled.
     pub(crate) tls: Option<u16>,
 }
 
@@ -68,39 +69,39 @@ impl StunPorts {
 /// A warning for the operator.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct StatusWarning {
-    /// The stable code, for programs.
+    /// A stable, machine-readable code.
     #[schema(example = "open_join")]
     code: &'static str,
-    /// The explanation, for people.
+    /// A human-readable description.
     message: String,
 }
 
-/// A cluster's state.
+/// The status of a cluster.
 #[derive(Serialize, ToSchema)]
 struct ClusterStatus {
     /// The cluster's name.
     #[schema(example = "default")]
     name: String,
-    /// Whether the cluster's home is another server.
+    /// Whether this is a foreign cluster, that is, one with a different home server.
     foreign: bool,
-    /// The type that the cluster was created with. A foreign cluster shows `DYNAMIC`.
+    /// The network type that the cluster was created with. Always `DYNAMIC` for a foreign cluster.
     #[serde(rename = "type")]
     #[schema(example = "DYNAMIC")]
     kind: &'static str,
     /// The cluster's effective network type.
     #[schema(example = "PUBLIC")]
     effective: &'static str,
-    /// Whether the cluster admits nodes that can only be relayed.
+    /// Whether the cluster admits nodes that are reachable only through a relay.
     admit_relayed: bool,
-    /// Nodes that are present.
+    /// The number of online nodes.
     nodes_present: usize,
 }
 
-/// Shows the server's state and warnings.
+/// Get the server's status and warnings
 #[utoipa::path(
     get, path = "/v1/status", tag = "status",
     responses(
-        (status = OK, body = Status, description = "The state")
+        (status = OK, body = Status, description = "The server's status")
     )
 )]
 pub(crate) async fn status(State(app): State<App>, process: ProcessSummary) -> Result<Json<Status>, Problem> {

@@ -1,4 +1,4 @@
-//! REST: the backends whose passes admit nodes.
+//! Endpoints for managing issuers, the application backends that sign passes (JWTs).
 
 use axum::Json;
 use axum::extract::State;
@@ -19,55 +19,59 @@ use crate::util::clock::UnixMs;
 /// The longest `issuer` or `audience`, in characters.
 const MAX_CLAIM_LEN: usize = 255;
 
-/// An issuer, with exactly one of `public_key`, `jwks` and `jwks_url`. Keys are Ed25519, P-256 or RSA, and at most 16.
+/// The configuration of an issuer.
+///
+/// Set exactly one of `public_key`, `jwks` and `jwks_url`. An issuer can have up to 16 keys, which
+/// must be Ed25519, P-256 or RSA keys.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewIssuer {
-    /// The claim `iss` of its passes; the issuer's name if absent.
+    /// The expected value of the `iss` claim. Defaults to the issuer's name.
     #[schema(min_length = 1, max_length = 255)]
     issuer: Option<String>,
-    /// The claim `aud` of its passes; `meetpoint:CLUSTER` if absent.
+    /// The expected value of the `aud` claim. Defaults to `meetpoint:CLUSTER`.
     #[schema(min_length = 1, max_length = 255)]
     audience: Option<String>,
-    /// One or more public keys in PEM.
+    /// One or more PEM-encoded public keys.
     public_key: Option<String>,
-    /// A JWK Set (RFC 7517).
+    /// The public keys as a JWK Set (RFC 7517).
     #[schema(value_type = Option<Object>)]
     jwks: Option<Value>,
-    /// The `https` URL of a JWK Set. The server fetches it when a pass has an unknown key, and from then on every five minutes.
+    /// The HTTPS URL of a JWK Set. The server first fetches it when it receives a pass signed with
+    /// an unknown key, and then refreshes it every five minutes.
     jwks_url: Option<String>,
 }
 
-/// A backend whose passes admit nodes.
+/// An application backend that signs passes (JWTs), which nodes use to join the cluster.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct IssuerView {
     /// The issuer's name.
     name: String,
-    /// The claim `iss` of its passes.
+    /// The expected value of the `iss` claim.
     issuer: String,
-    /// The claim `aud` of its passes.
+    /// The expected value of the `aud` claim.
     audience: String,
-    /// The keys that were given, or last fetched.
+    /// The configured keys, or the keys most recently fetched from `jwks_url`.
     keys: Vec<IssuerKeyView>,
-    /// The address from which the keys are fetched.
+    /// The URL of the issuer's JWK Set, if one is configured.
     jwks_url: Option<String>,
-    /// Why the last request to that address has failed.
+    /// The error from the most recent request to `jwks_url`, if that request failed.
     jwks_error: Option<String>,
 }
 
-/// A public key of an issuer.
+/// One of an issuer's public keys.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct IssuerKeyView {
-    /// The key's id in its JWK Set.
+    /// The key's ID in the JWK Set.
     kid: Option<String>,
-    /// `EdDSA`, `ES256` or `RS256`.
+    /// The signature algorithm: `EdDSA`, `ES256` or `RS256`.
     algorithm: String,
 }
 
-/// A cluster's issuers.
+/// The issuers of a cluster.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct IssuerList {
-    /// At most 16, ordered by name.
+    /// The issuers, sorted by name. A cluster can have up to 16.
     items: Vec<IssuerView>,
 }
 
@@ -88,7 +92,7 @@ impl NewIssuer {
         for (field, text) in [("issuer", &issuer), ("audience", &audience)] {
             if !(1..=MAX_CLAIM_LEN).contains(&text.chars().count()) || text.contains(char::is_control) {
                 return Err(format!(
-                    "{field}: 1 to {MAX_CLAIM_LEN} characters, none of them a control character"
+                    "{field}: must be 1 to {MAX_CLAIM_LEN} characters long, with no control characters"
                 ));
             }
         }
@@ -102,7 +106,7 @@ impl NewIssuer {
             (Some(pem), None, None) => keys::from_pem(pem).map_err(|why| format!("public_key: {why}"))?,
             (None, Some(set), None) => keys::from_jwks(set).map_err(|why| format!("jwks: {why}"))?,
             (None, None, Some(_)) => Vec::new(),
-            _ => return Err("expected exactly one of public_key, jwks and jwks_url".to_owned()),
+            _ => return Err("exactly one of `public_key`, `jwks` and `jwks_url` must be set".to_owned()),
         };
         if keys.is_empty() && url.is_none() {
             return Err(keys::EXPECTED.to_owned());
@@ -127,11 +131,14 @@ fn views(app: &App, cluster: &Cluster) -> Vec<IssuerView> {
         .collect()
 }
 
-/// Lists the issuers of passes.
+/// List issuers
+///
+/// An issuer is an application backend that signs passes (JWTs), which nodes use to join the
+/// cluster.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/issuers", tag = "access", operation_id = "list_issuers", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = IssuerList, description = "The issuers")
+        (status = OK, body = IssuerList, description = "The cluster's issuers")
     )
 )]
 pub(crate) async fn list(
@@ -143,14 +150,15 @@ pub(crate) async fn list(
     Ok(Json(IssuerList { items: views(&app, &cluster) }))
 }
 
-/// Adds or replaces an issuer of passes.
+/// Create or replace an issuer
 ///
-/// Nodes that have joined stay until their passes end. To rotate a key, give the old and the new one for that long.
+/// Nodes that have already joined stay connected until their passes (JWTs) expire. To rotate a key,
+/// configure both the old and the new key until all passes signed with the old key have expired.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/issuers/{name}", tag = "access", operation_id = "put_issuer", security(("admin" = [])),
     request_body = NewIssuer,
     responses(
-        (status = OK, body = IssuerView, description = "The issuer")
+        (status = OK, body = IssuerView, description = "The created or replaced issuer")
     )
 )]
 pub(crate) async fn put(
@@ -170,11 +178,13 @@ pub(crate) async fn put(
     ))
 }
 
-/// Removes an issuer, and disconnects its nodes.
+/// Remove an issuer
+///
+/// Nodes that joined with a pass (JWT) from this issuer are disconnected.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/issuers/{name}", tag = "access", operation_id = "remove_issuer", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Removed")
+        (status = NO_CONTENT, description = "The issuer was removed")
     )
 )]
 pub(crate) async fn remove(

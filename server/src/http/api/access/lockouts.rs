@@ -1,4 +1,4 @@
-//! REST: locks users out, and lets them in again.
+//! Endpoints for locking users out of a cluster and unlocking them.
 
 use axum::Json;
 use axum::extract::State;
@@ -13,30 +13,30 @@ use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
-/// A user who is locked out.
+/// A user who is locked out of the cluster.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LockoutView {
-    /// The owner of nodes, and the subject of passes.
+    /// The user. This matches the `owner` of nodes and the subject of passes (JWTs).
     owner: String,
-    /// Since when the user is locked out.
+    /// When the user was locked out, in milliseconds since the Unix epoch.
     since_unix_ms: i64,
 }
 
-/// A page of lock-outs.
+/// A page of lockouts.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LockoutPage {
-    /// Ordered by owner.
+    /// The lockouts, sorted by owner.
     items: Vec<LockoutView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
-/// Lists the users who are locked out.
+/// List locked-out users
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/lockouts", tag = "access", operation_id = "list_lockouts", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<String>),
     responses(
-        (status = OK, body = LockoutPage, description = "A page of lock-outs")
+        (status = OK, body = LockoutPage, description = "A page of lockouts")
     )
 )]
 pub(crate) async fn list(
@@ -52,13 +52,14 @@ pub(crate) async fn list(
     Ok(Json(LockoutPage { items, next }))
 }
 
-/// Locks a user out.
+/// Lock out a user
 ///
-/// All nodes with this owner lose their connections at once, and can't join. The user's relay credentials end too.
+/// All nodes owned by this user are disconnected immediately and cannot rejoin. The user's relay
+/// credentials are also revoked.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/lockouts/{owner}", tag = "access", operation_id = "put_lockout", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Locked out")
+        (status = NO_CONTENT, description = "The user is locked out")
     )
 )]
 pub(crate) async fn put(
@@ -72,11 +73,13 @@ pub(crate) async fn put(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lets a user in again.
+/// Unlock a user
+///
+/// The user's nodes can join the cluster again.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/lockouts/{owner}", tag = "access", operation_id = "remove_lockout", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Lifted")
+        (status = NO_CONTENT, description = "The user was unlocked")
     )
 )]
 pub(crate) async fn remove(

@@ -1,4 +1,4 @@
-//! REST: a cluster's access rules, and which of them apply to two nodes.
+//! Endpoints for managing a cluster's access rules and for finding the rules that match two nodes.
 
 mod query;
 mod schema;
@@ -23,11 +23,11 @@ use crate::util::clock::UnixMs;
 /// The largest document: 2,000 rules and as many tests, of 260 bytes each.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// Shows a cluster's access rules.
+/// Get the access rules
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "get_rules", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = AccessRules, description = "The rules")
+        (status = OK, body = AccessRules, description = "The cluster's access rules")
     )
 )]
 pub(crate) async fn get(
@@ -39,15 +39,17 @@ pub(crate) async fn get(
     Ok(Json(app.service.rules(&cluster).ok_or(ServiceError::NoRules)?.document().clone()))
 }
 
-/// Replaces a cluster's access rules.
+/// Replace the access rules
 ///
-/// A document with a mistake or a failing test is refused, and the detail names the place. Connections that the new rules forbid end.
+/// If the document is invalid or one of its tests fails, the request is rejected and the error's
+/// `detail` points to the location of the problem. Existing connections that the new rules do not
+/// allow are closed.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "put_rules", security(("admin" = [])),
     params(PutQuery),
     request_body = AccessRules,
     responses(
-        (status = OK, body = AccessRules, description = "The rules")
+        (status = OK, body = AccessRules, description = "The new access rules")
     )
 )]
 pub(crate) async fn put(
@@ -60,7 +62,7 @@ pub(crate) async fn put(
     app.service.cluster(&cluster)?;
     let rules = tokio::task::spawn_blocking(move || Rules::new(document))
         .await
-        .map_err(|_| Problem::new(ProblemCode::Internal, "the rules could not be checked"))?
+        .map_err(|_| Problem::new(ProblemCode::Internal, "failed to validate the access rules"))?
         .map_err(|error| Problem::new(ProblemCode::Invalid, error.to_string()))?;
     let document = rules.document().clone();
     if dry_run != Some(true) {
@@ -69,11 +71,13 @@ pub(crate) async fn put(
     Ok(Json(document))
 }
 
-/// Removes the access rules: all nodes may do everything.
+/// Remove the access rules
+///
+/// Without access rules, every node is allowed to perform every action.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "remove_rules", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Removed")
+        (status = NO_CONTENT, description = "The access rules were removed")
     )
 )]
 pub(crate) async fn remove(
@@ -85,36 +89,39 @@ pub(crate) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// What the rules allow one node at another.
+/// The actions that the access rules allow one node to perform on a peer.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AccessExplanation {
     /// Whether the cluster has access rules.
     has_rules: bool,
-    /// The patterns of the allowed actions. Empty if the node can't reach the other.
+    /// The allowed actions, as patterns. Empty if the node is not allowed to connect to the peer.
     allowed: Vec<String>,
-    /// The rules that allow them.
+    /// The rules that allow these actions.
     rules: Vec<MatchingRule>,
-    /// The rooms that both nodes are in.
+    /// The rooms that both nodes have joined.
     shared_rooms: Vec<String>,
 }
 
-/// A rule that applies to two nodes.
+/// An access rule that matches the two nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct MatchingRule {
-    /// The rule's place in the document, from 0.
+    /// The zero-based index of the rule in the document.
     index: usize,
     /// The rule's name.
     name: Option<String>,
-    /// The patterns of the actions that it allows.
+    /// The actions that the rule allows, as patterns.
     allow: Vec<String>,
 }
 
-/// Names the rules that let one node reach another.
+/// Explain which access rules match two nodes
+///
+/// Returns the actions that the node `from` may perform on the node `to`, and the rules that allow
+/// them.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/rules/explain", tag = "access", operation_id = "explain_rules", security(("viewer" = []), ("admin" = [])),
     params(PairQuery),
     responses(
-        (status = OK, body = AccessExplanation, description = "The rules that apply")
+        (status = OK, body = AccessExplanation, description = "The allowed actions and the matching rules")
     )
 )]
 pub(crate) async fn explain(

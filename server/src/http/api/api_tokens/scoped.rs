@@ -1,4 +1,4 @@
-//! REST: creates, lists and revokes scoped tokens.
+//! Endpoints for creating, listing and revoking scoped API tokens.
 
 use std::time::Duration;
 
@@ -20,55 +20,56 @@ use crate::util::clock::UnixMs;
 /// Ten years.
 const MAX_EXPIRES_IN_S: u64 = 315_360_000;
 
-/// A new scoped token.
+/// A request to create a scoped API token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewScopedToken {
-    /// The token's name in lists and in the audit log.
+    /// A name that identifies the token in listings and in the audit log.
     #[schema(pattern = "^[a-z0-9][a-z0-9._-]{0,31}$", example = "backend")]
     name: String,
-    /// What the token may do.
+    /// The permissions to grant to the token.
     #[schema(min_items = 1)]
     scopes: Vec<ApiScope>,
-    /// Binds the token to this cluster. If absent, it is valid for all clusters and for the server itself.
+    /// The cluster to restrict the token to. If omitted, the token is valid for all clusters and
+    /// for server-wide operations.
     #[schema(example = "default")]
     cluster: Option<String>,
-    /// The token's lifetime in seconds; unlimited if absent.
+    /// The token's lifetime in seconds. If omitted, the token never expires.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 315_360_000, example = 86_400)]
     expires_in_s: Option<u64>,
 }
 
-/// A scoped token, without its value.
+/// Information about a scoped API token. The token's value is not included.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ScopedTokenView {
     /// The token's name.
     name: String,
-    /// What the token may do.
+    /// The permissions granted to the token.
     scopes: Vec<ApiScope>,
-    /// The cluster to which the token is bound, if any.
+    /// The cluster that the token is restricted to, if any.
     cluster: Option<String>,
-    /// When the token was created.
+    /// When the token was created, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
-    /// When the token expires, if it does.
+    /// When the token expires, in milliseconds since the Unix epoch. `null` if it never expires.
     expires_unix_ms: Option<i64>,
-    /// When a request last had the token, to within a minute.
+    /// When the token was last used, in milliseconds since the Unix epoch. Accurate to one minute.
     last_used_unix_ms: Option<i64>,
 }
 
-/// The scoped tokens.
+/// A list of scoped API tokens.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ScopedTokenList {
-    /// Ordered by name. An expired token is listed until it is revoked.
+    /// The tokens, sorted by name. Expired tokens remain in the list until they are revoked.
     items: Vec<ScopedTokenView>,
 }
 
-/// A scoped token that has just been created.
+/// A newly created scoped API token.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedScopedToken {
-    /// The token as it is listed.
+    /// Information about the token.
     token: ScopedTokenView,
-    /// The bearer token. It is shown only here, and is not stored.
+    /// The bearer token. The server does not store it, so it cannot be retrieved later.
     value: String,
 }
 
@@ -84,19 +85,21 @@ fn view(app: &App, row: &ScopedTokenRow) -> ScopedTokenView {
     }
 }
 
-/// Lists the scoped tokens, without their values.
+/// List scoped API tokens
+///
+/// Token values are not included in the response.
 #[utoipa::path(
     get, path = "/v1/scoped-tokens", tag = "api-tokens", operation_id = "list_scoped_tokens", security(("viewer" = []), ("admin" = [])),
-    responses((status = OK, body = ScopedTokenList, description = "The tokens"))
+    responses((status = OK, body = ScopedTokenList, description = "The scoped API tokens"))
 )]
 pub(crate) async fn list(_: Reader, State(app): State<App>) -> Json<ScopedTokenList> {
     let rows = app.service.cache().scoped_tokens.all();
     Json(ScopedTokenList { items: rows.iter().map(|row| view(&app, row)).collect() })
 }
 
-/// Creates a scoped token.
+/// Create a scoped API token
 ///
-/// Its value is only in this answer.
+/// The token's value is returned only once, in the response to this request.
 #[utoipa::path(
     post, path = "/v1/scoped-tokens", tag = "api-tokens", operation_id = "create_scoped_token", security(("admin" = [])),
     request_body = NewScopedToken,
@@ -110,12 +113,14 @@ pub(crate) async fn create(
     let name = body.name.parse::<TokenName>();
     let name = name.map_err(|rule| Problem::new(ProblemCode::Invalid, format!("name: {rule}")))?;
     if body.scopes.is_empty() {
-        return Err(Problem::new(ProblemCode::Invalid, "scopes: at least one"));
+        return Err(Problem::new(ProblemCode::Invalid, "scopes: at least one scope is required"));
     }
-    if body.expires_in_s.is_some_and(|seconds| !(1..=MAX_EXPIRES_IN_S).contains(&seconds)) {
+    if let Some(seconds) = body.expires_in_s
+        && !(1..=MAX_EXPIRES_IN_S).contains(&seconds)
+    {
         return Err(Problem::new(
             ProblemCode::Invalid,
-            format!("expires_in_s: from 1 to {MAX_EXPIRES_IN_S}"),
+            format!("expires_in_s: must be between 1 and {MAX_EXPIRES_IN_S} (ten years), got {seconds}"),
         ));
     }
     let cluster = body.cluster.as_deref().map(|name| app.service.cluster(name)).transpose()?;
@@ -134,13 +139,14 @@ pub(crate) async fn create(
     Ok((StatusCode::CREATED, Json(CreatedScopedToken { token: view(&app, &row), value })))
 }
 
-/// Revokes a scoped token.
+/// Revoke a scoped API token
 ///
-/// Its open connections end. The tokens and credentials that it has created stay valid.
+/// Open connections that use the token are closed. Tokens and credentials that were created with it
+/// remain valid.
 #[utoipa::path(
     delete, path = "/v1/scoped-tokens/{name}", tag = "api-tokens", operation_id = "revoke_scoped_token", security(("admin" = [])),
     params(("name" = String, Path, description = "The token's name", example = "backend")),
-    responses((status = NO_CONTENT, description = "Revoked"))
+    responses((status = NO_CONTENT, description = "The token was revoked"))
 )]
 pub(crate) async fn revoke(
     Admin(actor): Admin,

@@ -1,4 +1,4 @@
-//! Query parameters of the audit log.
+//! Query parameters of the audit log endpoint.
 
 use meetpoint_proto::number::unix_ms;
 use serde::Deserialize;
@@ -11,24 +11,25 @@ use crate::service::Action;
 use crate::store::audit::AuditFilter;
 use crate::types::audit_chain::AuditHead;
 
-/// The page and the filter of a request for audit entries.
+/// Pagination and filter parameters for listing audit log entries.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AuditQuery {
-    /// The maximum number of entries.
+    /// The maximum number of entries to return.
     #[param(minimum = 1, maximum = 500, default = 100)]
     limit: Option<u32>,
-    /// `next` of the page before, or the number of an entry; leave it out for the first page. `SEQ:HASH` of an entry is refused if a
-    /// restoration has replaced that entry.
+    /// The `next` cursor from the previous page, or the sequence number of the entry to start
+    /// after. Omit it to get the first page. If you use the form `SEQ:HASH`, the request fails when
+    /// that entry has since been replaced by restoring a backup.
     #[param(pattern = "^[0-9]{1,19}(:[0-9a-f]{64})?$")]
     after: Option<String>,
-    /// Only entries of this action.
+    /// Return only entries with this action.
     #[param(schema_with = action_schema)]
     action: Option<String>,
-    /// Only entries at or after this time.
+    /// Return only entries recorded at or after this time, in milliseconds since the Unix epoch.
     since_unix_ms: Option<i64>,
-    /// Only entries before this time.
+    /// Return only entries recorded before this time, in milliseconds since the Unix epoch.
     until_unix_ms: Option<i64>,
 }
 
@@ -66,6 +67,7 @@ fn action_schema() -> Object {
 fn known_action(word: &str) -> Result<&'static str, Problem> {
     let known = Action::WORDS.iter().find(|known| **known == word);
     known.copied().ok_or_else(|| {
-        Problem::new(ProblemCode::BadQuery, format!("action: one of {}", Action::WORDS.join(", ")))
+        let detail = format!("action: unknown action {word:?}; expected one of {}", Action::WORDS.join(", "));
+        Problem::new(ProblemCode::BadQuery, detail)
     })
 }

@@ -1,4 +1,4 @@
-//! Query parameters and headers of a request for events.
+//! Query parameters and request headers of the event stream endpoint.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,26 +19,31 @@ const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 /// The longest `for_s`. A client that wants to watch for longer omits the parameter.
 const MAX_SECONDS: u64 = 3600;
 
-/// The filter, start and duration of an event stream.
+/// Parameters that control which events are streamed, and for how long.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct WatchQuery {
-    /// Only events of these types, separated by commas. Events of the stream itself (`system:`) always come.
+    /// A comma-separated list of event types to receive. Stream control events (`system:*`) are
+    /// always sent.
     #[param(example = "node:announce,node:leave")]
     types: Option<String>,
-    /// Only events of this cluster. A token that is bound to a cluster gets no others.
+    /// Receive only events from this cluster. A token that is restricted to one cluster never
+    /// receives events from other clusters.
     #[param(example = "default")]
     pub(super) cluster: Option<String>,
-    /// Resume after this event: its `id` or its `seq`; 0 is before the first one. If absent, the stream begins with new events.
+    /// The `id` or `seq` of the event to resume after. Use 0 to start from the first event. If
+    /// omitted, only new events are sent.
     after: Option<String>,
-    /// Begin with the newest stored events, at most this many of those asked for. Ignored if the request says after which event it resumes.
+    /// Start by replaying up to this many of the most recent events that match the filters. Ignored
+    /// when resuming with `after` or `Last-Event-ID`.
     #[param(example = 10)]
     pub(super) last: Option<u32>,
-    /// End the stream after this many seconds. If absent, the stream does not end.
+    /// Close the stream after this many seconds. If omitted, the stream stays open indefinitely.
     #[param(minimum = 1, maximum = 3600, example = 5)]
     for_s: Option<u64>,
-    /// A ticket, for a WebSocket.
+    /// A ticket from `POST /v1/events/tickets`. It authenticates a WebSocket connection in place of
+    /// an API token.
     pub(super) ticket: Option<String>,
 }
 
@@ -56,7 +61,8 @@ impl WatchQuery {
     pub(super) fn lasts(&self) -> Result<Option<Duration>, Problem> {
         let Some(seconds) = self.for_s else { return Ok(None) };
         if !(1..=MAX_SECONDS).contains(&seconds) {
-            return Err(Problem::new(ProblemCode::BadQuery, format!("for_s: from 1 to {MAX_SECONDS}")));
+            let detail = format!("for_s: must be between 1 and {MAX_SECONDS}, got {seconds}");
+            return Err(Problem::new(ProblemCode::BadQuery, detail));
         }
         Ok(Some(Duration::from_secs(seconds)))
     }
@@ -65,8 +71,11 @@ impl WatchQuery {
     pub(super) fn after(&self, headers: &HeaderMap) -> Result<Option<Cursor>, Problem> {
         let header = headers.get(LAST_EVENT_ID).map(|value| value.to_str().unwrap_or("?"));
         let after = header.filter(|text| !text.is_empty()).or(self.after.as_deref());
-        let bad = |_| Problem::new(ProblemCode::BadEventId, "`after` or Last-Event-ID");
-        after.map(|text| text.parse().map_err(bad)).transpose()
+        let bad = |text: &str| {
+            let detail = format!("invalid event ID {text:?} in `after` or the Last-Event-ID header");
+            Problem::new(ProblemCode::BadEventId, detail)
+        };
+        after.map(|text| text.parse().map_err(|_| bad(text))).transpose()
     }
 }
 

@@ -1,6 +1,6 @@
-//! Events over a WebSocket: one envelope per text frame.
+//! WebSocket transport for events. Each text frame contains one event envelope.
 //!
-//! The client may send pings and answer the server's pings, and nothing else.
+//! The only messages that a client may send are pings, and pongs in reply to the server's pings.
 
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;
@@ -32,7 +32,9 @@ pub(super) fn upgrade(upgrade: WebSocketUpgrade, app: &App, right: Right, stream
 async fn serve(app: App, right: Right, mut socket: WebSocket, mut stream: Stream) {
     let sent = right.limit(app, send_events(&mut socket, &mut stream)).await;
     let end = match sent.unwrap_or(Err(frames::REVOKED)) {
-        Ok(()) if !stream.shutdown.is_cancelled() => End::Close(close_code::NORMAL, "the time is over"),
+        Ok(()) if !stream.shutdown.is_cancelled() => {
+            End::Close(close_code::NORMAL, "requested duration elapsed")
+        }
         Ok(()) => frames::STOPPING,
         Err(end) => end,
     };
@@ -71,10 +73,12 @@ fn parse(message: Option<Result<Message, axum::Error>>) -> Result<Option<Kind>, 
             let message = serde_json::from_str::<ClientMessage>(&text).ok();
             match message.and_then(|message| message.kind.parse().ok()) {
                 Some(kind @ (Kind::Ping | Kind::Pong)) => Ok(Some(kind)),
-                _ => Err(End::Close(close_code::POLICY, "a client says system:ping or system:pong")),
+                _ => Err(End::Close(close_code::POLICY, "expected system:ping or system:pong")),
             }
         }
-        Some(Ok(Message::Binary(_))) => Err(End::Close(close_code::UNSUPPORTED, "messages are text")),
+        Some(Ok(Message::Binary(_))) => {
+            Err(End::Close(close_code::UNSUPPORTED, "binary messages are not supported"))
+        }
         // Answered by the library.
         Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(None),
         Some(Ok(Message::Close(_)) | Err(_)) | None => Err(End::Gone),

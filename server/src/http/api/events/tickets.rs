@@ -1,5 +1,7 @@
-//! Tickets, each of which opens one WebSocket. Browsers can't set headers on WebSockets, and a token in a URL could end up in logs
-//! and histories; a used ticket there is worthless.
+//! Single-use tickets for authenticating WebSocket connections.
+//!
+//! Browsers cannot set headers on WebSocket requests, and an API token in a URL could leak into
+//! logs or the browser history. A leaked ticket is harmless once it has been used.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,8 +1,9 @@
-//! The endpoints that every replicated server answers for its own process, leader or not: `/healthz`,
-//! `/readyz` and `/metrics`.
+//! Per-process endpoints of replicated servers: `/healthz`, `/readyz` and `/metrics`.
 //!
-//! The leader answers them as part of its REST interface. A follower forwards its clients to the leader, which asks that follower in
-//! turn ([`crate::http::api::servers::ask_forwarding_server`]). While no server leads, each one answers these endpoints itself, and no others.
+//! The leader serves these endpoints as part of the REST API. A follower forwards client requests
+//! to the leader, which then queries that follower for the result (see
+//! [`crate::http::api::servers::ask_forwarding_server`]). When there is no leader, each server
+//! handles these three endpoints itself and rejects all other requests.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -179,5 +180,5 @@ async fn only_from_here(request: Request, next: Next) -> Response {
 }
 
 async fn no_leader() -> Problem {
-    Problem::new(ProblemCode::NotLeading, "none of the servers leads at the moment")
+    Problem::new(ProblemCode::NotLeading, "no leader is currently elected")
 }

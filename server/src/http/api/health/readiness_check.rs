@@ -1,20 +1,22 @@
-//! The result of one readiness check, which `/readyz` reports in its answer or in its problem details.
+//! The result of a single readiness check, which `/readyz` includes in both success and error
+//! responses.
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A check and its result.
+/// The result of a single readiness check.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub(crate) struct Check {
-    /// The part: `registry`, `broker`, `stun`, `disk`, and `relay` if the server relays.
+    /// The component that was checked: `registry`, `broker`, `stun`, `disk` or `relay`. The relay
+    /// is checked only if it is enabled.
     #[schema(example = "registry")]
     pub(crate) name: &'static str,
     /// Whether the check passed.
     pub(crate) ok: bool,
-    /// The check's duration in milliseconds.
+    /// How long the check took, in milliseconds.
     #[schema(example = 3)]
     pub(crate) ms: u64,
-    /// Advice, if the check failed.
+    /// A suggested fix. Included only if the check failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) hint: Option<&'static str>,
 }

@@ -1,7 +1,8 @@
-//! The readiness check of the relay: a datagram from one allocation to another, both made by the server itself.
+//! Readiness check for the relay: the server creates two allocations and sends a datagram from one
+//! to the other.
 //!
-//! The allocations belong to a user that no other credential can name, so they use up nobody's quota. A relay that reports that it has
-//! reached its limit of allocations counts as ready.
+//! The allocations use a reserved user name, so they do not count toward any real user's quota. A
+//! relay that rejects the allocations because it is at capacity is still considered ready.
 
 use std::io;
 use std::net::SocketAddr;
@@ -74,8 +75,12 @@ async fn carry(one: &mut Client, here: SocketAddr, other: &mut Client, there: So
     writer.attribute(attr::DATA, &word);
     one.socket.send(&writer.finish()).await?;
     let datagram = other.receive().await?;
-    let message = Message::parse(&datagram).map_err(|_| unexpected("what arrived is no STUN"))?;
-    if message.attribute(attr::DATA) == Some(&word) { Ok(()) } else { Err(unexpected("other data arrived")) }
+    let message = Message::parse(&datagram).map_err(|_| unexpected("received an invalid STUN message"))?;
+    if message.attribute(attr::DATA) == Some(&word) {
+        Ok(())
+    } else {
+        Err(unexpected("relayed data does not match the data that was sent"))
+    }
 }
 
 fn writer(class: Class, method: u16) -> io::Result<Writer> {
@@ -101,10 +106,10 @@ impl Client {
         socket.send(&ask.finish()).await?;
         let mut answer = [0; MAX_ANSWER_BYTES];
         let len = socket.recv(&mut answer).await?;
-        let challenge = Message::parse(&answer[..len]).map_err(|_| unexpected("the challenge is no STUN"))?;
+        let challenge = Message::parse(&answer[..len]).map_err(|_| unexpected("invalid STUN challenge"))?;
         let part = |kind| challenge.attribute(kind).map(<[u8]>::to_vec);
         let (Some(realm), Some(nonce)) = (part(attr::REALM), part(attr::NONCE)) else {
-            return Err(unexpected("the challenge lacks realm or nonce"));
+            return Err(unexpected("STUN challenge is missing REALM or NONCE"));
         };
         let name = std::str::from_utf8(&realm).map_err(io::Error::other)?;
         let (algorithm, kind) = (PasswordAlgorithm::Md5, IntegrityKind::Sha1);
@@ -132,13 +137,13 @@ impl Client {
     /// Allocates an IPv4 address, or an IPv6 address if the relay has no IPv4.
     async fn allocate(&mut self) -> io::Result<Allocated> {
         let mut answer = self.ask(allocate_request(None)?).await?;
-        let first = Message::parse(&answer).map_err(|_| unexpected("the answer is no STUN"))?;
+        let first = Message::parse(&answer).map_err(|_| unexpected("invalid Allocate response"))?;
         if let Some([_, _, class, number, ..]) = first.attribute(attr::ERROR_CODE)
             && [*class, *number] == FAMILY_NOT_SUPPORTED
         {
             answer = self.ask(allocate_request(Some(IPV6))?).await?;
         }
-        let answer = Message::parse(&answer).map_err(|_| unexpected("the answer is no STUN"))?;
+        let answer = Message::parse(&answer).map_err(|_| unexpected("invalid Allocate response"))?;
         if let Some([_, _, class, number, ..]) = answer.attribute(attr::ERROR_CODE)
             && CAPACITY_ERRORS.contains(&[*class, *number])
         {
@@ -146,7 +151,7 @@ impl Client {
         }
         let relayed = answer.attribute(attr::XOR_RELAYED_ADDRESS);
         let relayed = relayed.and_then(|value| read_xor_address(value, answer.transaction_id()));
-        relayed.map(Allocated::At).ok_or_else(|| unexpected("no relayed address"))
+        relayed.map(Allocated::At).ok_or_else(|| unexpected("Allocate response has no relayed address"))
     }
 
     async fn permit(&mut self, peer: SocketAddr) -> io::Result<()> {
@@ -155,7 +160,7 @@ impl Client {
         let answer = self.ask(request).await?;
         match Message::parse(&answer) {
             Ok(answer) if answer.class() == Class::Success => Ok(()),
-            _ => Err(unexpected("the permission was refused")),
+            _ => Err(unexpected("CreatePermission request was rejected")),
         }
     }
 

@@ -1,4 +1,4 @@
-//! REST: invites a machine, and shows whether it has come.
+//! Endpoints for inviting a machine and for checking whether the invitation has been used.
 
 pub(crate) mod address;
 
@@ -30,73 +30,78 @@ const MAX_EXPIRES_IN_S: u64 = 24 * 60 * 60;
 const MAX_OFFERS: usize = 16;
 const MAX_OFFER_LEN: usize = 256;
 
-/// A new invitation.
+/// A request to invite a machine.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewInvitation {
-    /// The URL at which the other machine reaches the server: `https://HOST[:PORT]`. If absent: that of a seed that is this server, else
-    /// the request's host, else an address of the server's machine; never a loopback address.
+    /// The URL that the invited machine should use to reach the server, as `https://HOST[:PORT]`.
+    ///
+    /// If omitted, the server uses the first non-loopback address among the following: a seed that
+    /// points to this server, the request's `Host` header, and the server's own IP addresses.
     #[schema(example = "https://203.0.113.10:8080")]
     url: Option<String>,
-    /// The invitation's lifetime in seconds; ten minutes if absent.
+    /// The invitation's lifetime in seconds. Defaults to 600 (ten minutes).
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 86_400, example = 600)]
     expires_in_s: Option<u64>,
-    /// Services that the machine offers once the program is installed, each `NAME=ADDRESS` as for `meetpoint up --offer`.
+    /// The services that the machine should offer once Meetpoint is installed. Each has the form
+    /// `NAME=ADDRESS`, as in `meetpoint up --offer`.
     #[serde(default)]
     #[schema(max_items = 16)]
     offers: Vec<String>,
-    /// The owner of the machine: at most 255 ASCII characters, or 63 of any kind.
+    /// The owner to assign to the machine. At most 255 characters if all of them are ASCII, and at
+    /// most 63 otherwise.
     #[schema(pattern = r"^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$", example = "user-42")]
     owner: Option<String>,
-    /// The tags of the machine.
+    /// The tags to assign to the machine.
     #[serde(default)]
     #[schema(max_items = 16)]
     tags: Vec<Tag>,
 }
 
-/// An invitation, without its secret.
+/// Information about an invitation. The secret is not included.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct InvitationView {
-    /// The invitation's id, which is also its id as a join token.
+    /// The invitation's ID. An invitation is a kind of join token, so this is also a join token ID.
     id: String,
-    /// `open`, `used`, `withdrawn` or `expired`.
+    /// The invitation's state: `open`, `used`, `withdrawn` or `expired`.
     #[schema(example = "open")]
     state: &'static str,
-    /// When the invitation was made.
+    /// When the invitation was created, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
-    /// When the invitation expires.
+    /// When the invitation expires, in milliseconds since the Unix epoch.
     expires_unix_ms: Option<i64>,
-    /// The name of the machine that has used it.
+    /// The name of the machine that used the invitation, if any.
     machine: Option<String>,
-    /// The id of that machine's own join token.
+    /// The ID of the join token that was registered for the machine when it used the invitation.
     join_token: Option<String>,
 }
 
-/// A command line that contains an invitation.
+/// A command to run on the invited machine. It contains the invitation's secret.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LineView {
-    /// The text.
+    /// The command line.
     line: String,
-    /// The text as a QR code without its quiet zone: a string for each row, in which `1` is a dark module and `0` a light one. `null` if
-    /// the text is too long for a code.
+    /// The command line encoded as a QR code, without the quiet zone. Each string is one row, where
+    /// `1` is a dark module and `0` is a light module. `null` if the command is too long for a QR
+    /// code.
     qr: Option<Vec<String>>,
 }
 
-/// An invitation that was just made. Its lines are shown here only.
+/// A newly created invitation. The secret and the commands cannot be retrieved later.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedInvitation {
-    /// The invitation's public half.
+    /// Information about the invitation.
     invitation: InvitationView,
-    /// The invitation itself, for `meetpoint login --invitation`.
+    /// The invitation's secret, for use with `meetpoint login --invitation`.
     secret: String,
-    /// The server's URL in the lines.
+    /// The server URL that the commands use.
     url: String,
-    /// For a machine that has the program.
+    /// The command that logs in on a machine where Meetpoint is already installed.
     login: LineView,
-    /// Installs the program on Linux or macOS, and logs in.
+    /// The command that installs Meetpoint on Linux or macOS and then logs in.
     install: LineView,
-    /// Installs the program on Windows, and logs in.
+    /// The command that installs Meetpoint on Windows and then logs in.
     install_powershell: LineView,
 }
 
@@ -131,11 +136,14 @@ impl NewInvitation {
         let invalid = |detail: &str| Err(Problem::new(ProblemCode::Invalid, detail));
         let seconds = self.expires_in_s.unwrap_or(DEFAULT_EXPIRES_IN_S);
         if !(1..=MAX_EXPIRES_IN_S).contains(&seconds) {
-            return invalid("expires_in_s: from 1 to 86400 (a day)");
+            return invalid(&format!(
+                "expires_in_s: must be between 1 and {MAX_EXPIRES_IN_S} (one day), got {seconds}"
+            ));
         }
         if self.offers.len() > MAX_OFFERS || !self.offers.iter().all(|offer| is_offer(offer)) {
             return invalid(
-                "offers: at most 16 of the form NAME=ADDRESS, such as ssh=22, in ASCII without spaces",
+                "offers: expected at most 16 entries of the form NAME=ADDRESS (such as ssh=22), each with \
+                 up to 256 ASCII characters and no spaces",
             );
         }
         Ok(Duration::from_secs(seconds))
@@ -150,14 +158,16 @@ fn is_offer(text: &str) -> bool {
         && text.split_once('=').is_some_and(has_parts)
 }
 
-/// Invites one machine, and returns the lines to paste there.
+/// Invite a machine
 ///
-/// The machine gets a join token of its own. To withdraw the invitation, revoke the join token with its id.
+/// Returns commands to run on the invited machine. An invitation can be used by one machine, which
+/// then receives its own join token. To withdraw an invitation, revoke it as you would a join
+/// token, using the invitation's ID.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/invitations", tag = "join-tokens", operation_id = "create_invitation", security(("admin" = [])),
     request_body = NewInvitation,
     responses(
-        (status = CREATED, body = CreatedInvitation, description = "The new invitation", headers(("Location" = String, description = "The invitation's path")))
+        (status = CREATED, body = CreatedInvitation, description = "The new invitation", headers(("Location" = String, description = "The URL path of the new invitation")))
     )
 )]
 pub(crate) async fn create(
@@ -190,7 +200,9 @@ pub(crate) async fn create(
     Ok((StatusCode::CREATED, location, Json(created)))
 }
 
-/// Shows whether an invitation was used, and by which machine.
+/// Get an invitation
+///
+/// The response shows whether the invitation has been used, and by which machine.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/invitations/{id}", tag = "join-tokens", operation_id = "get_invitation", security(("viewer" = []), ("admin" = [])),
     responses(

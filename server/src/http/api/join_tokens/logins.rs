@@ -1,4 +1,4 @@
-//! REST: the request of `meetpoint login` for a join token of the machine's own.
+//! The endpoint that `meetpoint login` calls to register a join token for the machine.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -18,31 +18,34 @@ use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::LoginOutcome;
 use crate::util::clock::UnixMs;
 
-/// A machine's request for a join token of its own. Both signatures are Ed25519 in base32, over the lines `meetpoint/v1/login`, `machine`,
-/// `token`, `own_token` and `own_key`, without a final line feed.
+/// A machine's request to register its own join token.
+///
+/// Both signatures are base32-encoded Ed25519 signatures. The signed message consists of the string
+/// `meetpoint/v1/login` followed by the values of `machine`, `token`, `own_token` and `own_key`,
+/// separated by line feeds, with no trailing line feed.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LoginBody {
-    /// The machine's name, which becomes the label of its token.
+    /// The machine's name. It is used as the label of the new join token.
     #[schema(example = "laptop")]
     machine: String,
-    /// The id of the invitation, or of the join token that needs approval.
+    /// The ID of an invitation, or of a join token that requires approval.
     token: String,
-    /// By the key of that token.
+    /// The signature created with the key of `token`.
     signature: String,
-    /// The id of the token that the machine has made for itself.
+    /// The ID of the new join token, which the machine generates itself.
     own_token: String,
-    /// That token's public key.
+    /// The public key of the new join token.
     own_key: String,
-    /// By that key.
+    /// The signature created with the key of the new join token.
     own_signature: String,
 }
 
-/// The answer to a login.
+/// The result of a login.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LoginView {
-    /// Whether the machine's own token is registered. If not, the token that it has shown is not one that is exchanged, and the machine
-    /// tries to join with that.
+    /// Whether the machine's new join token was registered. If `false`, the presented token cannot
+    /// be exchanged for a new one, and the machine should try to join with it directly.
     granted: bool,
 }
 
@@ -63,15 +66,15 @@ fn member<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, Problem
     text.parse().map_err(|error| Problem::new(ProblemCode::Invalid, format!("{name}: {error}")))
 }
 
-/// Registers a machine's own join token.
+/// Register a join token for a machine
 ///
-/// The machine presents an invitation, or a join token that needs approval. No API token is needed: the request is signed. Repeating it
-/// changes nothing.
+/// The machine presents either an invitation or a join token that requires approval. The request is
+/// signed, so no API token is required. This operation is idempotent.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/logins", tag = "join-tokens", operation_id = "log_in",
     request_body = LoginBody,
     responses(
-        (status = OK, body = LoginView, description = "The outcome")
+        (status = OK, body = LoginView, description = "The result of the login")
     )
 )]
 pub(crate) async fn log_in(

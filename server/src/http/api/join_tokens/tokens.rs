@@ -1,4 +1,4 @@
-//! REST: lists, creates and revokes join tokens.
+//! Endpoints for listing, creating and revoking join tokens.
 
 mod query;
 
@@ -31,18 +31,19 @@ const MAX_EXPIRES_IN_S: u64 = 10 * 365 * 24 * 60 * 60;
 /// More uses than a cluster has nodes are as good as unlimited.
 const MAX_USES: u32 = 1_000_000;
 
-/// A new join token.
+/// A request to create a join token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewTokenBody {
-    /// A label for people. At most 100 printable characters.
+    /// A human-readable label of up to 100 printable characters.
     #[serde(default)]
     #[schema(max_length = 100, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "laptops")]
     label: String,
     /// The kind of client that can join with the token: `node` (the default) or `seed`.
     #[schema(example = "node", pattern = "^(node|seed)$")]
     scope: Option<String>,
-    /// The names that the token allows, in which `*` stands for any characters; all names if absent.
+    /// A pattern that restricts the names that can be used with this token. `*` matches any
+    /// sequence of characters. If omitted, all names are allowed.
     #[schema(
         min_length = 1,
         max_length = 63,
@@ -50,77 +51,84 @@ pub(crate) struct NewTokenBody {
         example = "web-*"
     )]
     name_pattern: Option<String>,
-    /// The token's lifetime in seconds; unlimited if absent.
+    /// The token's lifetime in seconds. If omitted, the token never expires.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 315_360_000, example = 86_400)]
     expires_in_s: Option<u64>,
-    /// The number of nodes that can join with the token; unlimited if absent. A node that comes back is not counted again.
+    /// The maximum number of nodes that can join with the token. Unlimited if omitted. A node that
+    /// reconnects does not count as another use.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 1_000_000, example = 10)]
     max_uses: Option<u32>,
-    /// A new machine with this token waits until the operator approves it. Only for the scope `node`.
+    /// Whether an operator must approve each new machine that uses this token. Allowed only with
+    /// the `node` scope.
     approval: Option<bool>,
-    /// The owner of new nodes: at most 255 ASCII characters, or 63 of any kind.
+    /// The owner to assign to nodes that join with the token. At most 255 characters if all of them
+    /// are ASCII, and at most 63 otherwise.
     #[schema(pattern = r"^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$", example = "user-42")]
     owner: Option<String>,
-    /// The tags of new nodes.
+    /// The tags to assign to nodes that join with the token.
     #[serde(default)]
     #[schema(max_items = 16)]
     tags: Vec<Tag>,
 }
 
-/// A join token, without its secret.
+/// Information about a join token. The secret is not included.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TokenView {
-    /// Names the token without revealing it.
+    /// The token's public ID, which does not reveal the secret.
     id: String,
-    /// A label for people.
+    /// A human-readable label.
     label: String,
     /// The kind of client that can join with the token: `node` or `seed`.
     #[schema(example = "node")]
     scope: &'static str,
-    /// `plain`; `approval` if new machines wait for the operator's approval; or `invitation`.
+    /// The kind of token: `plain`, `approval` (an operator must approve new machines) or
+    /// `invitation`.
     #[schema(example = "plain")]
     kind: &'static str,
-    /// Whether this is the own token of an invited or approved machine, which `label` names.
+    /// Whether the token belongs to a single invited or approved machine. If so, `label` is the
+    /// machine's name.
     machine: bool,
-    /// The owner of new nodes.
+    /// The owner assigned to nodes that join with the token.
     owner: Option<String>,
-    /// The tags of new nodes.
+    /// The tags assigned to nodes that join with the token.
     tags: Vec<String>,
-    /// The names that the token allows; all if absent.
+    /// The pattern that names must match. `null` if all names are allowed.
     #[schema(example = "web-*")]
     name_pattern: Option<String>,
-    /// `active`, `revoked`, `expired` or `used_up`.
+    /// The token's state: `active`, `revoked`, `expired` or `used_up`.
     #[schema(example = "active")]
     state: &'static str,
-    /// Nodes that have joined with the token.
+    /// The number of nodes that have joined with the token.
     uses: i64,
-    /// How many nodes can join with the token; any number if absent.
+    /// The maximum number of nodes that can join with the token. `null` if there is no limit.
     max_uses: Option<i64>,
-    /// When the token was made.
+    /// When the token was created, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
-    /// When the token expires.
+    /// When the token expires, in milliseconds since the Unix epoch. `null` if it never expires.
     expires_unix_ms: Option<i64>,
-    /// When the token was revoked.
+    /// When the token was revoked, in milliseconds since the Unix epoch. `null` if it has not been
+    /// revoked.
     revoked_unix_ms: Option<i64>,
 }
 
-/// A join token that was just made.
+/// A newly created join token.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedToken {
-    /// The token's public half.
+    /// Information about the token.
     token: TokenView,
-    /// The token itself. Shown here only; it is not stored.
+    /// The secret that nodes use to join. The server does not store it, so it cannot be retrieved
+    /// later.
     secret: String,
 }
 
 /// A page of join tokens.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TokenPage {
-    /// Ordered by id.
+    /// The join tokens, sorted by ID.
     items: Vec<TokenView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -158,22 +166,32 @@ impl NewTokenBody {
     fn check(self, now: UnixMs, came_by: Option<TokenId>) -> Result<NewToken, Problem> {
         let invalid = |detail: &str| Problem::new(ProblemCode::Invalid, detail);
         if self.label.chars().count() > MAX_LABEL_LEN || self.label.chars().any(char::is_control) {
-            return Err(invalid("label: at most 100 characters, none of them a control character"));
+            return Err(invalid("label: must be at most 100 characters long, with no control characters"));
         }
         let scope = self.scope.as_deref().map(str::parse).transpose();
         let scope = scope.map_err(|error| invalid(&format!("scope: {error}")))?;
         let names = self.name_pattern.as_deref().map(str::parse).transpose();
-        let names = names.map_err(|error| invalid(&format!("name_pattern: {error}; and '*'")))?;
-        if self.expires_in_s.is_some_and(|s| !(1..=MAX_EXPIRES_IN_S).contains(&s)) {
-            return Err(invalid("expires_in_s: from 1 to 315360000 (ten years); leave it out for no end"));
+        let names =
+            names.map_err(|error| invalid(&format!("name_pattern: {error} ('*' is also allowed)")))?;
+        if let Some(seconds) = self.expires_in_s
+            && !(1..=MAX_EXPIRES_IN_S).contains(&seconds)
+        {
+            return Err(invalid(&format!(
+                "expires_in_s: must be between 1 and {MAX_EXPIRES_IN_S} (ten years), got {seconds}; \
+                 omit it for a token that never expires"
+            )));
         }
-        if self.max_uses.is_some_and(|uses| !(1..=MAX_USES).contains(&uses)) {
-            return Err(invalid("max_uses: from 1 to 1000000; leave it out for any number"));
+        if let Some(uses) = self.max_uses
+            && !(1..=MAX_USES).contains(&uses)
+        {
+            return Err(invalid(&format!(
+                "max_uses: must be between 1 and {MAX_USES}, got {uses}; omit it for unlimited uses"
+            )));
         }
         let needs_approval = self.approval.unwrap_or_default();
         if needs_approval && scope == Some(TokenScope::Seed) {
             return Err(invalid(
-                "approval: only for nodes; a seed that registers itself always needs approval",
+                "approval: not supported for seed tokens, because self-registered seeds always need approval",
             ));
         }
         let lifetime_ms = self.expires_in_s.and_then(|s| i64::try_from(s.saturating_mul(1000)).ok());
@@ -190,7 +208,7 @@ impl NewTokenBody {
     }
 }
 
-/// Lists a cluster's join tokens.
+/// List join tokens
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/join-tokens", tag = "join-tokens", operation_id = "list_join_tokens", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<TokenId>),
@@ -216,15 +234,15 @@ pub(crate) async fn list(
     Ok(Json(TokenPage { items: rows.into_iter().map(view).collect(), next }))
 }
 
-/// Makes a join token.
+/// Create a join token
 ///
-/// Its secret is only in this answer.
+/// The token's secret is returned only once, in the response to this request.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/join-tokens", tag = "join-tokens", operation_id = "create_join_token", security(("admin" = [])),
     params(OriginQuery),
     request_body = NewTokenBody,
     responses(
-        (status = CREATED, body = CreatedToken, description = "The new join token", headers(("Location" = String, description = "The token's path")))
+        (status = CREATED, body = CreatedToken, description = "The new join token", headers(("Location" = String, description = "The URL path of the new join token")))
     )
 )]
 pub(crate) async fn create(
@@ -254,7 +272,9 @@ pub(crate) async fn create(
     Ok((StatusCode::CREATED, location, Json(created)))
 }
 
-/// Shows a join token, without its secret.
+/// Get a join token
+///
+/// The token's secret is not included in the response.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/join-tokens/{id}", tag = "join-tokens", operation_id = "get_join_token", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -271,13 +291,14 @@ pub(crate) async fn get(
     Ok(Json(TokenView::new(row, attributes, UnixMs::now())))
 }
 
-/// Revokes a join token.
+/// Revoke a join token
 ///
-/// No new node can join with it. Nodes that have joined with it stay members and can come back.
+/// New nodes can no longer join with the token. Nodes that have already joined with it remain
+/// members and can still reconnect.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/join-tokens/{id}", tag = "join-tokens", operation_id = "revoke_join_token", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Revoked")
+        (status = NO_CONTENT, description = "The join token was revoked")
     )
 )]
 pub(crate) async fn revoke(
@@ -289,14 +310,15 @@ pub(crate) async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Revokes a join token and removes its nodes.
+/// Revoke a join token and remove its nodes
 ///
-/// These are all nodes that have joined with it. They are disconnected, and can't join again until their revocations are lifted. Nodes
-/// without `join_token` are not among them.
+/// All nodes that joined with the token are removed and disconnected. They cannot rejoin until
+/// their revocations are lifted. Nodes with a `null` value in their `join_token` field are not
+/// affected.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/join-tokens/{id}/nodes", tag = "join-tokens", operation_id = "remove_nodes_of_join_token", security(("admin" = [])),
     responses(
-        (status = OK, body = RemovedNodes, description = "Removed")
+        (status = OK, body = RemovedNodes, description = "The join token was revoked and its nodes were removed")
     )
 )]
 pub(crate) async fn remove_nodes(
@@ -310,5 +332,6 @@ pub(crate) async fn remove_nodes(
 }
 
 pub(crate) fn parse_id(text: &str) -> Result<TokenId, Problem> {
-    text.parse().map_err(|error| Problem::new(ProblemCode::BadTokenId, format!("token id: {error}")))
+    text.parse()
+        .map_err(|error| Problem::new(ProblemCode::BadTokenId, format!("invalid join token ID: {error}")))
 }

@@ -1,4 +1,4 @@
-//! REST: lists and breaks leases.
+//! Endpoints for listing leases and for forcibly releasing them.
 
 use axum::Json;
 use axum::extract::State;
@@ -13,37 +13,38 @@ use crate::store::leases::LeaseRow;
 use crate::util::clock::{UnixMs, millis};
 use crate::util::page::Page;
 
-/// A name that at most one node holds at a time.
+/// A named lease, which can be held by at most one node at a time.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LeaseView {
     /// The lease's name.
     #[schema(example = "scheduler")]
     name: String,
-    /// The node that holds the lease. `null` if the lease is free and is kept only for its stored state.
+    /// The node that holds the lease. `null` if the lease is free and is retained only because it
+    /// has stored state.
     holder: Option<LeaseHolderView>,
-    /// The fencing token of the last grant. It grows with each grant.
+    /// The fencing token from the last time the lease was granted. It increases with every grant.
     token: u64,
-    /// The size of the state that the holders have stored, in bytes.
+    /// The size of the state stored with the lease, in bytes.
     state_bytes: i64,
 }
 
 /// The node that holds a lease.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LeaseHolderView {
-    /// The node's public key, in base32.
+    /// The node's ID, which is its public key in base32.
     id: String,
-    /// The node's name when it took the lease.
+    /// The node's name at the time it acquired the lease.
     name: String,
-    /// The lease ends this long after its last renewal.
+    /// How long the lease remains valid after each renewal, in milliseconds.
     ttl_ms: u64,
 }
 
 /// A page of leases.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LeasePage {
-    /// Ordered by name.
+    /// The leases, sorted by name.
     items: Vec<LeaseView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -58,7 +59,7 @@ impl From<LeaseRow> for LeaseView {
     }
 }
 
-/// Lists the leases of a cluster.
+/// List leases
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/leases", tag = "nodes", operation_id = "list_leases", security(("viewer" = []), ("admin" = [])),
     params(PageQuery),
@@ -77,14 +78,15 @@ pub(crate) async fn list(
     Ok(Json(LeasePage { items: rows.into_iter().map(LeaseView::from).collect(), next }))
 }
 
-/// Breaks a lease.
+/// Break a lease
 ///
-/// The lease is taken from its holder, which is notified, and given to the node that waits for it. The lease's stored state is kept.
+/// The lease is forcibly released and its holder is notified. If another node is waiting for the
+/// lease, that node acquires it. The lease's stored state is preserved.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/leases/{name}", tag = "nodes", operation_id = "break_lease", security(("admin" = [])),
     params(("name" = String, Path, description = "The lease's name")),
     responses(
-        (status = NO_CONTENT, description = "Broken")
+        (status = NO_CONTENT, description = "The lease was released")
     )
 )]
 pub(crate) async fn remove(

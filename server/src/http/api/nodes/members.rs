@@ -1,4 +1,4 @@
-//! REST: lists the members of the cluster layer, as they see each other.
+//! Endpoint for listing the members of the cluster layer, based on their reports about each other.
 
 use axum::Json;
 use axum::extract::State;
@@ -13,46 +13,52 @@ use crate::http::middleware::extract::{PageQuery, Path, Query, Reader};
 use crate::http::middleware::problem::Problem;
 use crate::util::page::Page;
 
-/// A node that runs the cluster layer, as the other members see it.
+/// A node that runs the cluster layer, as seen by the other members.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct MemberView {
-    /// The node's public key, in base32.
+    /// The node's ID, which is its public key in base32.
     id: String,
     /// The member's name, if the server has seen it recently.
     #[schema(example = "alice")]
     name: Option<String>,
-    /// The state that most of the other members report: `alive`; `suspect`: it does not answer; `parted`: it is on the other side of a
-    /// partition; `dead`: it has not answered for too long.
+    /// The member's state, as reported by most of the other members:
+    ///
+    /// * `alive`: the member is responding.
+    /// * `suspect`: the member is not responding.
+    /// * `parted`: the member is on the other side of a network partition.
+    /// * `dead`: the member has been unresponsive for too long.
     #[schema(example = "alive")]
     state: &'static str,
     /// The number of other members that report this state.
     reported_by: usize,
-    /// The number of other members that report anything.
+    /// The total number of other members that report a state for this member.
     reporters: usize,
-    /// The member's side of a partition; the largest side is 1. Members of one side see each other. `null` if there is no partition, or
-    /// if the node itself does not report.
+    /// Which side of a network partition the member is on. Members on the same side can reach each
+    /// other, and the largest side is number 1. `null` if there is no partition or if this member
+    /// does not send reports.
     side: Option<usize>,
     /// The services that the member offers.
     services: Vec<ServiceView>,
-    /// Sessions that the member owns.
+    /// The number of cluster layer sessions that the member owns.
     sessions: u64,
-    /// Sessions that the member has taken over from other members since it was started.
+    /// The number of sessions that the member has taken over from other members since it started.
     sessions_moved: u64,
-    /// The quality of the member's connections to other members, from 0 to 100. `null` if none was measured.
+    /// The quality of the member's connections to other members, from 0 to 100. `null` if no
+    /// connection has been measured.
     link_score: Option<u8>,
 }
 
-/// The calls of a service at one member.
+/// Call statistics for one service on one member.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ServiceView {
     /// The service's name.
     #[schema(example = "search")]
     name: String,
-    /// Calls that the member is working on.
+    /// The number of calls in progress.
     in_flight: u32,
     /// The maximum number of concurrent calls.
     limit: u32,
-    /// Calls answered per second, recently.
+    /// The recent rate of completed calls per second.
     per_second: u32,
     /// The average duration of a call, in milliseconds.
     took_ms: f64,
@@ -67,9 +73,9 @@ impl From<ServiceWork> for ServiceView {
 /// A page of members.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct MemberPage {
-    /// Ordered by id.
+    /// The members, sorted by ID.
     items: Vec<MemberView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -91,9 +97,10 @@ impl From<Known> for MemberView {
     }
 }
 
-/// Lists the nodes that run the cluster layer.
+/// List the members of the cluster layer
 ///
-/// The answer shows how the others see each of them.
+/// Returns the nodes that run the cluster layer, along with the state that the other members report
+/// for each of them.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/members", tag = "nodes", operation_id = "list_members", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),

@@ -1,4 +1,4 @@
-//! REST: explains the path between two nodes.
+//! Endpoint that explains the network path between two nodes.
 
 pub(crate) mod list;
 
@@ -21,69 +21,73 @@ use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::ServiceError;
 use crate::util::clock::{UnixMs, millis};
 
-/// An explanation of the path between two nodes.
+/// An explanation of the network path between two nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PairView {
-    /// The explanation in a sentence.
+    /// A human-readable explanation.
     #[schema(
         example = "alice: a port-restricted NAT; bob: a full-cone NAT; they met directly 90 s ago, after 84 ms"
     )]
     text: String,
-    /// The two nodes, in the order of the request's path.
+    /// The two nodes, in the same order as in the request URL.
     nodes: Vec<PairNode>,
-    /// The pair's introductions in the last hour, newest first, at most four.
+    /// Up to four introductions between the two nodes from the last hour, newest first.
     introductions: Vec<PairIntroduction>,
 }
 
-/// One of the two nodes.
+/// One of the two nodes in a path explanation.
 #[derive(Serialize, ToSchema)]
 struct PairNode {
-    /// The node's public key, in base32.
+    /// The node's ID, which is its public key in base32.
     id: String,
     /// The node's name.
     #[schema(example = "alice")]
     name: String,
     /// Whether the node is connected.
     present: bool,
-    /// The node's class.
+    /// The node's network class.
     #[schema(example = "Private")]
     class: Option<&'static str>,
-    /// The mapping behavior of the node's NAT, as the node has measured it.
+    /// The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
     mapping: Option<&'static str>,
-    /// The filtering behavior of the node's NAT, as the node has measured it.
+    /// The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
     filtering: Option<&'static str>,
-    /// The last refusal, if the node was refused and is not present.
+    /// The most recent rejection, if the node is offline and the server has rejected its attempt to
+    /// join.
     refused: Option<Refusal>,
 }
 
-/// An introduction.
+/// An introduction: one attempt, coordinated by the server, to connect two nodes.
 #[derive(Serialize, ToSchema)]
 struct PairIntroduction {
-    /// How long ago the introduction began.
+    /// The time since the introduction started, in milliseconds.
     ago_ms: u64,
-    /// `pending`, `direct`, `relayed`, or `failed`: neither node has reported a path.
+    /// The outcome: `pending`, `direct`, `relayed` or `failed`. `failed` means that neither node
+    /// reported a working path.
     #[schema(example = "direct")]
     outcome: &'static str,
-    /// The time from the introduction to the first verified packet, if a direct path was found.
+    /// The time from the introduction to the first verified packet, in milliseconds. `null` unless
+    /// a direct path was found.
     elapsed_ms: Option<u32>,
-    /// Both sides; the one that asked comes first.
+    /// The two nodes that took part, starting with the initiator.
     sides: Vec<PairSide>,
 }
 
-/// A side of an introduction, as it was then.
+/// The state of one node at the time of an introduction.
 #[derive(Serialize, ToSchema)]
 struct PairSide {
-    /// The node's id.
+    /// The node's ID.
     id: String,
-    /// The node's class.
+    /// The node's network class.
     class: Option<&'static str>,
-    /// The mapping behavior of the node's NAT, as the node has measured it.
+    /// The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
     mapping: Option<&'static str>,
-    /// The filtering behavior of the node's NAT, as the node has measured it.
+    /// The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
     filtering: Option<&'static str>,
-    /// The types of the node's candidates: `host`, `srflx`, `mapped`, `relay`.
+    /// The types of candidate addresses that the node offered: `host`, `srflx`, `mapped` or
+    /// `relay`.
     offered: Vec<&'static str>,
-    /// The result that the node reported: `direct`, `relayed` or `failed`.
+    /// The result reported by the node: `direct`, `relayed` or `failed`.
     said: Option<&'static str>,
 }
 
@@ -105,17 +109,18 @@ impl PairState {
     }
 }
 
-/// Explains why two nodes have a direct path, or why not.
+/// Explain the path between two nodes
 ///
-/// The explanation uses their NATs' behavior and the results of their last introductions.
+/// Explains why two nodes can or cannot connect directly, based on the behavior of their NATs and
+/// the results of their recent connection attempts.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/paths/{a}/{b}", tag = "nodes", operation_id = "explain_path", security(("viewer" = []), ("admin" = [])),
     params(
-        ("a" = String, Path, description = "A node: its id or its name"),
-        ("b" = String, Path, description = "The other node: its id or its name")
+        ("a" = String, Path, description = "The ID or name of the first node"),
+        ("b" = String, Path, description = "The ID or name of the second node")
     ),
     responses(
-        (status = OK, body = PairView, description = "The explanation")
+        (status = OK, body = PairView, description = "An explanation of the path")
     )
 )]
 pub(crate) async fn explain(
@@ -214,7 +219,8 @@ impl PairView {
             text = format!("{text}; but {}", black_hole.explanation());
         }
         if known.has_unused_ipv6() {
-            text += "; both have IPv6, but do not reach the server by it: an IPv6 address at the server would let them meet without a NAT";
+            text += "; both nodes have IPv6 but do not use it to reach the server (giving the server an IPv6 \
+                     address would let them connect without NAT)";
         }
         for node in &nodes {
             if let Some(refused) = &node.refused {

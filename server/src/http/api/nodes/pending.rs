@@ -1,4 +1,4 @@
-//! REST: lists, approves and denies the machines that wait for approval.
+//! Endpoints for listing, approving and denying machines that are waiting for approval.
 
 use axum::Json;
 use axum::extract::State;
@@ -15,35 +15,39 @@ use crate::store::pending::{PendingRow, Waiting};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
-/// A machine that waits for approval.
+/// A machine that is waiting for approval.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PendingView {
-    /// A public key that the machine has proven, in base32. The machine prints the first eight characters.
+    /// The machine's public key in base32. The machine has proven that it owns this key, and it
+    /// displays the first eight characters while it waits.
     id: String,
-    /// The name that the machine gives itself.
+    /// The name requested by the machine.
     #[schema(example = "laptop")]
     name: String,
     /// The machine's source address.
     #[schema(example = "20.0.0.7")]
     source: String,
-    /// The id of the join token that the machine has shown.
+    /// The ID of the join token that the machine presented.
     join_token: String,
-    /// That token's label.
+    /// The label of the join token.
     token_label: String,
-    /// Whether `meetpoint login` waits, which gets a join token of its own for any number of nodes. Otherwise one node waits.
+    /// Whether the request comes from `meetpoint login`. If `true`, approval gives the machine its
+    /// own join token, which is valid for any number of nodes. If `false`, approval admits a single
+    /// node.
     login: bool,
-    /// Since when the machine waits.
+    /// When the machine first requested approval, in milliseconds since the Unix epoch.
     since_unix_ms: i64,
-    /// When the machine last asked, to the minute. It leaves the list five minutes later.
+    /// When the machine last retried its request, in milliseconds since the Unix epoch. Accurate to
+    /// one minute. A machine is removed from the list five minutes after its last request.
     last_unix_ms: i64,
 }
 
-/// A page of machines that wait for approval.
+/// A page of machines that are waiting for approval.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PendingPage {
-    /// Ordered by id.
+    /// The machines, sorted by ID.
     items: Vec<PendingView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -63,14 +67,14 @@ impl From<Waiting> for PendingView {
     }
 }
 
-/// Lists the machines that wait for approval.
+/// List machines waiting for approval
 ///
-/// At most 256 wait for each join token.
+/// Up to 256 machines can be waiting per join token.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/pending", tag = "nodes", operation_id = "list_pending", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),
     responses(
-        (status = OK, body = PendingPage, description = "A page of machines that wait")
+        (status = OK, body = PendingPage, description = "A page of machines waiting for approval")
     )
 )]
 pub(crate) async fn list(
@@ -84,13 +88,13 @@ pub(crate) async fn list(
     Ok(Json(PendingPage { items: items.into_iter().map(PendingView::from).collect(), next }))
 }
 
-/// Approves a machine that waits.
+/// Approve a pending machine
 ///
-/// It joins when it next asks, which it does every five seconds.
+/// A pending machine retries every five seconds, and joins on its next attempt.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/pending/{id}/approve", tag = "nodes", operation_id = "approve_pending", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Approved")
+        (status = NO_CONTENT, description = "The machine was approved")
     )
 )]
 pub(crate) async fn approve(
@@ -102,13 +106,14 @@ pub(crate) async fn approve(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Denies a machine that waits.
+/// Deny a pending machine
 ///
-/// Its key is refused until its revocation is lifted; with another key it can ask again while its join token is valid.
+/// The machine's key is revoked and cannot be used until the revocation is lifted. The machine can
+/// still request approval with a different key for as long as its join token is valid.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/pending/{id}/deny", tag = "nodes", operation_id = "deny_pending", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Denied")
+        (status = NO_CONTENT, description = "The machine was denied")
     )
 )]
 pub(crate) async fn deny(

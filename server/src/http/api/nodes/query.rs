@@ -1,16 +1,16 @@
-//! Query parameters of requests about nodes.
+//! Query parameters of the node endpoints.
 
 use std::num::NonZeroU16;
 
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-/// Selects the nodes to forget.
+/// Selects the offline nodes to delete.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AwayQuery {
-    /// Forget the nodes that have been absent for at least this many days.
+    /// Delete nodes that have been offline for at least this many days.
     #[param(value_type = u16, minimum = 1, maximum = 65535, example = "90")]
     pub(crate) away_days: NonZeroU16,
 }
@@ -19,8 +19,9 @@ pub(crate) struct AwayQuery {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct SearchQuery {
-    /// Only nodes that have this text in their name, system, version or observed address, in upper or lower case, or as their id or that
-    /// of their join token.
+    /// Return only nodes that match this text. A node matches if its name, operating system,
+    /// version or observed address contains the text (case-insensitive), or if its ID or join token
+    /// ID equals the text.
     pub(crate) search: Option<String>,
 }
 

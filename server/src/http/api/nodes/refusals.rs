@@ -1,4 +1,4 @@
-//! REST: lists refused nodes, with reason and remedy.
+//! Endpoint for listing rejected nodes, with the reason and a suggested fix for each.
 
 use axum::Json;
 use axum::extract::State;
@@ -13,45 +13,46 @@ use crate::http::middleware::problem::Problem;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
-/// Why a node was refused.
+/// The reason why the server rejected a node.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Refusal {
-    /// The reason code.
+    /// A machine-readable reason code.
     #[schema(example = "bad_token")]
     code: &'static str,
-    /// The reason, for people.
+    /// A human-readable description of the reason.
     #[schema(example = "the join token has expired")]
     reason: String,
-    /// Advice on what to do, for people.
+    /// A suggested fix.
     #[schema(example = "ask the operator for another one (`meetpoint tokens create`)")]
     remedy: &'static str,
     /// The node's source address.
     #[schema(example = "20.0.0.7")]
     source: String,
-    /// When the node was first refused for this reason.
+    /// When the node was first rejected for this reason, in milliseconds since the Unix epoch.
     since_unix_ms: i64,
-    /// When the node was last refused.
+    /// When the node was most recently rejected, in milliseconds since the Unix epoch.
     last_unix_ms: i64,
 }
 
-/// A node that was refused and has not joined since, registered or not.
+/// A node that was rejected and has not joined since. The node is not necessarily registered.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RefusedNode {
-    /// The node's public key, in base32. The node may not have proven it.
+    /// The public key that the node presented, in base32. The node may not have proven that it owns
+    /// this key.
     id: String,
-    /// The name that the node wants to have.
+    /// The name requested by the node.
     #[schema(example = "alice")]
     name: String,
-    /// The last refusal.
+    /// The most recent rejection.
     refused: Refusal,
 }
 
-/// A page of refused nodes.
+/// A page of rejected nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RefusedPage {
-    /// Ordered by id.
+    /// The rejected nodes, sorted by ID.
     items: Vec<RefusedNode>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -70,18 +71,19 @@ impl Refusal {
 
     /// The end of a sentence that begins with the node's name.
     pub(crate) fn sentence(&self) -> String {
-        format!("was refused ({}): {}; {}", self.code, self.reason, self.remedy)
+        format!("was rejected ({}): {}; {}", self.code, self.reason, self.remedy)
     }
 }
 
-/// Lists the nodes that were refused and have not joined since.
+/// List rejected nodes
 ///
-/// The server keeps at most 1,024, since its start.
+/// Returns the nodes that were rejected and have not joined since. The server keeps up to 1,024
+/// entries, and the list is cleared when the server restarts.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/refusals", tag = "nodes", operation_id = "list_refusals", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),
     responses(
-        (status = OK, body = RefusedPage, description = "A page of refused nodes")
+        (status = OK, body = RefusedPage, description = "A page of rejected nodes")
     )
 )]
 pub(crate) async fn list(

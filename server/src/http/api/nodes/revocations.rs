@@ -1,4 +1,4 @@
-//! REST: revocations of removed nodes.
+//! Endpoints for revocations, which prevent removed nodes from rejoining.
 
 use axum::Json;
 use axum::extract::State;
@@ -17,59 +17,60 @@ use crate::store::revocations::RevocationRow;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
-/// A node that was removed and may not come back.
+/// A node that was removed and is not allowed to rejoin.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RevocationView {
-    /// The node's public key, in base32.
+    /// The node's ID, which is its public key in base32.
     id: String,
-    /// The node's name when it was removed.
+    /// The node's name at the time it was removed.
     #[schema(example = "alice")]
     name: String,
-    /// When the node was removed.
+    /// When the node was removed, in milliseconds since the Unix epoch.
     revoked_unix_ms: i64,
-    /// When the node's last membership certificate expires, in seconds since 1970. Until then, members and other servers are notified
-    /// of the removal.
+    /// When the node's last membership certificate expires, in seconds since the Unix epoch. Until
+    /// then, the server distributes the revocation to members and to other servers.
     told_until_unix_s: i64,
 }
 
-/// Revocations, signed by the home of a foreign cluster.
+/// A batch of revocations signed by the home server of a foreign cluster.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ToldRevocations {
-    /// The revocations, at most sixteen.
+    /// Up to 16 revocations.
     #[schema(max_items = 16)]
     revocations: Vec<SignedRevocation>,
 }
 
-/// A revocation of one node, signed with the cluster's key.
+/// The revocation of a single node, signed with the cluster's key.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SignedRevocation {
-    /// The node's public key, in base32.
+    /// The node's ID, which is its public key in base32.
     #[schema(pattern = "^[a-z2-7]{51}[aq]$")]
     id: String,
-    /// Membership certificates that end by then are revoked. Seconds since 1970.
+    /// The revocation applies to membership certificates that expire at or before this time, in
+    /// seconds since the Unix epoch.
     #[serde(deserialize_with = "number::required")]
     until_unix_s: u64,
-    /// The signature by the cluster's key.
+    /// The signature created with the cluster's key.
     signature: String,
 }
 
 impl SignedRevocation {
     fn parse(&self) -> Result<RevocationText, Problem> {
-        let bad = |what: &str| Problem::new(ProblemCode::Invalid, format!("revocations: a bad {what}"));
+        let bad = |what: &str| Problem::new(ProblemCode::Invalid, format!("revocations: invalid {what}"));
         let id = self.id.parse().map_err(|_| bad("id"))?;
         let signature = self.signature.parse().map_err(|_| bad("signature"))?;
         Ok(RevocationText { id, until_unix_s: self.until_unix_s, signature })
     }
 }
 
-/// A page of removed nodes.
+/// A page of revoked nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RevocationPage {
-    /// Ordered by id.
+    /// The revoked nodes, sorted by ID.
     items: Vec<RevocationView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -84,12 +85,14 @@ impl From<RevocationRow> for RevocationView {
     }
 }
 
-/// Lists the nodes that were removed and may not come back.
+/// List revoked nodes
+///
+/// Returns the nodes that were removed from the cluster and are not allowed to rejoin.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/revocations", tag = "nodes", operation_id = "list_revocations", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),
     responses(
-        (status = OK, body = RevocationPage, description = "A page of removed nodes")
+        (status = OK, body = RevocationPage, description = "A page of revoked nodes")
     )
 )]
 pub(crate) async fn list(
@@ -103,9 +106,11 @@ pub(crate) async fn list(
     Ok(Json(RevocationPage { items: rows.into_iter().map(RevocationView::from).collect(), next }))
 }
 
-/// Takes revocations from the home of a foreign cluster.
+/// Submit revocations for a foreign cluster
 ///
-/// The nodes are disconnected, and their membership certificates are refused. No token is needed: the cluster's signature is checked.
+/// The cluster's home server calls this endpoint. The revoked nodes are disconnected, and their
+/// membership certificates are no longer accepted. No API token is required, because each
+/// revocation is signed with the cluster's key.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/revocations", tag = "nodes", operation_id = "tell_revocations",
     params(("cluster" = String, Path, description = "The foreign cluster's name")),
@@ -122,7 +127,10 @@ pub(crate) async fn tell(
     if body.revocations.len() > MAX_REVOCATIONS_PER_REQUEST {
         return Err(Problem::new(
             ProblemCode::Invalid,
-            format!("revocations: at most {MAX_REVOCATIONS_PER_REQUEST}"),
+            format!(
+                "revocations: too many entries: {} (limit {MAX_REVOCATIONS_PER_REQUEST})",
+                body.revocations.len()
+            ),
         ));
     }
     let told: Result<Vec<RevocationText>, Problem> =
@@ -131,13 +139,13 @@ pub(crate) async fn tell(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lets a removed node join again.
+/// Lift a node's revocation
 ///
-/// It needs a join token or a cluster secret like any other.
+/// The node can then rejoin. Like any new node, it needs a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/revocations/{id}", tag = "nodes", operation_id = "lift_revocation", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "Lifted")
+        (status = NO_CONTENT, description = "The revocation was lifted")
     )
 )]
 pub(crate) async fn lift(

@@ -1,4 +1,4 @@
-//! REST: time-limited credentials, for the bearer of a token or a pass.
+//! Endpoint that issues time-limited TURN credentials to callers with an API token or a pass (JWT).
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -24,12 +24,15 @@ use crate::service::broker_channel::Via;
 use crate::service::{Actor, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
 use crate::util::clock::UnixMs;
 
-/// A request for credentials.
+/// A request for time-limited relay credentials.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewCredentials {
-    /// The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`. With a pass it is ignored and may be
-    /// left out: the user is `CLUSTER/OWNER`.
+    /// The user to issue the credentials for. Quotas are tracked per user. Must be 1 to 128 visible
+    /// ASCII characters and must not start with `node:`.
+    ///
+    /// If the request is authenticated with a pass (JWT), this field is optional and ignored, and
+    /// the user is `CLUSTER/OWNER`.
     #[serde(default)]
     #[schema(
         required = true,
@@ -39,11 +42,12 @@ pub(crate) struct NewCredentials {
         example = "alice"
     )]
     user: String,
-    /// The credentials' lifetime in seconds; half a day if absent.
+    /// The lifetime of the credentials in seconds. Defaults to 43,200 (12 hours).
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 604_800, example = 43_200)]
     lifetime_s: Option<u64>,
-    /// The region whose relays come first in `iceServers`. One without an open relay is ignored.
+    /// The preferred region. Relays in this region are listed first in `iceServers`. Ignored if the
+    /// region has no relay in the `open` state.
     #[schema(example = "eu")]
     region: Option<String>,
     #[schema(value_type = Option<String>, schema_with = client_ip_schema)]
@@ -54,8 +58,9 @@ fn client_ip_schema() -> AnyOfBuilder {
     let address = |format: &str| {
         ObjectBuilder::new().schema_type(Type::String).format(Some(SchemaFormat::Custom(format.to_owned())))
     };
-    let description = "The client's public address, so that it gets the relays nearest to the nodes of its network. With a pass it is \
-                       ignored: the caller's address counts.";
+    let description = "The client's public IP address. The server uses it to select the relays that are \
+                       closest to nodes on the same network. If the request is authenticated with a pass \
+                       (JWT), this field is ignored and the request's source address is used instead.";
     AnyOfBuilder::new()
         .item(address("ipv4"))
         .item(address("ipv6"))
@@ -63,17 +68,19 @@ fn client_ip_schema() -> AnyOfBuilder {
         .description(Some(description))
 }
 
-/// Credentials for STUN and TURN.
+/// Time-limited credentials for STUN and TURN.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Credentials {
-    /// Expiry and user, for the TURN client.
+    /// The TURN username, which consists of the expiry time and the user.
     #[schema(example = "1800000000:alice")]
     username: String,
-    /// The password for the servers' relays. It is shown only here, and is not stored.
+    /// The TURN password for relays hosted by servers. For seeds, use the credentials in
+    /// `iceServers`. The password is not stored, so it cannot be retrieved later.
     password: String,
-    /// When the credentials expire.
+    /// When the credentials expire, in milliseconds since the Unix epoch.
     expires_unix_ms: i64,
-    /// The two best relays among servers and seeds, each with its credentials, for `new RTCPeerConnection({iceServers})`.
+    /// Up to two of the best relays among all servers and seeds, each with its own credentials. You
+    /// can use this value directly in `new RTCPeerConnection({iceServers})`.
     #[serde(rename = "iceServers")]
     ice_servers: Vec<IceServer>,
 }
@@ -100,14 +107,16 @@ impl FromRequestParts<App> for Requester {
     }
 }
 
-/// Makes time-limited credentials for STUN and TURN.
+/// Create time-limited STUN and TURN credentials
 ///
-/// The bearer may also be a pass with `"relay": true` and without `node`. The credentials then expire with it at the latest.
+/// Instead of an API token, you can authenticate with a pass (JWT) that has the claim
+/// `"relay": true` and no `node` claim. In that case, the credentials expire no later than the
+/// pass.
 #[utoipa::path(
     post, path = "/v1/relay/credentials", tag = "relay", operation_id = "create_relay_credentials", security(("admin" = [])),
     request_body = NewCredentials,
     responses(
-        (status = OK, body = Credentials, description = "The credentials")
+        (status = OK, body = Credentials, description = "The new credentials")
     )
 )]
 pub(crate) async fn create(
@@ -120,7 +129,9 @@ pub(crate) async fn create(
     relay(&app)?;
     let lifetime_s = body.lifetime_s.unwrap_or(DEFAULT_LIFETIME_S);
     if !(1..=MAX_LIFETIME_S).contains(&lifetime_s) {
-        return Err(Problem::new(ProblemCode::Invalid, "lifetime_s: from 1 to 604800 (a week)"));
+        let detail =
+            format!("lifetime_s: must be between 1 and {MAX_LIFETIME_S} (one week), got {lifetime_s}");
+        return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let now = UnixMs::now();
     let wanted_unix_s = now.unsigned() / 1000 + lifetime_s;
@@ -156,12 +167,12 @@ pub(crate) async fn allow_pages(request: Request, next: Next) -> Response {
 
 fn check_user(user: &str) -> Result<(), Problem> {
     if !(1..=MAX_MINTED_USER_LEN).contains(&user.len()) || !user.bytes().all(|b| b.is_ascii_graphic()) {
-        return Err(Problem::new(ProblemCode::Invalid, "user: 1 to 128 visible ASCII characters"));
+        return Err(Problem::new(ProblemCode::Invalid, "user: must be 1 to 128 visible ASCII characters"));
     }
     if meetpoint_turn::is_node_user(user) {
         return Err(Problem::new(
             ProblemCode::Invalid,
-            "user: names that begin with `node:` are the nodes' own",
+            "user: must not start with `node:`, which is reserved for nodes",
         ));
     }
     Ok(())

@@ -1,6 +1,8 @@
-//! The best relays for a client, in the form of WebRTC's `RTCIceServer` (RFC 7064, RFC 7065).
+//! Selects the best relays for a client and formats them as WebRTC `RTCIceServer` entries (RFC
+//! 7064, RFC 7065).
 //!
-//! The request's `Host` is not used: a backend often reaches the server by an address that its users can't.
+//! The URLs are not derived from the request's `Host` header, because a backend often reaches the
+//! server at an address that is not reachable for its users.
 
 mod ranking;
 
@@ -22,14 +24,14 @@ use crate::seeds::relays::Relay;
 use crate::service::broker_channel::Via;
 use crate::service::{Cluster, DEFAULT_CLUSTER};
 
-/// An `RTCIceServer`.
+/// A WebRTC `RTCIceServer` entry.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct IceServer {
-    /// The addresses for STUN, and for TURN over UDP, TCP and TLS.
+    /// The URLs for STUN and for TURN over UDP, TCP and TLS.
     urls: Vec<String>,
-    /// The username.
+    /// The TURN username.
     username: String,
-    /// The password.
+    /// The TURN password.
     credential: String,
 }
 

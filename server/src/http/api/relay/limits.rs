@@ -1,4 +1,4 @@
-//! REST: daily quotas of the relay's users, and revocations of their credentials.
+//! Endpoints for setting daily quotas for relay users and for revoking their credentials.
 
 use axum::Json;
 use axum::extract::State;
@@ -19,44 +19,44 @@ const MAX_USER_LEN: usize = 508;
 /// A petabyte, which every JSON parser reads exactly.
 const MAX_BYTES_PER_DAY: u64 = 1_000_000_000_000_000;
 
-/// A new daily quota.
+/// A request to set a daily relay quota.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewRelayQuota {
-    /// Payload bytes of both directions, for each day in UTC.
+    /// The maximum number of payload bytes per UTC day, counting both directions.
     #[serde(deserialize_with = "whole")]
     #[schema(value_type = u64, required = true, minimum = 1, maximum = 1000000000000000_u64)]
     bytes_per_day: Option<u64>,
 }
 
-/// A daily quota.
+/// A daily relay quota.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RelayQuotaView {
-    /// The user, or `*` for the default.
+    /// The user that the quota applies to, or `*` for the default quota.
     user: String,
-    /// Payload bytes of both directions, for each day in UTC.
+    /// The maximum number of payload bytes per UTC day, counting both directions.
     bytes_per_day: i64,
 }
 
-/// A page of daily quotas.
+/// A page of daily relay quotas.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RelayQuotaPage {
-    /// Ordered by user.
+    /// The quotas, sorted by user.
     items: Vec<RelayQuotaView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
 impl UserPath {
     fn checked(self) -> Result<String, Problem> {
         if self.user.chars().count() > MAX_USER_LEN {
-            return Err(Problem::new(ProblemCode::Invalid, "user: at most 508 characters"));
+            return Err(Problem::new(ProblemCode::Invalid, "user: must be at most 508 characters long"));
         }
         Ok(self.user)
     }
 }
 
-/// Lists the daily quotas.
+/// List daily relay quotas
 #[utoipa::path(
     get, path = "/v1/relay/quotas", tag = "relay", operation_id = "list_relay_quotas", security(("viewer" = []), ("admin" = [])),
     params(PageQuery),
@@ -76,15 +76,16 @@ pub(crate) async fn list_quotas(
     Ok(Json(RelayQuotaPage { items: items.collect(), next }))
 }
 
-/// Sets a user's daily quota.
+/// Set a user's daily relay quota
 ///
-/// The quota of `*` is the default for each user. A user who reaches the quota loses all allocations, and gets none until midnight in UTC.
+/// Use `*` as the user to set the default quota for all users. When a user reaches their quota, all
+/// of their allocations are deleted, and they cannot create new ones until midnight UTC.
 #[utoipa::path(
     put, path = "/v1/relay/quotas/{user}", tag = "relay", operation_id = "put_relay_quota", security(("admin" = [])),
     params(UserPath),
     request_body = NewRelayQuota,
     responses(
-        (status = NO_CONTENT, description = "Set")
+        (status = NO_CONTENT, description = "The quota was set")
     )
 )]
 pub(crate) async fn put_quota(
@@ -97,19 +98,19 @@ pub(crate) async fn put_quota(
     let Some(bytes @ 1..=MAX_BYTES_PER_DAY) = body.bytes_per_day else {
         return Err(Problem::new(
             ProblemCode::Invalid,
-            format!("bytes_per_day: from 1 to {MAX_BYTES_PER_DAY}"),
+            format!("bytes_per_day: must be between 1 and {MAX_BYTES_PER_DAY}"),
         ));
     };
     app.service.set_relay_quota(UnixMs::now(), &actor, path.checked()?, Some(bytes.cast_signed())).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Removes a user's daily quota.
+/// Remove a user's daily relay quota
 #[utoipa::path(
     delete, path = "/v1/relay/quotas/{user}", tag = "relay", operation_id = "remove_relay_quota", security(("admin" = [])),
     params(UserPath),
     responses(
-        (status = NO_CONTENT, description = "The default applies, if there is one")
+        (status = NO_CONTENT, description = "The quota was removed. The default quota now applies, if one is set")
     )
 )]
 pub(crate) async fn remove_quota(
@@ -122,14 +123,15 @@ pub(crate) async fn remove_quota(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Revokes a user's time-limited credentials.
+/// Revoke a user's time-limited relay credentials
 ///
-/// Their allocations end on all servers. Credentials that the server makes afterwards are valid.
+/// Allocations created with these credentials are deleted on all servers. Credentials that the
+/// server issues after the revocation are not affected.
 #[utoipa::path(
     put, path = "/v1/relay/revocations/{user}", tag = "relay", operation_id = "revoke_relay_credentials", security(("admin" = [])),
     params(UserPath),
     responses(
-        (status = NO_CONTENT, description = "Revoked")
+        (status = NO_CONTENT, description = "The credentials were revoked")
     )
 )]
 pub(crate) async fn revoke(
@@ -142,12 +144,14 @@ pub(crate) async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Accepts a user's revoked credentials again.
+/// Restore a user's revoked relay credentials
+///
+/// This lifts the revocation, so the credentials are accepted again until they expire.
 #[utoipa::path(
     delete, path = "/v1/relay/revocations/{user}", tag = "relay", operation_id = "restore_relay_credentials", security(("admin" = [])),
     params(UserPath),
     responses(
-        (status = NO_CONTENT, description = "No credentials of the user are revoked")
+        (status = NO_CONTENT, description = "The user's credentials are no longer revoked")
     )
 )]
 pub(crate) async fn restore(

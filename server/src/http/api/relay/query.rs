@@ -1,24 +1,25 @@
-//! The parameters of the routes about the relay's users.
+//! Path and query parameters of the relay quota, revocation and usage endpoints.
 
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-/// A user of the relay.
+/// Identifies a relay user.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(crate) struct UserPath {
-    /// The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+    /// The user's name, percent-encoded. For credentials obtained with a pass (JWT), the user is
+    /// `CLUSTER/OWNER`.
     #[param(min_length = 1, max_length = 508, example = "alice")]
     pub(super) user: String,
 }
 
-/// Selects days and users.
+/// Filters for relay usage records.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct UsageQuery {
-    /// Only the days that begin with this: `2026-11` or `2026-11-22`.
+    /// Return only days that start with this date prefix, such as `2026-11` or `2026-11-22`.
     pub(super) period: Option<String>,
-    /// Only this user.
+    /// Return only records for this user.
     pub(super) user: Option<String>,
 }

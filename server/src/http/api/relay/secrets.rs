@@ -1,4 +1,4 @@
-//! REST: the secrets from which time-limited relay credentials are derived.
+//! Endpoints for rotating the shared secrets used to derive time-limited TURN credentials.
 
 use std::sync::Arc;
 
@@ -18,51 +18,54 @@ use crate::service::{DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_SECRET_LEN};
 use crate::store::relay::SecretRow;
 use crate::util::clock::UnixMs;
 
-/// A new secret for time-limited credentials.
+/// A request to add a secret for time-limited TURN credentials.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewSecret {
-    /// 16 to 128 visible ASCII characters that can't be guessed. If absent, the server makes one.
+    /// A hard-to-guess secret of 16 to 128 visible ASCII characters. If omitted, the server
+    /// generates one.
     #[schema(min_length = 16, max_length = 128, pattern = "^[!-~]*$")]
     #[serde(default, deserialize_with = "secret")]
     secret: Option<String>,
-    /// Seconds for which the previous secret is accepted at least, for credentials that other programs have
-    /// made with it; half a day if absent. Credentials that this server has made are accepted until they expire
-    /// in any case.
+    /// The minimum time that the previous secret remains valid, in seconds. This covers credentials
+    /// that your own applications derived from it. Defaults to 43,200 (12 hours). Credentials
+    /// issued by this server always remain valid until they expire.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 0, maximum = 604_800, example = 43_200)]
     overlap_s: Option<u64>,
 }
 
-/// A secret, without its value.
+/// Information about a TURN credential secret. The secret's value is not included.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SecretView {
-    /// The secret's id, which is never used again.
+    /// The secret's ID. IDs are never reused.
     #[schema(example = "1")]
     id: String,
-    /// `current` (new credentials are made with it) or `accepted`.
+    /// `current` if the secret is used to issue new credentials, or `accepted` if it is only used
+    /// to verify existing ones.
     #[schema(example = "current")]
     state: &'static str,
-    /// When the secret was added.
+    /// When the secret was added, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
-    /// When the secret is dropped. Absent for the current one.
+    /// When the secret will be deleted, in milliseconds since the Unix epoch. `null` for the
+    /// current secret.
     accepted_until_unix_ms: Option<i64>,
 }
 
-/// A new secret.
+/// A newly added TURN credential secret.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedSecret {
-    /// The secret's id and state.
+    /// Information about the secret.
     secret: SecretView,
-    /// The secret's value, for programs that make credentials themselves. It is also in the file `credential-secret` of the server's
-    /// data directory.
+    /// The secret's value, for applications that generate credentials themselves. It is also stored
+    /// in the `credential-secret` file in the server's data directory.
     value: String,
 }
 
-/// The accepted secrets.
+/// The TURN credential secrets that the server accepts.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SecretList {
-    /// The current one first. There are at most four.
+    /// Up to four secrets, starting with the current one.
     items: Vec<SecretView>,
 }
 
@@ -77,11 +80,13 @@ impl SecretView {
     }
 }
 
-/// Lists the accepted secrets, without their values.
+/// List TURN credential secrets
+///
+/// Secret values are not included in the response.
 #[utoipa::path(
     get, path = "/v1/relay/secrets", tag = "relay", operation_id = "list_relay_secrets", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = SecretList, description = "The secrets")
+        (status = OK, body = SecretList, description = "The accepted secrets")
     )
 )]
 pub(crate) async fn list(_: Reader, State(app): State<App>) -> Result<Json<SecretList>, Problem> {
@@ -91,9 +96,11 @@ pub(crate) async fn list(_: Reader, State(app): State<App>) -> Result<Json<Secre
     Ok(Json(SecretList { items }))
 }
 
-/// Adds a secret, with which credentials are made from now on.
+/// Add a TURN credential secret
 ///
-/// The previous ones are accepted until the last credential made with them has expired, and are then dropped. No allocation ends.
+/// From now on, the server issues credentials using the new secret. Each previous secret remains
+/// valid until the last credential derived from it expires, and is then deleted. Existing
+/// allocations are not affected.
 #[utoipa::path(
     post, path = "/v1/relay/secrets", tag = "relay", operation_id = "add_relay_secret", security(("admin" = [])),
     request_body = NewSecret,
@@ -113,12 +120,13 @@ pub(crate) async fn add(
         is_visible && (MIN_SECRET_LEN..=MAX_SECRET_LEN).contains(&secret.len())
     };
     if !body.secret.as_ref().is_none_or(is_good) {
-        let detail = "secret: 16 to 128 visible ASCII characters; leave it out to have one made";
+        let detail = "secret: must be 16 to 128 visible ASCII characters; omit it to generate one";
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let overlap_s = body.overlap_s.unwrap_or(DEFAULT_LIFETIME_S);
     if overlap_s > MAX_LIFETIME_S {
-        return Err(Problem::new(ProblemCode::Invalid, "overlap_s: from 0 to 604800 (a week)"));
+        let detail = format!("overlap_s: must be at most {MAX_LIFETIME_S} (one week), got {overlap_s}");
+        return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let service = Arc::clone(&app.service);
     let change = async move { service.add_relay_secret(UnixMs::now(), &actor, body.secret, overlap_s).await };
@@ -127,15 +135,15 @@ pub(crate) async fn add(
     Ok((StatusCode::CREATED, Json(created)))
 }
 
-/// Drops a secret at once.
+/// Delete a TURN credential secret
 ///
-/// Credentials made with it become invalid, and allocations made with them end. Those of the other secrets are not
-/// affected.
+/// Credentials derived from the secret become invalid immediately, and allocations created with
+/// them are deleted. Credentials derived from other secrets are not affected.
 #[utoipa::path(
     delete, path = "/v1/relay/secrets/{id}", tag = "relay", operation_id = "drop_relay_secret", security(("admin" = [])),
-    params(("id" = String, Path, description = "The secret's id")),
+    params(("id" = String, Path, description = "The secret's ID")),
     responses(
-        (status = NO_CONTENT, description = "Dropped")
+        (status = NO_CONTENT, description = "The secret was deleted")
     )
 )]
 pub(crate) async fn remove(
@@ -144,7 +152,7 @@ pub(crate) async fn remove(
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
     relay(&app)?;
-    let unknown = |_| Problem::new(ProblemCode::UnknownRelaySecret, "there is no such secret");
+    let unknown = |_| Problem::new(ProblemCode::UnknownRelaySecret, "TURN credential secret not found");
     let id = id.parse().map_err(unknown)?;
     app.service.drop_relay_secret(UnixMs::now(), &actor, id).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -1,4 +1,4 @@
-//! REST: relayed bytes by user and day.
+//! Endpoints that report relay usage per user and day, as JSON or CSV.
 
 use std::sync::Arc;
 
@@ -34,25 +34,25 @@ pub(crate) struct UsagePageQuery {
     after: Option<String>,
 }
 
-/// The payload bytes that all servers have relayed for one user on one day.
+/// The traffic relayed for one user on one day, summed across all servers.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RelayUsageView {
-    /// The day, in UTC.
+    /// The date, in UTC.
     day: String,
-    /// The user.
+    /// The relay user.
     user: String,
-    /// From the user's clients to peers.
+    /// The number of payload bytes relayed from the user's clients to peers.
     bytes_to_peer: i64,
-    /// From peers to the user's clients.
+    /// The number of payload bytes relayed from peers to the user's clients.
     bytes_to_client: i64,
 }
 
-/// A page of relayed bytes.
+/// A page of relay usage records.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RelayUsagePage {
-    /// Ordered by day and user.
+    /// The records, sorted by day and then by user.
     items: Vec<RelayUsageView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -68,14 +68,15 @@ impl From<UsageRow> for RelayUsageView {
     }
 }
 
-/// Lists the relayed bytes by day and user.
+/// List relay usage by day and user
 ///
-/// They are updated every 5 seconds, and kept for 100 days. The traffic of nodes is not included.
+/// Usage records are updated every 5 seconds and retained for 100 days. Traffic from Meetpoint
+/// nodes is not included.
 #[utoipa::path(
     get, path = "/v1/relay/usage", tag = "relay", operation_id = "list_relay_usage", security(("viewer" = []), ("admin" = [])),
     params(UsageQuery, PageQuery),
     responses(
-        (status = OK, body = RelayUsagePage, description = "A page of days and users")
+        (status = OK, body = RelayUsagePage, description = "A page of usage records")
     )
 )]
 pub(crate) async fn list(
@@ -91,14 +92,14 @@ pub(crate) async fn list(
     Ok(Json(RelayUsagePage { items: items.into_iter().map(RelayUsageView::from).collect(), next }))
 }
 
-/// Exports the relayed bytes as CSV.
+/// Export relay usage as CSV
 ///
-/// An apostrophe precedes text that a spreadsheet could run as a formula.
+/// Values that a spreadsheet could interpret as formulas are prefixed with an apostrophe.
 #[utoipa::path(
     get, path = "/v1/relay/usage.csv", tag = "relay", operation_id = "export_relay_usage", security(("viewer" = []), ("admin" = [])),
     params(UsageQuery),
     responses(
-        (status = OK, body = String, content_type = "text/csv", description = "All selected days and users",
+        (status = OK, body = String, content_type = "text/csv", description = "All matching usage records",
             example = json!("day,user,bytes_to_peer,bytes_to_client\r\n2026-11-22,\"alice\",1200,3400\r\n"))
     )
 )]

@@ -1,4 +1,4 @@
-//! REST: static users of the relay.
+//! Endpoints for managing static relay users, which authenticate with a fixed password.
 
 use axum::Json;
 use axum::extract::State;
@@ -15,44 +15,45 @@ use crate::store::relay::UserRow;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
-/// A user's new password.
+/// A request to set the password of a static relay user.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PutUser {
-    /// 8 to 128 printable ASCII characters. If absent, the server makes one.
+    /// A password of 8 to 128 printable ASCII characters. If omitted, the server generates one.
     #[schema(min_length = 8, max_length = 128, pattern = "^[ -~]*$")]
     #[serde(default, deserialize_with = "secret")]
     password: Option<String>,
 }
 
-/// A static user.
+/// A static relay user.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct UserView {
-    /// The username of the TURN client.
+    /// The TURN username.
     #[schema(example = "alice")]
     name: String,
-    /// When the user was created.
+    /// When the user was created, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
-    /// When the password was last set.
+    /// When the password was last set, in milliseconds since the Unix epoch.
     changed_unix_ms: i64,
 }
 
-/// A static user whose password was set.
+/// The result of creating a static relay user or changing its password.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PutUserView {
-    /// The user.
+    /// The created or updated user.
     user: UserView,
-    /// The password, if the server made it. Shown here only; it is not stored.
+    /// The generated password. Included only if the request did not specify one. The password is
+    /// not stored, so it cannot be retrieved later.
     #[serde(skip_serializing_if = "Option::is_none")]
     password: Option<String>,
 }
 
-/// A page of static users.
+/// A page of static relay users.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct UserPage {
-    /// Ordered by name.
+    /// The users, sorted by name.
     items: Vec<UserView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -62,7 +63,7 @@ impl From<UserRow> for UserView {
     }
 }
 
-/// Lists the static users.
+/// List static relay users
 #[utoipa::path(
     get, path = "/v1/relay/users", tag = "relay", operation_id = "list_relay_users", security(("viewer" = []), ("admin" = [])),
     params(PageQuery),
@@ -81,16 +82,17 @@ pub(crate) async fn list(
     Ok(Json(UserPage { items: rows.into_iter().map(UserView::from).collect(), next }))
 }
 
-/// Adds a static user, or sets the password of one.
+/// Create a static relay user or change its password
 ///
-/// Its credentials are valid until it is removed. Only keys derived from the password are stored, which are as good as the password.
+/// The credentials remain valid until the user is removed. The server stores only keys derived from
+/// the password, but these keys are sufficient to authenticate as the user.
 #[utoipa::path(
     put, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "put_relay_user", security(("admin" = [])),
-    params(("name" = String, Path, pattern = r"^(?!\.{1,2}$)[A-Za-z0-9._+@-]{1,63}$", description = "1 to 63 letters, digits and `.`, `_`, `-`, `+`, `@`; neither `.` nor `..`")),
+    params(("name" = String, Path, pattern = r"^(?!\.{1,2}$)[A-Za-z0-9._+@-]{1,63}$", description = "The user's name: 1 to 63 letters, digits or the characters `._-+@`. Must not be `.` or `..`")),
     request_body = PutUser,
     responses(
-        (status = CREATED, body = PutUserView, description = "A new user"),
-        (status = OK, body = PutUserView, description = "A known user with a new password")
+        (status = CREATED, body = PutUserView, description = "The user was created"),
+        (status = OK, body = PutUserView, description = "The password of an existing user was changed")
     )
 )]
 pub(crate) async fn put(
@@ -107,7 +109,7 @@ pub(crate) async fn put(
         is_printable && (MIN_PASSWORD_LEN..=MAX_PASSWORD_LEN).contains(&password.len())
     };
     if !body.password.as_ref().is_none_or(is_good) {
-        let detail = "password: 8 to 128 printable ASCII characters; leave it out to have one made";
+        let detail = "password: must be 8 to 128 printable ASCII characters; omit it to generate one";
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let changed = app.service.put_relay_user(UnixMs::now(), &actor, &name, body.password.as_deref()).await?;
@@ -116,14 +118,14 @@ pub(crate) async fn put(
     Ok((status, Json(view)))
 }
 
-/// Removes a static user.
+/// Remove a static relay user
 ///
-/// The user's allocations end.
+/// All of the user's allocations are deleted.
 #[utoipa::path(
     delete, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "remove_relay_user", security(("admin" = [])),
     params(("name" = String, Path, description = "The user's name")),
     responses(
-        (status = NO_CONTENT, description = "Removed")
+        (status = NO_CONTENT, description = "The user was removed")
     )
 )]
 pub(crate) async fn remove(

@@ -1,4 +1,4 @@
-//! REST: empties the relay of a seed, and opens it again.
+//! Endpoints for draining a seed's relay and for putting it back into service.
 
 use axum::Json;
 use axum::extract::State;
@@ -9,13 +9,15 @@ use crate::http::middleware::extract::{Admin, Path};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::util::clock::UnixMs;
 
-/// Drains a seed.
+/// Drain a seed
 ///
-/// Nodes move to other relays, and new `iceServers` name others. No allocation is ended: the seed's `allocations` show when it is empty.
+/// Nodes move to other relays, and new `iceServers` lists point to other relays. Existing
+/// allocations are not deleted. The drain is complete when the seed's `allocations` count reaches
+/// zero.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/seeds/{name}/drain", tag = "seeds", operation_id = "drain_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name")),
-    responses((status = OK, body = SeedView, description = "The seed"))
+    responses((status = OK, body = SeedView, description = "The updated seed"))
 )]
 pub(crate) async fn begin(
     Admin(actor): Admin,
@@ -25,18 +27,18 @@ pub(crate) async fn begin(
     if !app.links.linker.sites.is_remote(&app.service.seed(&cluster, &name)?) {
         return Err(Problem::new(
             ProblemCode::NotDrainable,
-            "the seed is private, or is a server of this service",
+            format!("cannot drain seed {name:?}: it is private, or points to this server or a replica"),
         ));
     }
     let row = app.service.drain_seed(UnixMs::now(), &actor, &cluster, &name, true).await?;
     Ok(Json(SeedView::new(&app, &cluster, row)))
 }
 
-/// Ends the draining of a seed.
+/// Stop draining a seed
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/seeds/{name}/drain", tag = "seeds", operation_id = "undrain_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name")),
-    responses((status = OK, body = SeedView, description = "The seed"))
+    responses((status = OK, body = SeedView, description = "The updated seed"))
 )]
 pub(crate) async fn end(
     Admin(actor): Admin,

@@ -1,6 +1,7 @@
-//! What a change of a seed does to the cluster's connected nodes.
+//! Predicts how adding, updating or deleting a seed affects the cluster's connected nodes.
 //!
-//! The forecast comes from the admission rules. It can't know whether a node's UDP will reach the seed.
+//! The prediction is based on the admission rules alone. It cannot determine whether a node will be
+//! able to reach the seed over UDP.
 
 use std::collections::BTreeMap;
 
@@ -19,36 +20,39 @@ use crate::store::seeds::SeedRow;
 const MAX_LISTED_NODES: usize = 1000;
 const MAX_NODES_IN_SUMMARY: usize = 10;
 
-const NO_RELAY: &str = "This server has no relay: unless another seed has one, nodes whose NATs allow no direct path can't connect. \
-                        Start it with --public or --relay-ip to have one.";
+const NO_RELAY: &str = "This server has no relay. Unless another seed provides one, nodes will be unable to \
+                        connect when their NATs prevent a direct path. To enable the relay, start the \
+                        server with --public or --relay-ip.";
 
-/// What a change of a seed does to the cluster and its connected nodes.
+/// The effect of a seed change on the cluster and its connected nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SeedEffect {
-    /// The cluster's effective network before the change: `PRIVATE` or `PUBLIC`.
+    /// The cluster's effective network type before the change: `PRIVATE` or `PUBLIC`.
     effective_before: &'static str,
-    /// The cluster's effective network after the change.
+    /// The cluster's effective network type after the change.
     effective: &'static str,
-    /// How many nodes begin to look for their public addresses. The `reachability` of each node shows the result.
+    /// The number of nodes that will start discovering their public addresses. The result appears
+    /// in each node's `reachability` field.
     upgraded: usize,
-    /// The nodes that no longer meet the admission rules, by reason. They are rejected after a minute.
+    /// The nodes that no longer satisfy the admission rules, grouped by reason. They are rejected
+    /// after a grace period of one minute.
     rejected: Vec<SeedRejection>,
-    /// Whether this server has a relay.
+    /// Whether the relay is enabled on this server.
     relay: bool,
-    /// The same in sentences, for people.
+    /// A human-readable summary of the effect, as a list of sentences.
     summary: Vec<String>,
 }
 
-/// The nodes that will be rejected for one reason.
+/// A group of nodes that will be rejected for the same reason.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SeedRejection {
-    /// The reason: a stable code.
+    /// A stable code that identifies the reason.
     code: &'static str,
-    /// Advice on what to do.
+    /// A suggested fix.
     hint: &'static str,
-    /// How many nodes will be rejected.
+    /// The number of nodes that will be rejected.
     count: usize,
-    /// Their names in order, at most 1,000.
+    /// The sorted names of the nodes. At most 1,000 are listed.
     nodes: Vec<String>,
 }
 
@@ -87,11 +91,11 @@ impl Baseline {
         let upgraded = judged.iter().filter(|node| is_public && node.rejection.is_none()).count();
         let rejected = rejections(judged);
 
-        let verb = if changes { "becomes" } else { "stays" };
-        let mut summary = vec![format!("The cluster {verb} effectively {effective}.")];
+        let verb = if changes { "changes to" } else { "remains" };
+        let mut summary = vec![format!("The cluster's effective network type {verb} {effective}.")];
         if upgraded > 0 {
             summary.push(format!(
-                "{} will be upgraded, if UDP passes to the seed's STUN port.",
+                "{} will be upgraded to public connectivity if the seed's STUN port is reachable over UDP.",
                 node_count(upgraded)
             ));
         }
@@ -116,8 +120,9 @@ impl SeedEffect {
         if seed.awaits_arrival() && !app.links.linker.sites.is_here(seed) {
             let host = &seed.addr.host;
             self.summary.push(format!(
-                "If {host} leads to this server through a router without hairpinning, the seed is up only after the \
-                 first node has connected from outside. Start the server with --external-ip {host} to avoid that wait."
+                "If {host} is forwarded to this server by a router that does not support hairpinning, the \
+                 seed will not be marked as up until a node connects from outside. To avoid this delay, \
+                 start the server with --external-ip {host}."
             ));
         }
         self
@@ -131,7 +136,7 @@ impl SeedRejection {
         let more = if *count > MAX_NODES_IN_SUMMARY { ", ..." } else { "" };
         let seconds = PROBATION_MS / 1000;
         format!(
-            "{} ({names}{more}) will be rejected after {seconds} s with {code}: {hint}.",
+            "{} ({names}{more}) will be rejected in {seconds} seconds with error {code}: {hint}.",
             node_count(*count)
         )
     }

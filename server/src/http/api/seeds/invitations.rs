@@ -1,4 +1,4 @@
-//! REST: invites a public machine to be a seed.
+//! Endpoint for inviting a publicly reachable machine to become a seed.
 
 use axum::Json;
 use axum::extract::State;
@@ -20,25 +20,31 @@ use crate::types::invitation::Lines;
 use crate::util::clock::UnixMs;
 use crate::util::random;
 
-/// A seed to invite.
+/// A request to invite a machine to become a seed.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewSeedInvitation {
-    /// The seed's name. A seed that has it already is replaced when the invitation is used.
+    /// The seed's name. If a seed with this name already exists, it is replaced when the invitation
+    /// is used.
     #[schema(example = "cloud")]
     name: String,
-    /// The machine's public IP address or DNS name, which this server dials. If absent, the seed dials this server. If this server
-    /// is not public either, register the seed's address once it is known.
+    /// The machine's public IP address or DNS name. If set, this server connects to the seed. If
+    /// omitted, the seed connects to this server.
+    ///
+    /// If you omit it and this server is not publicly reachable, you must register the seed's
+    /// address later, once you know it.
     #[schema(example = "seed.example.org")]
     host: Option<String>,
-    /// The TCP port at that host; 8080 if absent.
+    /// The TCP port on `host`. Defaults to 8080.
     #[serde(default = "default_port", deserialize_with = "number::required")]
     #[schema(minimum = 1, maximum = 65535, example = 8080)]
     port: u16,
-    /// The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+    /// The region of the seed's relay. Omit the field to keep the current region, or send an empty
+    /// string to clear it.
     #[schema(pattern = "^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$", example = "eu")]
     region: Option<String>,
-    /// The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+    /// The number of allocations at which the seed's relay is considered full. Omit the field to
+    /// keep the current value, or send 0 to clear it.
     #[serde(default, deserialize_with = "number::whole")]
     #[schema(example = 5000)]
     capacity: Option<u32>,
@@ -48,26 +54,32 @@ const fn default_port() -> u16 {
     DEFAULT_HTTP.port()
 }
 
-/// A seed's invitation. It is shown here only.
+/// A newly created seed invitation. It cannot be retrieved later.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedSeedInvitation {
-    /// The invitation's id as a join token. Revoking that token, or deleting the seed, withdraws the invitation.
+    /// The invitation's join token ID. To withdraw the invitation, revoke this token or delete the
+    /// seed.
     id: String,
-    /// The argument of `meetpoint seed`. It enrols one machine.
+    /// The invitation, to be used as the argument of `meetpoint seed`. It can enroll only one
+    /// machine.
     invitation: String,
-    /// When the invitation expires.
+    /// When the invitation expires, in milliseconds since the Unix epoch.
     expires_unix_ms: Option<i64>,
-    /// The line for a machine that has the Docker image.
+    /// The command that starts the seed on a machine that has the Meetpoint Docker image.
     docker: String,
-    /// The line that installs the program from this server and starts the seed as a service; `null` if this server is not public.
+    /// The command that installs Meetpoint from this server and starts the seed as a service.
+    /// `null` if this server is not publicly reachable.
     install: Option<String>,
-    /// Neither side knows an address of the other, so the seed has to be registered with its address too.
+    /// Whether you still need to register the seed's address. This is `true` if neither the server
+    /// nor the seed knows how to reach the other.
     needs_address: bool,
 }
 
-/// Invites a public machine to be a seed.
+/// Invite a public machine to become a seed
 ///
-/// The seed gives the cluster STUN, a relay and a way in, and holds none of this server's secrets. It counts from its first link on.
+/// The seed provides the cluster with STUN, a relay and a public entry point. It does not receive
+/// any of this server's secrets. The seed becomes active when it first establishes a connection
+/// with this server.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/seeds/invitations", tag = "seeds", operation_id = "invite_seed", security(("admin" = [])),
     request_body = NewSeedInvitation,
@@ -87,7 +99,10 @@ pub(crate) async fn create(
     let is_home = |seed: &&SeedRow| seed.approved && seed.is_public && !sites.is_remote(seed);
     let known = cluster.seed(&body.name).filter(|seed| seed.is_public);
     if known.as_ref().is_some_and(is_home) {
-        return Err(invalid("name", &"that seed is this server; choose another name"));
+        return Err(invalid(
+            "name",
+            &"already used by a seed that points to this server; choose another name",
+        ));
     }
     let placement = placement(body.region, body.capacity)?;
     let given = body.host.map(|host| seed_addr(&body.name, &host, body.port)).transpose()?;

@@ -1,4 +1,4 @@
-//! Proves to other servers that this server is a seed at an address.
+//! Endpoint that lets other servers verify that this server is the seed at a given address.
 
 mod query;
 
@@ -22,14 +22,15 @@ use crate::http::middleware::extract::Query;
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::broker_channel::Via;
 
-/// A proof that the server with this seed key answers at the given address.
+/// Proof that the server at the requested address owns a seed key.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SeedProof {
     /// This server's seed key.
     public_key: String,
-    /// The signature over nonce, key and address.
+    /// The signature over the nonce, the seed key and the address.
     signature: String,
-    /// The keys of the clusters that this server serves, as their home or as a foreign server.
+    /// The public keys of all clusters that this server serves, either as the home server or as a
+    /// foreign server.
     cluster_keys: Vec<String>,
 }
 
@@ -54,15 +55,16 @@ fn is_site(site: &Site, ip: IpAddr) -> bool {
     site.relay.ips.contains(&ip) || site.stun.iter().any(|stun| stun.primary.ip() == ip)
 }
 
-/// Proves that this server answers at an address.
+/// Prove that this server is the seed at an address
 ///
-/// The proof is a signature with its seed key, which `/v1/status` shows.
+/// The server signs the nonce and the address with its seed key. The public key is also available
+/// from `/v1/status`.
 #[utoipa::path(
     get, path = "/v1/seed-proof", tag = "seeds", operation_id = "prove_seed",
     params(ProofQuery),
     responses(
-        (status = OK, body = SeedProof, description = "The proof"),
-        (status = "default", body = Problem, content_type = "application/problem+json", description = "Refused, with 421 if the server does not know the address as its own")
+        (status = OK, body = SeedProof, description = "The signed proof"),
+        (status = "default", body = Problem, content_type = "application/problem+json", description = "The request was rejected. The status is 421 if the server does not recognize the address as its own")
     )
 )]
 pub(crate) async fn prove(
@@ -77,12 +79,12 @@ pub(crate) async fn prove(
     let bad = |detail: String| Problem::new(ProblemCode::BadQuery, detail).into_response();
     let nonce: Nonce = question.nonce.parse().map_err(|error| bad(format!("nonce: {error}")))?;
     let at: SocketAddr =
-        question.at.parse().map_err(|_| bad("at: expected IP:PORT, with IPv6 in brackets".to_owned()))?;
+        question.at.parse().map_err(|_| bad("at: expected IP:PORT, or [IP]:PORT for IPv6".to_owned()))?;
     // Servers that share a registry share one seed key. Behind a NAT, a server's address is known from its STUN and relay addresses.
     let is_others = via.is_some_and(|Extension(via)| is_site(&via.site, at.ip()));
     let arrived_at = if is_others || is_seed(&app, at, &headers) { at } else { arrived_at };
     let proof = app.keys.seed_identity.prove(&nonce, at, arrived_at).ok_or_else(|| {
-        let detail = format!("{at} is not known here as an address of this server");
+        let detail = format!("this server does not recognize {at} as one of its addresses");
         Problem::new(ProblemCode::NotHere, detail).into_response()
     })?;
     Ok(Json(SeedProof {

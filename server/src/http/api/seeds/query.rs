@@ -1,4 +1,4 @@
-//! Query parameters of requests that change a seed.
+//! Query parameters of the endpoints that modify a seed.
 
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -8,7 +8,7 @@ use utoipa::IntoParams;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DryRunQuery {
-    /// Only answer what would happen, and change nothing.
+    /// Report what would happen without changing anything.
     #[serde(default)]
     #[param(example = false)]
     pub(crate) dry_run: bool,

@@ -1,4 +1,4 @@
-//! REST: all servers and seeds, with their state and load.
+//! Endpoint for listing all servers and seeds, along with their state and load.
 
 use std::time::Duration;
 
@@ -16,45 +16,48 @@ use crate::seeds::relays::{DOWN, Relay, state_name};
 use crate::service::Cluster;
 use crate::store::seeds::SeedRow;
 
-/// A server, or a seed on another machine. Values that are not known are `null`.
+/// A site, which is either a server or a seed that runs on a separate machine. Unknown values are
+/// `null`.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SiteView {
-    /// The relay's id: `server:ID`, or `seed:NAME`, which is unique in its cluster.
+    /// The site's relay ID: `server:ID` or `seed:NAME`. A seed's ID is unique only within its
+    /// cluster.
     id: String,
     /// The name of the server or seed.
     name: String,
-    /// The cluster of a seed.
+    /// The cluster that the seed belongs to. `null` for a server.
     cluster: Option<String>,
-    /// `single`, `leader`, `follower`, `edge` or `seed`.
+    /// The site's role: `single` (a standalone server), `leader`, `follower`, `edge` or `seed`.
     role: &'static str,
-    /// The version of its program.
+    /// The Meetpoint version that the site is running.
     version: Option<String>,
-    /// The region that the operator has given it.
+    /// The region assigned by the operator.
     region: Option<String>,
-    /// `open`, `full`, `draining`, `failing` or `down`.
+    /// The state of the site's relay: `open`, `full`, `draining`, `failing` or `down`.
     state: &'static str,
-    /// The round trip from the leading server.
+    /// The round-trip time between the leader and this site, in milliseconds.
     link_rtt_ms: Option<f64>,
-    /// The typical round trip that nodes have measured.
+    /// The typical round-trip time that nodes measure to this site, in milliseconds.
     node_rtt_ms: Option<f64>,
-    /// The nodes that are connected to a server.
+    /// The number of nodes connected to the server. `null` for a seed.
     nodes: Option<usize>,
-    /// The allocations at its relay.
+    /// The number of allocations on the site's relay.
     allocations: Option<u64>,
-    /// The number of allocations at which it is full. Idle ones of nodes do not count.
+    /// The number of allocations at which the relay is considered full. Idle allocations held by
+    /// nodes do not count toward this limit.
     capacity: Option<u64>,
-    /// The bytes that it has relayed since its start.
+    /// The number of bytes that the site has relayed since it started.
     relayed_bytes: Option<u64>,
-    /// The free space for its data directory.
+    /// The free disk space available to the site's data directory, in bytes.
     disk_free_bytes: Option<u64>,
-    /// The number of changes that one of several servers does not have yet.
+    /// For a replicated server, the number of changes that it has not replicated yet.
     lag: Option<u64>,
 }
 
-/// The servers and seeds.
+/// A list of all servers and seeds.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SiteList {
-    /// The servers, and then the seeds by cluster and name.
+    /// The servers, followed by the seeds sorted by cluster and name.
     items: Vec<SiteView>,
 }
 
@@ -88,10 +91,10 @@ impl SiteView {
     }
 }
 
-/// Lists all servers and seeds with their state and load.
+/// List all servers and seeds with their state and load
 #[utoipa::path(
     get, path = "/v1/sites", tag = "server", operation_id = "list_sites", security(("viewer" = []), ("admin" = [])),
-    responses((status = OK, body = SiteList, description = "The servers and seeds"))
+    responses((status = OK, body = SiteList, description = "All servers and seeds"))
 )]
 pub(crate) async fn list(_: Reader, State(app): State<App>) -> Result<Json<SiteList>, Problem> {
     let mut items = servers(&app).await?;

@@ -1,4 +1,4 @@
-//! REST: the key figures of the last hour or day.
+//! Endpoint that returns key metrics for the last hour or day.
 
 mod query;
 pub(crate) mod sampler;
@@ -18,25 +18,26 @@ use query::{HistoryQuery, HistoryRange};
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
-/// The key figures over time.
+/// A time series of key metrics.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct HistoryView {
-    /// One point for each step, the oldest first.
+    /// One data point per interval, oldest first.
     items: Vec<HistoryPoint>,
 }
 
-/// The mean values of one step, over all clusters.
+/// The average values for one interval, across all clusters.
 #[derive(Serialize, ToSchema)]
 struct HistoryPoint {
-    /// The time of the step's last sample.
+    /// The time of the last sample in the interval, in milliseconds since the Unix epoch.
     unix_ms: i64,
-    /// The nodes that were present.
+    /// The number of online nodes.
     nodes: f64,
-    /// The rate of successful joins.
+    /// The number of successful joins per minute.
     joins_per_minute: f64,
-    /// The direct pairs among those with a path, from 0 to 1; `null` without such pairs. At most 5,000 pairs of a cluster are counted.
+    /// The fraction of connected node pairs that use a direct path, from 0 to 1. `null` if no pairs
+    /// are connected. At most 5,000 pairs per cluster are sampled.
     direct_share: Option<f64>,
-    /// The traffic of all servers and seeds.
+    /// The combined relay throughput of all servers and seeds, in bytes per second.
     relayed_bytes_per_second: f64,
 }
 
@@ -64,14 +65,14 @@ impl HistoryPoint {
     }
 }
 
-/// Shows key figures of the last hour or day.
+/// Get key metrics for the last hour or day
 ///
-/// The leader keeps them in memory, so they begin anew after a restart or a failover.
+/// The leader keeps the history in memory, so it is reset after a restart or a failover.
 #[utoipa::path(
     get, path = "/v1/history", tag = "status", operation_id = "get_history", security(("viewer" = []), ("admin" = [])),
     params(HistoryQuery),
     responses(
-        (status = OK, body = HistoryView, description = "The figures")
+        (status = OK, body = HistoryView, description = "A time series of key metrics")
     )
 )]
 pub(crate) async fn get(

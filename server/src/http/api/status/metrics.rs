@@ -1,4 +1,7 @@
-//! `/metrics`: public on this machine, elsewhere with a token; and public on a listener of its own (`--metrics`).
+//! The `/metrics` endpoint.
+//!
+//! On the main listener, only requests from other machines require a token. The dedicated
+//! `--metrics` listener never requires one.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -75,16 +78,19 @@ pub(crate) fn is_from_here(parts: &Parts) -> bool {
     is_here && !is_passed_on
 }
 
-/// Shows the metrics.
+/// Get Prometheus metrics
 ///
-/// They cover joins, presences, introductions and their outcomes, STUN, TURN, the registry, HTTP and the process. They are in Prometheus'
-/// text format, or in that of OpenMetrics if `Accept` prefers it. Without a token only from this machine. The token can also be the
-/// password of Basic authentication, with any user name.
+/// The metrics cover joins, sessions, introductions and their outcomes, STUN, TURN, the registry,
+/// HTTP and the server process. They are returned in the Prometheus text format, or in the
+/// OpenMetrics format if the `Accept` header prefers it.
+///
+/// Requests from the local machine do not require a token. Other clients can send the token either
+/// as a bearer token or as the password in HTTP Basic authentication, with any user name.
 #[utoipa::path(
     get, path = "/metrics", tag = "status", operation_id = "metrics", security((), ("viewer" = []), ("admin" = [])),
     responses(
         (
-            status = OK, description = "The metrics",
+            status = OK, description = "The current metrics",
             content((String = "text/plain"), (String = "application/openmetrics-text"))
         )
     )
@@ -138,7 +144,7 @@ pub(crate) fn text_response(
     format: Format,
     text: Result<String, std::fmt::Error>,
 ) -> Result<Response, Problem> {
-    let failed = |_| Problem::new(ProblemCode::Internal, "the metrics can't be written");
+    let failed = |_| Problem::new(ProblemCode::Internal, "failed to encode metrics");
     Ok(([(CONTENT_TYPE, format.media_type()), (VARY, "accept")], text.map_err(failed)?).into_response())
 }
 

@@ -1,7 +1,8 @@
-//! REST: reloads the configuration, and drains the server.
+//! Endpoints for reloading the configuration and draining the server.
 //!
-//! Both act on the process that the client connected to. If that is a follower, the leader checks
-//! the token, writes the audit entry, and sends the request back to the follower.
+//! Both act on the server process that the client is connected to. If that server is a follower,
+//! the leader verifies the token, writes the audit log entry, and sends the request back to the
+//! follower to execute.
 
 use std::time::Duration;
 
@@ -33,36 +34,37 @@ const FOLLOWER_RESPONSE_TIME: Duration = Duration::from_secs(2);
 /// The longest drain that a request can ask for.
 const MAX_DRAIN_S: u64 = 24 * 3600;
 
-/// The result of a reload.
+/// The result of a configuration reload.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub(crate) struct Reloaded {
-    /// The change of the certificate: `same`, `renewed`, or `rekeyed`. After `rekeyed`, clients that pinned the old key refuse this
-    /// server.
+    /// How the TLS certificate changed: `same`, `renewed` or `rekeyed`. After `rekeyed`, clients
+    /// that pinned the old key can no longer connect to this server.
     #[schema(example = "same")]
     certificate: String,
-    /// The tokens that were replaced from their files: `admin`, `viewer`.
+    /// The tokens that changed when their files were reloaded: `admin`, `viewer`, both or neither.
     tokens: Vec<String>,
-    /// Changed settings that are in use now.
+    /// The changed settings that have been applied.
     #[schema(example = json!(["relay-rate"]))]
     changed: Vec<String>,
-    /// Changed settings that need a restart.
+    /// The changed settings that will take effect only after a restart.
     needs_restart: Vec<String>,
 }
 
-/// A request to drain.
+/// A request to drain the server.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewDrain {
-    /// Seconds to wait for nodes to leave; `--drain-timeout` if absent.
+    /// How long to wait for nodes to leave, in seconds. Defaults to the value of `--drain-timeout`.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 86_400, example = 30)]
     timeout_s: Option<u64>,
 }
 
-/// The deadline of a drain.
+/// The deadline of a drain in progress.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub(crate) struct DrainView {
-    /// When the server ends at the latest. It ends sooner if all nodes have left.
+    /// The latest time at which the server will exit, in milliseconds since the Unix epoch. It
+    /// exits earlier if all nodes have left.
     until_unix_ms: i64,
 }
 
@@ -81,15 +83,16 @@ impl App {
     }
 }
 
-/// Reloads the configuration.
+/// Reload the configuration
 ///
-/// The server reads the configuration file, the certificate and the token files again, as at SIGHUP. If anything is invalid, nothing
-/// changes. No allocation and no connection ends.
+/// The server rereads its configuration file, TLS certificate and token files, just as it does on
+/// `SIGHUP`. If any of them is invalid, no changes are applied. Existing allocations and
+/// connections are not interrupted.
 #[utoipa::path(
     post, path = "/v1/reload", tag = "status", operation_id = "reload", security(("admin" = [])),
     responses(
-        (status = OK, body = Reloaded, description = "The applied changes, and those that need a restart"),
-        (status = "default", body = Problem, content_type = "application/problem+json", description = "Refused, and nothing was changed: the detail names file, key, value and what is allowed")
+        (status = OK, body = Reloaded, description = "The changes that were applied, and the changes that require a restart"),
+        (status = "default", body = Problem, content_type = "application/problem+json", description = "The reload failed and nothing was changed. `detail` identifies the file, the setting, its value and the allowed values")
     )
 )]
 pub(crate) async fn reload(
@@ -112,15 +115,16 @@ pub(crate) async fn reload(
     app.finish(reload).await.map(Json)
 }
 
-/// Ends the server gracefully.
+/// Drain and shut down the server
 ///
-/// The server reports not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
-/// have left, or at the deadline.
+/// The server starts failing its readiness probe, rejects new joins and allocations, and instructs
+/// its nodes to move to another server. It exits when all nodes have left or when the timeout
+/// expires.
 #[utoipa::path(
     post, path = "/v1/drain", tag = "status", operation_id = "drain", security(("admin" = [])),
     request_body = NewDrain,
     responses(
-        (status = ACCEPTED, body = DrainView, description = "The drain has begun, or was running already")
+        (status = ACCEPTED, body = DrainView, description = "The drain has started, or was already in progress")
     )
 )]
 pub(crate) async fn drain(
@@ -129,8 +133,11 @@ pub(crate) async fn drain(
     via: Option<Extension<Via>>,
     Body(body): Body<NewDrain>,
 ) -> Result<(StatusCode, Json<DrainView>), Problem> {
-    if body.timeout_s.is_some_and(|seconds| !(1..=MAX_DRAIN_S).contains(&seconds)) {
-        return Err(Problem::new(ProblemCode::Invalid, format!("timeout_s: expected 1 to {MAX_DRAIN_S}")));
+    if let Some(seconds) = body.timeout_s
+        && !(1..=MAX_DRAIN_S).contains(&seconds)
+    {
+        let detail = format!("timeout_s: must be between 1 and {MAX_DRAIN_S} (one day), got {seconds}");
+        return Err(Problem::new(ProblemCode::Invalid, detail));
     }
 
     let running = app.clone();
@@ -178,12 +185,12 @@ async fn audit(
 async fn send_back<T: DeserializeOwned>(app: &App, via: &Via, path: &str) -> Result<T, Problem> {
     let reason = match crate::http::api::servers::ask_follower(app, via, path).await {
         Ok(Some(response)) => return Ok(response),
-        Ok(None) => "this server runs an earlier release, which cannot reload or drain as a follower: \
+        Ok(None) => "this server runs an older build that cannot reload or drain while it is a follower; \
                      restart it instead"
             .to_owned(),
         Err(error) => format!(
-            "this server did not confirm the request to the leader ({error}): check its log, or \
-             send it a signal instead"
+            "the leader received no confirmation from this follower ({error}); check the follower's log, \
+             or send the process a signal instead"
         ),
     };
     Err(Problem::new(ProblemCode::NotReady, reason))

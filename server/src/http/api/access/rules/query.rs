@@ -1,4 +1,4 @@
-//! The queries of the routes about rules.
+//! Query parameters of the access rule endpoints.
 
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -7,7 +7,7 @@ use utoipa::IntoParams;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct PutQuery {
-    /// Only checks the document, and runs its tests.
+    /// Validate the document and run its tests without saving it.
     pub(super) dry_run: Option<bool>,
 }
 
@@ -15,10 +15,10 @@ pub(crate) struct PutQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct PairQuery {
-    /// The name or id of the node that connects.
+    /// The name or ID of the node that initiates the connection.
     #[param(example = "alice")]
     pub(super) from: String,
-    /// The name or id of its peer.
+    /// The name or ID of the node that it connects to.
     #[param(example = "bob")]
     pub(super) to: String,
 }

@@ -1,68 +1,75 @@
-//! The contract's schema of [`meetpoint_proto::access::Document`], whose crate does not know OpenAPI.
+//! OpenAPI schema for [`meetpoint_proto::access::Document`].
+//!
+//! The schema is defined here because `meetpoint_proto` does not depend on `utoipa`.
 
 #![allow(dead_code, reason = "only the schemas of these types are used")]
 
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-/// A cluster's access rules. Whatever no rule allows is denied.
+/// The access rules of a cluster. Any action that is not allowed by a rule is denied.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct AccessRules {
-    /// The rules, whose order has no meaning.
+    /// The rules. Their order does not matter.
     #[schema(max_items = 2000)]
     rules: Vec<AccessRule>,
-    /// The document is refused unless all of these hold.
+    /// Assertions about the rules. The document is rejected if any of them fails.
     #[serde(default)]
     #[schema(max_items = 2000)]
     tests: Vec<AccessTest>,
 }
 
-/// Allows some nodes some actions.
+/// A rule that allows a set of nodes to perform a set of actions.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AccessRule {
-    /// Names the rule in explanations.
+    /// A name that identifies the rule when access decisions are explained.
     name: Option<String>,
-    /// The callers: `*`, `tag:NAME`, `owner:USER` or `name:NAME`.
+    /// Selectors for the nodes that may perform the actions: `*`, `tag:NAME`, `owner:USER` or
+    /// `name:NAME`.
     #[schema(min_items = 1, max_items = 64)]
     from: Vec<String>,
-    /// Their peers: as `from`, or `same-owner` or `same-room`. A rule without `to` allows actions at the server.
+    /// Selectors for the target peers. Accepts the same values as `from`, plus `same-owner` and
+    /// `same-room`. Omit this field to allow actions on the server instead of on peers.
     to: Option<Vec<String>>,
-    /// At peers: `connect`, `protocol:NAME`, `offer:NAME`, `cluster:NAME`. At the server: `log-read:NAME`, `log-append:NAME`,
-    /// `log-manage:NAME`, `lease:NAME`, `room:NAME`, `blocks`. A final `*` stands for any rest.
+    /// The allowed actions. A trailing `*` matches any suffix.
+    ///
+    /// * Actions on peers: `connect`, `protocol:NAME`, `offer:NAME` and `cluster:NAME`.
+    /// * Actions on the server: `log-read:NAME`, `log-append:NAME`, `log-manage:NAME`,
+    ///   `lease:NAME`, `room:NAME` and `blocks`.
     #[schema(min_items = 1, max_items = 64)]
     allow: Vec<String>,
 }
 
-/// States what an imagined node may and may not do.
+/// A test that asserts which actions a hypothetical node is allowed or denied.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AccessTest {
-    /// The caller.
+    /// The node that performs the actions.
     from: AccessTestNode,
-    /// Its peer, for actions at a peer.
+    /// The target peer. Omit this field to test actions on the server.
     to: Option<AccessTestNode>,
     /// Actions that must be allowed.
     #[serde(default)]
     allow: Vec<String>,
-    /// Actions that must be denied. `*`: all of them.
+    /// Actions that must be denied. Use `*` to assert that all actions are denied.
     #[serde(default)]
     deny: Vec<String>,
 }
 
-/// A node of a test.
+/// A hypothetical node in an access rule test.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AccessTestNode {
     /// The node's name.
     name: Option<String>,
-    /// Its owner.
+    /// The node's owner.
     owner: Option<String>,
-    /// Its tags.
+    /// The node's tags.
     #[serde(default)]
     tags: Vec<String>,
-    /// The rooms that it is in.
+    /// The rooms that the node has joined.
     #[serde(default)]
     rooms: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! The URL at which an invited machine reaches this server, and the key that it meets there.
+//! Determines the server URL to put in an invitation, and the TLS key that the invited machine
+//! should pin.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -87,11 +88,13 @@ pub(crate) async fn find(
 ) -> Result<ServerAddress, Problem> {
     let invalid = |why: &str| Problem::new(ProblemCode::Invalid, format!("url: {why}"));
     let endpoint = match url {
-        Some(url) => Endpoint::of_url(url).ok_or_else(|| invalid("expected https://HOST or https://HOST:PORT"))?,
+        Some(url) => {
+            Endpoint::of_url(url).ok_or_else(|| invalid("expected https://HOST or https://HOST:PORT"))?
+        }
         None => best(app, cluster, headers).await.ok_or_else(|| {
             invalid(
-                "the server knows only addresses of itself that other machines can't reach; give its address as https://HOST:PORT, and let it \
-                 listen there by `meetpoint serve --http`",
+                "failed to find a server address that other machines can reach; specify one as \
+                 https://HOST:PORT, and make sure that the server listens on it (`meetpoint serve --http`)",
             )
         })?,
     };

@@ -1,13 +1,15 @@
-//! Query parameters of requests about join tokens.
+//! Query parameters of the join token endpoints.
 
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-/// The origin of a new token. This is no member of the body, because servers of earlier releases refuse unknown ones.
+/// Links a new token to an invitation. This is a query parameter because older servers reject
+/// unknown fields in the request body.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct OriginQuery {
-    /// The id of the join token with which a machine was invited. The new token is then that machine's own, and `label` is its name.
+    /// The ID of the join token that was used to invite a machine. If set, the new token belongs to
+    /// that machine, and `label` is the machine's name.
     #[param(pattern = "^[a-z2-7]{16}$")]
     pub(crate) invitation: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! REST: lists the paths between a cluster's nodes.
+//! Endpoint for listing the network paths between a cluster's nodes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,30 +18,31 @@ use crate::http::middleware::problem::Problem;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
-/// The path between two connected nodes, as they last reported it.
+/// The most recently reported network path between two connected nodes.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PathView {
-    /// The lower of the two ids.
+    /// The lower of the two node IDs.
     a: String,
-    /// The other id.
+    /// The higher of the two node IDs.
     b: String,
-    /// `direct`, `relay`, or `none` if their last introduction led to no path.
+    /// The type of path: `direct`, `relay`, or `none` if the most recent connection attempt failed.
     #[schema(example = "direct")]
     path: &'static str,
-    /// The path's round trip when it was reported.
+    /// The path's round-trip time when it was reported, in milliseconds.
     rtt_ms: Option<f64>,
-    /// The time from the introduction to the first verified packet, if a direct path was found.
+    /// The time from the introduction to the first verified packet, in milliseconds. `null` unless
+    /// a direct path was found.
     elapsed_ms: Option<u32>,
-    /// When the path was reported.
+    /// When the path was reported, in milliseconds since the Unix epoch.
     said_unix_ms: i64,
 }
 
 /// A page of paths.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PathPage {
-    /// Ordered by both ids.
+    /// The paths, sorted by `a` and then by `b`.
     items: Vec<PathView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// Cursor for the next page, to be sent as `after`. `null` on the last page.
     next: Option<String>,
 }
 
@@ -87,9 +88,10 @@ impl PathView {
     }
 }
 
-/// Lists the paths between connected nodes.
+/// List the paths between connected nodes
 ///
-/// Each path is as its nodes last reported it. Pairs that have not been introduced since both connected are left out.
+/// Each entry reflects the most recent report from the two nodes. A pair is listed only if the
+/// server has introduced the two nodes to each other during their current sessions.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/paths", tag = "nodes", operation_id = "list_paths", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<Pair>),

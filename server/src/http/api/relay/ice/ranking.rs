@@ -1,4 +1,4 @@
-//! Chooses the relays for a client that measures nothing itself.
+//! Ranks relays on behalf of clients that do not measure relay latency themselves.
 
 use std::time::Duration;
 

@@ -1,17 +1,17 @@
-//! Query parameters of a seed proof.
+//! Query parameters of the seed proof endpoint.
 
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-/// The address to prove, and the nonce to sign.
+/// The address to verify and the nonce to sign.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ProofQuery {
-    /// 32 random bytes in lower-case base32.
+    /// A nonce of 32 random bytes, encoded as lowercase base32.
     #[param(min_length = 52, max_length = 52)]
     pub(super) nonce: String,
-    /// The address asked, as `IP:PORT`.
+    /// The address that this request was sent to, as `IP:PORT`.
     #[param(example = "20.0.0.1:8080")]
     pub(super) at: String,
 }

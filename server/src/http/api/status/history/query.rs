@@ -1,9 +1,9 @@
-//! Query parameters of the history.
+//! Query parameters of the metrics history endpoint.
 
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
-/// The time that a history covers.
+/// The time range of the metrics history.
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum HistoryRange {
@@ -12,12 +12,13 @@ pub(crate) enum HistoryRange {
     Day,
 }
 
-/// Selects the history.
+/// Selects the time range of the metrics history.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct HistoryQuery {
-    /// The last `hour` in steps of a minute, which is the default, or the last `day` in steps of ten minutes.
+    /// The time range: `hour` (the default) for the last hour in one-minute intervals, or `day` for
+    /// the last day in ten-minute intervals.
     #[serde(default)]
     #[param(inline, example = "hour")]
     pub(crate) range: HistoryRange,

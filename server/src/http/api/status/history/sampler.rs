@@ -1,4 +1,4 @@
-//! The task that takes the samples of the history.
+//! Background task that periodically records samples for the metrics history.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
