@@ -376,7 +376,7 @@ impl BrokerTask {
     fn push(&mut self, conn: ConnId, output: Linked) {
         let Some(outbound) = self.connections.get(&conn) else { return };
         if !outbound.outbox.push(output) {
-            info!(conn = conn.0, "a node does not read; its connection is closed");
+            info!(conn = conn.0, "node is reading too slowly; closing connection");
             outbound.too_slow.cancel();
             self.connections.remove(&conn);
             self.broker.handle(Instant::now(), Input::Closed { conn, cause: Disconnect::Unknown });

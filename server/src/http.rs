@@ -182,9 +182,9 @@ fn span(request: &Request) -> tracing::Span {
 #[allow(clippy::needless_pass_by_value, reason = "tower-http prescribes the signature")]
 fn log_failure(failure: ServerErrorsFailureClass, latency: Duration, _: &tracing::Span) {
     if matches!(failure, ServerErrorsFailureClass::StatusCode(StatusCode::SERVICE_UNAVAILABLE)) {
-        tracing::debug!(%failure, ?latency, "a request failed");
+        tracing::debug!(%failure, ?latency, "request failed");
     } else {
-        tracing::error!(%failure, ?latency, "a request failed");
+        tracing::error!(%failure, ?latency, "request failed");
     }
 }
 

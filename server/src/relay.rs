@@ -131,11 +131,11 @@ pub(crate) async fn run(
         ended = server.run(tasks, soft, hard) => match ended {
             Ok(()) | Err(RunError::Shard) => "STUN server",
             Err(RunError::Listener(error)) => {
-                error!(%error, "a TCP listener of the STUN server failed");
-                "STUN server over TCP"
+                error!(%error, "STUN server TCP listener failed");
+                "STUN TCP listener"
             }
         },
         () = refusals => "STUN server",
-        () = addresses.run() => "watch over the addresses",
+        () = addresses.run() => "address watcher",
     }
 }

@@ -125,7 +125,7 @@ pub(crate) fn judge(
         let at_fault = judged.iter().find(|(_, facts, _)| facts.public == (kind == ClusterNetwork::Private));
         match at_fault {
             Some((resolved, ..)) => wrong_seed(resolved, code),
-            None => ConfigError::Cluster { kind, code, reason: "see the seeds".to_owned() },
+            None => ConfigError::Cluster { kind, code, reason: "check the configured seeds".to_owned() },
         }
     })?;
     Ok(Verdict {
@@ -153,8 +153,13 @@ fn check_declaration(
 ) -> Result<(), ConfigError> {
     let Some(declared) = declared else { return Ok(()) };
     let (found, what) = match own {
-        Some(own) => (class(&own.ips), format!("its seed {} is {}", own.seed, describe(&own.ips))),
-        None => (class(here.machine), "no seed is this server, and none of its addresses fits".to_owned()),
+        Some(own) => {
+            (class(&own.ips), format!("this server is seed {}, and {}", own.seed, describe(&own.ips)))
+        }
+        None => (
+            class(here.machine),
+            "this server is not one of the seeds, and none of its addresses match that type".to_owned(),
+        ),
     };
     let contradiction = match own {
         Some(_) => rules::seed_check(Some(declared), found).err(),
@@ -255,7 +260,7 @@ mod tests {
         check("--cluster-network-type PUBLIC --seed a@20.0.0.1:8080", Ok((Public, Some("a"))));
         check(
             "--cluster-network-type PUBLIC --seed a@20.0.0.1:8080,b@10.0.0.5:80",
-            Err("--seed b@10.0.0.5:80: bad_seed_in_public_cluster (10.0.0.5 is private)"),
+            Err("--seed b@10.0.0.5:80: bad_seed_in_public_cluster (10.0.0.5 is a private address)"),
         );
         check("--cluster-network-type PUBLIC --seed a@nowhere.invalid:443", Err("does not resolve"));
         check(

@@ -87,19 +87,19 @@ pub(crate) enum StoreError {
     Full,
     #[error("the registry is closed")]
     Closed,
-    #[error("the registry has more writes waiting than it can take")]
+    #[error("the registry is overloaded: too many pending writes")]
     Busy,
-    #[error("the registry is damaged: {0}")]
+    #[error("the registry is corrupt: {0}")]
     Damaged(Damaged),
     #[error("the registry has no {0}")]
     Missing(&'static str),
-    #[error("this server is no longer the leader; it is not known whether the change was made")]
+    #[error("this server is no longer the leader; the change may or may not have been applied")]
     NotLeading,
-    #[error("too few of the servers reach each other, so none of them leads")]
+    #[error("no leader is available because too few servers can reach each other")]
     NoLeader,
-    #[error("a server with newer software has changed the registry: update this one")]
+    #[error("the registry was modified by a newer Meetpoint version; upgrade this server")]
     Newer,
-    #[error("the registry failed: {0}")]
+    #[error("registry database error: {0}")]
     Database(Arc<sqlx::Error>),
 }
 
@@ -128,17 +128,18 @@ impl From<sqlx::Error> for StoreError {
 #[non_exhaustive]
 pub enum OpenError {
     /// The file can't be made.
-    #[error("the registry's file: {0}")]
+    #[error("failed to access the registry file: {0}")]
     File(#[from] io::Error),
     /// This SQLite may lose data.
-    #[error("SQLite {found} is too old: 3.51.3 or later is needed")]
+    #[error("SQLite {found} is too old; version 3.51.3 or later is required")]
     OldSqlite {
         /// The version of SQLite.
         found: String,
     },
     /// A newer release has changed the schema.
     #[error(
-        "a newer release has changed the registry (migration {found}; this one knows {known}): start that release, or restore a backup from before the upgrade"
+        "the registry was migrated by a newer Meetpoint version (found migration {found}, but this version \
+         only supports up to {known}); run the newer version, or restore a backup from before the upgrade"
     )]
     Newer {
         /// The migration that this program lacks.
@@ -147,11 +148,12 @@ pub enum OpenError {
         known: i64,
     },
     /// The schema does not fit.
-    #[error("the registry's schema: {0}")]
+    #[error("failed to migrate the registry schema: {0}")]
     Migrate(MigrateError),
     /// The file is a backup, which still contains its keys and tokens.
     #[error(
-        "{}: this is a backup and no registry; move it elsewhere, and have `meetpoint restore FILE --data DIR` make a data directory of it",
+        "{}: this file is a backup, not a registry; move it elsewhere and restore it with `meetpoint \
+         restore FILE --data DIR`",
         path.display()
     )]
     IsBackup {
@@ -160,7 +162,8 @@ pub enum OpenError {
     },
     /// SQLite finds the file damaged.
     #[error(
-        "{}: damaged ({fault}), as a copy is that was made while the server ran; {remedy}",
+        "{}: database is corrupt ({fault}), possibly because it was copied while the server was running; \
+         {remedy}",
         path.display()
     )]
     Damaged {
@@ -172,7 +175,7 @@ pub enum OpenError {
         remedy: &'static str,
     },
     /// Any other error of SQLite.
-    #[error("the registry: {0}")]
+    #[error("failed to open the registry: {0}")]
     Database(#[from] sqlx::Error),
 }
 

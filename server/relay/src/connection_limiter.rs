@@ -65,7 +65,7 @@ pub enum LimitReached {
     #[error("too many connections")]
     Total,
     /// The limit for the connections of one source.
-    #[error("too many connections of its source")]
+    #[error("too many connections from this source address")]
     PerSource,
 }
 

@@ -19,9 +19,9 @@ pub async fn next_connection(listener: &TcpListener) -> (TcpStream, SocketAddr) 
         };
 
         if matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted) {
-            trace!(%error, "a connection was closed before it was accepted");
+            trace!(%error, "connection closed before it was accepted");
         } else {
-            warn!(%error, "accepting a connection failed; check the limit of open files");
+            warn!(%error, "failed to accept connection; check the open file limit");
             tokio::time::sleep(ACCEPT_PAUSE).await;
         }
     }

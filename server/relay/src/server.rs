@@ -62,10 +62,10 @@ pub struct TurnConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// A shard's thread panicked or did not start.
-    #[error("a thread of the STUN server has ended")]
+    #[error("STUN server thread exited unexpectedly")]
     Shard,
     /// The runtime refused a TCP listener, or its task panicked.
-    #[error("a TCP listener of the STUN server has ended: {0}")]
+    #[error("STUN server TCP listener failed: {0}")]
     Listener(#[source] io::Error),
 }
 
@@ -145,7 +145,7 @@ fn kernel_relay(udp: &[StunSocket], addresses: watch::Receiver<Addresses>) -> Ve
         relay_ips: Box::new(move || addresses.borrow().relay.clone()),
     };
     meetpoint_xdp::start(config).unwrap_or_else(|error| {
-        warn!("the kernel does not relay, the process does: {error}");
+        warn!("kernel relaying is unavailable; falling back to user space: {error}");
         Vec::new()
     })
 }

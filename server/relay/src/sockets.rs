@@ -65,7 +65,7 @@ pub enum ListenerKind {
 
 /// A listener can't be bound.
 #[derive(Debug, thiserror::Error)]
-#[error("can't listen on {addr}: {source}")]
+#[error("failed to listen on {addr}: {source}")]
 pub struct BindError {
     /// The listener.
     pub kind: ListenerKind,

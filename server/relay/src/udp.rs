@@ -85,10 +85,10 @@ pub(crate) struct ShardConfig {
 #[non_exhaustive]
 pub enum StunError {
     /// The STUN machine refuses the configuration.
-    #[error("the STUN server: {0}")]
+    #[error("invalid STUN server configuration: {0}")]
     Config(#[from] meetpoint_turn::ConfigError),
     /// The system can't wait for sockets.
-    #[error("the STUN server's sockets: {0}")]
+    #[error("failed to set up the STUN server's sockets: {0}")]
     Socket(#[from] io::Error),
 }
 
@@ -161,7 +161,7 @@ impl Shards {
                 shard.run();
             });
             if let Err(error) = started {
-                error!(%error, "a thread of the STUN server did not start");
+                error!(%error, "failed to spawn STUN server thread");
             }
         }
         drop(running);

@@ -38,7 +38,7 @@ impl BrokerTask {
         let now = UnixMs::now();
         match event {
             Event::Joined { presence, cluster, node, name } => {
-                info!(%cluster, %node, %name, session = %presence, "joined");
+                info!(%cluster, %node, %name, session = %presence, "node joined");
                 self.meetings.joined();
                 let announce = events::Event::NodeAnnounce { node, name, session: presence };
                 self.publish(&cluster, Sender::Node(node), &announce);
@@ -47,13 +47,13 @@ impl BrokerTask {
                 let by_s = i128::from(to_ms) / 1000 - i128::from(from_ms) / 1000;
                 warn!(
                     by_s,
-                    "the clock was set, or the machine has slept: all nodes get new certificates. \
-                     Join tokens made before may have expired"
+                    "system clock jumped or the machine resumed from sleep; renewing all node certificates \
+                     (existing join tokens may have expired)"
                 );
             }
             Event::Left { presence, cluster, node, graceful } => {
                 self.end_at_relays(&cluster, node, presence);
-                info!(%cluster, %node, graceful, "left");
+                info!(%cluster, %node, graceful, "node left");
                 self.service.note_seen(now, &cluster, node);
                 self.publish(&cluster, Sender::Node(node), &events::Event::NodeLeave { node, graceful });
             }
@@ -65,17 +65,17 @@ impl BrokerTask {
                 }
             }
             Event::Rejected { code, member: Some((cluster, node)), .. } => {
-                info!(%cluster, %node, %code, "rejected");
+                info!(%cluster, %node, %code, "node rejected");
                 self.meetings.rejected(code);
                 self.judged_unfit(&cluster, node, "rejected", code);
             }
             Event::OnProbation { cluster, node, code, row } => {
-                info!(%cluster, %node, %code, row, "on probation");
+                info!(%cluster, %node, %code, row, "node placed on probation");
                 self.judged_unfit(&cluster, node, "on_probation", code);
             }
             Event::Classified { cluster, node, class, evidence, observed, relayed, row } => {
                 let seen_as = observed.map(tracing::field::display);
-                info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "classified");
+                info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "node network classified");
                 self.service.note_class(&cluster, node, (class, evidence, observed));
                 let judged =
                     events::Event::node_class(node, Found { class, evidence, relayed }, observed, row);
@@ -83,7 +83,7 @@ impl BrokerTask {
             }
             Event::Introduced { cluster, ticket, from, to, presences: [a, b] } => {
                 self.tell_relays(&cluster, StunRequest::Introduced { a, b, lifetime: PAIR_LIFETIME });
-                info!(%cluster, %ticket, %from, %to, "introduced");
+                info!(%cluster, %ticket, %from, %to, "peers introduced");
                 self.meetings.introduced();
                 let status = events::Event::NodeStatus {
                     node: from,
@@ -108,7 +108,7 @@ impl BrokerTask {
             Event::TicketEnded { cluster, ticket, direct_after, sides } => {
                 self.meetings.ended(&sides, direct_after);
                 let direct_after_ms = direct_after.map(|after| after.as_secs_f64() * 1000.0);
-                info!(%cluster, %ticket, direct_after_ms, "introduction ended");
+                info!(%cluster, %ticket, direct_after_ms, "introduction finished");
             }
         }
     }
@@ -142,8 +142,8 @@ impl BrokerTask {
             warn!(
                 source = %source.ip(),
                 left_out,
-                "the cluster secret differs: a node was refused. Compare the secrets of both sides; if they are the same, something \
-                 between them ends TLS"
+                "node rejected: cluster secret mismatch; check that both sides use the same secret, and \
+                 that no proxy between them terminates TLS"
             );
         }
         self.rejected(source, Code::BadSecret);
@@ -177,7 +177,7 @@ impl BrokerTask {
 
     pub(super) fn rejected(&mut self, source: SocketAddr, code: Code) {
         // Unauthenticated clients can cause these at will, so they are logged at debug level only.
-        debug!(%source, %code, "rejected");
+        debug!(%source, %code, "join rejected");
         self.meetings.rejected(code);
     }
 }

@@ -113,8 +113,9 @@ impl BrokerTask {
             let now = UnixMs::now();
             let until_unix_s = now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S;
             let credential = service.mint_for_presence(now, &presence, until_unix_s).await;
-            let credential =
-                credential.inspect_err(|error| warn!(session = %presence, %error, "no credential")).ok();
+            let credential = credential
+                .inspect_err(|error| warn!(session = %presence, %error, "failed to issue TURN credentials"))
+                .ok();
             RegistryResponse::Credential(conn, credential)
         });
     }
@@ -147,7 +148,7 @@ impl BrokerTask {
                 Input::Renewed { conn, not_after_unix_s, credential }
             }
             RegistryResponse::Renewal(conn, Err(error)) => {
-                info!(conn = conn.0, %error, "a membership certificate was not renewed");
+                info!(conn = conn.0, %error, "failed to renew membership certificate");
                 Input::NotRenewed { conn, code: error.code() }
             }
             RegistryResponse::NextPass(
@@ -158,7 +159,7 @@ impl BrokerTask {
                 Input::Renewed { conn, not_after_unix_s, credential }
             }
             RegistryResponse::NextPass(conn, Err(error)) => {
-                debug!(conn = conn.0, %error, "a node's next pass was refused");
+                debug!(conn = conn.0, %error, "pass renewal rejected");
                 let refusal = match error.code() {
                     Code::Storage => Refusal::new(Code::Storage),
                     code => Refusal::new(code).detail(error),
@@ -169,7 +170,7 @@ impl BrokerTask {
             RegistryResponse::Lease(change, result) => {
                 let result = result.map_err(|error| {
                     let LeaseChange { cluster, name, .. } = &*change;
-                    debug!(%cluster, lease = %name, %error, "a lease was not changed");
+                    debug!(%cluster, lease = %name, %error, "failed to update lease");
                     error.code()
                 });
                 Input::LeaseChanged { change, result }
@@ -216,10 +217,10 @@ impl BrokerTask {
                     self.right_refused(node, source, &cluster, &error);
                 }
                 if matches!(error, ServiceError::TooManyNodes) {
-                    warn!(%cluster, %node, %name, %error, "a new node was refused");
+                    warn!(%cluster, %node, %name, %error, "new node rejected");
                 }
                 if code == Code::Storage {
-                    warn!(%cluster, %node, %error, "a join could not be stored");
+                    warn!(%cluster, %node, %error, "failed to save join to the registry");
                     // Other causes may contain file names, so they are only logged.
                     let has_no_leader =
                         matches!(error, ServiceError::Store(StoreError::NotLeading | StoreError::NoLeader));
@@ -243,7 +244,7 @@ impl BrokerTask {
     fn holder(&self, cluster: &ClusterName, name: &NodeName) -> Option<String> {
         let holder = self.broker.find(cluster, name.as_str())?;
         let since = holder.since.elapsed().as_secs();
-        Some(format!("the node {name} is at {} and has joined {since} s ago", holder.source))
+        Some(format!("the name {name} is in use by a node at {} that joined {since} s ago", holder.source))
     }
 
     /// Forgets an ephemeral node, unless it is present again or joining.

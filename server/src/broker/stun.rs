@@ -31,14 +31,14 @@ impl StunQueue {
     /// Sends a dial-back, unless the STUN server is busy. A lost one is asked for again.
     pub(super) fn dial_back(&self, server: Option<u64>, to: SocketAddr, nonce: DialBackNonce) {
         if self.channel.try_send(StunRequest::DialBack { server, to, nonce }).is_err() {
-            debug!(%to, "the STUN server is busy; a dial-back was dropped");
+            debug!(%to, "STUN server queue is full; dropping dial-back");
         }
     }
 
     /// Sends a request to the STUN server, or queues it until the channel has room.
     pub(super) fn tell(&mut self, request: StunRequest) {
         if self.waiting.len() >= self.max_waiting {
-            warn!("the STUN server does not listen; it was not told whom the broker introduced");
+            warn!("STUN server is not keeping up; dropping notification from the broker");
             return;
         }
         self.waiting.push_back(request);

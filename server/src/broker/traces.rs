@@ -58,7 +58,7 @@ impl Traces {
     /// Ends the spans of a connection's requests.
     pub(super) fn closed(&mut self, conn: ConnId) {
         while let Some((&(_, request), _)) = self.requests.range((conn, 0)..=(conn, u32::MAX)).next() {
-            self.fail(conn, request, "the node is gone");
+            self.fail(conn, request, "node disconnected");
         }
     }
 

@@ -218,12 +218,14 @@ fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit,
         app.controls.drain().check_join()?;
     }
     app.access.joining_connections.acquire(Instant::now(), source.ip()).map_err(|wait| {
-        Refusal::new(Code::ServerFull).retry_after_ms(millis(wait)).detail("too many joins at once")
+        Refusal::new(Code::ServerFull)
+            .retry_after_ms(millis(wait))
+            .detail("too many concurrent join attempts")
     })
 }
 
 async fn refuse(socket: &Socket, refusal: Refusal) {
-    debug!(code = %refusal.code, "turned away");
+    debug!(code = %refusal.code, "control connection rejected");
     socket.push(&encode(&ServerMessage::Rejected(refusal)));
     socket.push_close();
     if flush(socket, CLOSE_DELAY).await {
@@ -312,7 +314,7 @@ async fn deliver(
         Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => Ok(()),
         Ok(Message::Text(text)) => inbox.text(conn, &text).await,
         Ok(Message::Binary(_)) => {
-            let error = DecodeError::Malformed("a binary frame; messages are text".to_owned());
+            let error = DecodeError::Malformed("expected a text frame, got a binary frame".to_owned());
             inbox.invalid(conn, error).await
         }
         Err(error) => {

@@ -78,7 +78,8 @@ impl Keys {
     /// Rejects a secret or password from a request if it is the secret of the replicated servers.
     pub(super) fn check_not_raft_secret(&self, given: Option<&str>) -> Result<(), Problem> {
         if self.raft_secret.as_ref().zip(given).is_some_and(|(secret, given)| secret.matches(given)) {
-            let detail = "this is the secret by which the servers authenticate each other";
+            let detail =
+                "this value cannot be used, because the replicated servers use it to authenticate each other";
             return Err(Problem::new(ProblemCode::RaftSecret, detail));
         }
         Ok(())
@@ -149,7 +150,10 @@ impl App {
         E: Into<Problem> + Send + 'static,
     {
         let done = self.lifecycle.tasks.spawn(change).await;
-        done.map_err(|_| Problem::new(ProblemCode::Internal, "the change broke off"))?.map_err(Into::into)
+        done.map_err(|_| {
+            Problem::new(ProblemCode::Internal, "the operation was interrupted by an internal error")
+        })?
+        .map_err(Into::into)
     }
 }
 

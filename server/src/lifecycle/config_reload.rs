@@ -95,10 +95,10 @@ pub(crate) enum ConfigReloadError {
     #[error(transparent)]
     Token(#[from] RereadError),
     /// Writing the entry in the audit log failed.
-    #[error("the audit log can't be written: {0}")]
+    #[error("failed to write to the audit log: {0}")]
     Service(#[from] ServiceError),
     /// The thread that reads the files panicked.
-    #[error("reading the files was interrupted")]
+    #[error("the reload was interrupted while reading files")]
     Broken,
 }
 
@@ -118,9 +118,11 @@ pub(crate) struct Changes {
 impl Changes {
     fn log(&self) {
         let Self { certificate, tokens, changed, needs_restart } = self;
-        info!(certificate, ?tokens, ?changed, "reloaded");
+        let list = |names: &[String]| (!names.is_empty()).then(|| names.join(", "));
+
+        info!(certificate, tokens = list(tokens), changed = list(changed), "configuration reloaded");
         if !needs_restart.is_empty() {
-            warn!(?needs_restart, "these changed settings need a restart");
+            warn!(needs_restart = list(needs_restart), "some changed settings require a restart");
         }
     }
 }
@@ -322,7 +324,7 @@ impl ConfigReloader {
         if let (Some(source), Some(level)) = (&*source, log_level(settings))
             && let Err(error) = (source.set_log_level)(level)
         {
-            error!(%error, "the log level was not changed");
+            error!(%error, "failed to change the log level");
         }
     }
 

@@ -126,7 +126,7 @@ impl Controls {
         loop {
             requests.next().await;
             if let Err(error) = self.reloader.reload(UnixMs::now(), Actor::SERVER).await {
-                error!(%error, "reload refused; nothing was changed");
+                error!(%error, "failed to reload configuration; keeping the current settings");
             }
         }
     }

@@ -127,7 +127,7 @@ pub(crate) async fn run(order: &Drain, reloader: &ConfigReloader, held: impl Fn(
     let until = order.started().await;
     info!(
         until_unix_ms = until.unix_ms,
-        "draining: no new nodes are admitted, and nodes are told to move to another server"
+        "draining: rejecting new nodes and asking connected nodes to move to another server"
     );
 
     let emptied = async {
@@ -146,8 +146,8 @@ pub(crate) async fn run(order: &Drain, reloader: &ConfigReloader, held: impl Fn(
         }
     };
     match tokio::time::timeout_at(until.at.into(), emptied).await {
-        Ok(unused_allocations) => info!(unused_allocations, "drained: no node is connected any more"),
-        Err(_) => warn!("the drain timeout is over; the remaining nodes are disconnected"),
+        Ok(unused_allocations) => info!(unused_allocations, "drain complete; all nodes have disconnected"),
+        Err(_) => warn!("drain timed out; disconnecting the remaining nodes"),
     }
 }
 

@@ -131,7 +131,7 @@ impl AddressWatch {
             }
             None => {
                 if faults.remove(code).is_some() {
-                    info!(code, "the warning does not hold any more");
+                    info!(code, "warning cleared");
                 }
             }
         }
@@ -213,7 +213,9 @@ impl AddressWatch {
             let before = now.clone();
             change(now);
             if before != *now {
-                info!(external = ?now.external, relay = ?now.relay, "this server's addresses");
+                let external = now.external.map(tracing::field::display);
+                let relay = now.relay.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+                info!(external, relay, "server addresses updated");
             }
             before != *now
         });
@@ -253,11 +255,11 @@ async fn look_up(host: &Host) -> Result<Vec<IpAddr>, String> {
         Host::Dns(name) => name.as_str(),
     };
     let found = timeout(LOOKUP_TIMEOUT, lookup_host((name, 0))).await;
-    let found = found.map_err(|_| "the resolver does not answer".to_owned())?;
+    let found = found.map_err(|_| "DNS lookup timed out".to_owned())?;
     let mut ips: Vec<IpAddr> = found.map_err(|error| error.to_string())?.map(|addr| addr.ip()).collect();
     let machine = machine_ips();
     ips.sort_by_key(|ip| (ip.is_ipv6(), addr::classify(*ip) != AddressClass::Public, !machine.contains(ip)));
-    if ips.is_empty() { Err("it has no address".to_owned()) } else { Ok(ips) }
+    if ips.is_empty() { Err("DNS lookup returned no addresses".to_owned()) } else { Ok(ips) }
 }
 
 fn try_bind(ip: IpAddr) -> std::io::Result<()> {

@@ -49,7 +49,7 @@ impl Gate {
     /// Counts a connection. Returns `None` if it exceeds a limit.
     pub(crate) fn admit(&self, peer: SocketAddr) -> Option<ConnectionPermit> {
         let permit = self.connections.acquire(self.source(peer));
-        permit.inspect_err(|reason| debug!(%peer, %reason, "a connection was rejected")).ok()
+        permit.inspect_err(|reason| debug!(%peer, %reason, "connection rejected")).ok()
     }
 
     /// Waits for the first bytes, and returns the client's address: `peer`, or the address in the

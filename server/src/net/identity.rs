@@ -95,16 +95,17 @@ pub enum IdentityError {
     #[error(transparent)]
     Data(#[from] DataError),
     /// Generating the certificate failed.
-    #[error("generating the server's certificate: {0}")]
+    #[error("failed to generate the server certificate: {0}")]
     Make(#[from] rcgen::Error),
     /// TLS can't be set up.
-    #[error("setting up TLS: {0}")]
+    #[error("failed to set up TLS: {0}")]
     Tls(#[from] rustls::Error),
     /// A stored file is unusable.
     #[error(
-        "{}: {reason}. Restore the file, or to generate a new certificate, {}. Nodes will then need new join tokens",
+        "{}: {reason}. Restore the file if you can. To generate a new certificate instead, {}. Nodes will \
+         then need new join tokens",
         path.display(),
-        MoveAside("the file's directory")
+        MoveAside("the directory that contains the file")
     )]
     Stored {
         /// The file.
@@ -150,7 +151,11 @@ impl Identity {
             // The key is written last: a certificate without a key is left over from an interrupted first start.
             (_, None) => make(data)?,
             (None, Some(_)) => {
-                return Err(stored(data, TLS_CERT, "missing, but its key is there".to_owned()));
+                return Err(stored(
+                    data,
+                    TLS_CERT,
+                    "the certificate is missing, but its private key exists".to_owned(),
+                ));
             }
         }
         let files = TlsFiles { cert: data.file(TLS_CERT), key: data.file(TLS_KEY) };
@@ -364,10 +369,11 @@ fn make(data: &DataDir) -> Result<(), IdentityError> {
 /// Why a certificate can't be used with the key.
 fn mismatch_reason(error: &rustls::Error) -> String {
     let why = match error {
-        rustls::Error::InconsistentKeys(_) => "does not match the key",
+        rustls::Error::InconsistentKeys(_) => "certificate does not match the private key",
         // `openssl x509 -req` makes such a certificate if it is given no extensions.
         _ => {
-            "clients can't use it: TLS needs a certificate of version 3 with subjectAltName, as `openssl req -x509 -addext` makes it"
+            "unsupported certificate: TLS requires an X.509 version 3 certificate with a subjectAltName; \
+             create one with `openssl req -x509 -addext`"
         }
     };
     why.to_owned()
@@ -378,11 +384,13 @@ fn assemble(cert: &str, key: &str) -> Result<LoadedCertificate, FileFault> {
     let mut chain = pem::certificates(cert).map_err(FileFault::Cert)?;
     let key = pem::private_key(key).map_err(FileFault::Key)?;
     let signer = default_provider().key_provider.load_private_key(key);
-    let kinds = "not a key that TLS can use here: RSA with 2048 to 4096 bits, ECDSA with the named curve P-256 or P-384, or Ed25519";
+    let kinds = "unsupported private key: expected RSA (2048 to 4096 bits), ECDSA (named curve P-256 or \
+                 P-384) or Ed25519";
     let signer = signer.map_err(|_| FileFault::Key(kinds.to_owned()))?;
     let public_key = signer.public_key();
-    let public_key =
-        public_key.ok_or_else(|| FileFault::Key("this kind of key has no public half".to_owned()))?;
+    let public_key = public_key.ok_or_else(|| {
+        FileFault::Key("cannot derive a public key from this type of private key".to_owned())
+    })?;
     // The server's own certificate comes first (RFC 8446, section 4.4.2), but people join the files in any order.
     let has_key = |cert: &CertificateDer<'static>| {
         CertifiedKey::new(vec![cert.clone()], Arc::clone(&signer)).keys_match().is_ok()

@@ -54,77 +54,73 @@ const CAUSES: [Cause; 14] = [
     Cause::quota(
         Quota::User,
         "--relay-allocations-per-user",
-        "a user has as many allocations as one may have, and gets no more (486)",
+        "allocation rejected (486): per-user allocation limit reached",
         |all| all.relay.refused.allocations_per_user,
     ),
     Cause::quota(
         Quota::Source,
         "--relay-allocations-per-source",
-        "an address has as many allocations as one may have, and gets no more (486)",
+        "allocation rejected (486): per-address allocation limit reached",
         |all| all.relay.refused.allocations_per_source,
     ),
     Cause::quota(
         Quota::Server,
         "--relay-allocations",
-        "the relay has as many allocations as it may have, and makes no more (508)",
+        "allocation rejected (508): total allocation limit reached",
         |all| all.relay.refused.allocations,
     ),
     Cause::quota(
         Quota::Ports,
         "--relay-ports",
-        "the relay could open none of its ports, and makes no allocation (508)",
+        "allocation rejected (508): no relay port available",
         |all| all.relay.refused.ports,
     ),
     Cause::quota(
         Quota::Permissions,
         "--relay-peers",
-        "an allocation has as many permissions as it may have, and gets no more (508)",
+        "permission rejected (508): per-allocation permission limit reached",
         |all| all.relay.refused.permissions,
     ),
     Cause::quota(
         Quota::Channels,
         "--relay-peers",
-        "an allocation has as many channels as it may have, and gets no more (508)",
+        "channel binding rejected (508): per-allocation channel limit reached",
         |all| all.relay.refused.channels,
     ),
-    Cause::rate(
-        "--relay-rate",
-        "an allocation relays as much as one may, and packets beyond that are dropped",
-        |all| all.relay.dropped.rate,
-    ),
-    Cause::rate(
-        "--relay-rate-per-user",
-        "a user's allocations relay as much as one user may, and packets beyond that are dropped",
-        |all| all.relay.dropped.rate_per_user,
-    ),
+    Cause::rate("--relay-rate", "dropping relayed packets: per-allocation rate limit exceeded", |all| {
+        all.relay.dropped.rate
+    }),
+    Cause::rate("--relay-rate-per-user", "dropping relayed packets: per-user rate limit exceeded", |all| {
+        all.relay.dropped.rate_per_user
+    }),
     Cause::rate(
         "--relay-rate-per-source",
-        "an address relays as much as one may, and packets beyond that are dropped",
+        "dropping relayed packets: per-address rate limit exceeded",
         |all| all.relay.dropped.rate_per_source,
     ),
-    Cause::rate(
-        "--relay-rate-total",
-        "the relay carries as much as it may, and packets beyond that are dropped",
-        |all| all.relay.dropped.rate_total,
-    ),
+    Cause::rate("--relay-rate-total", "dropping relayed packets: total rate limit exceeded", |all| {
+        all.relay.dropped.rate_total
+    }),
     Cause::login(
         LoginFault::Expired,
-        "a client's credentials have expired (401): get new ones more often, or compare the clocks of this server and of whatever makes the credentials",
+        "TURN authentication failed (401): credentials expired; refresh them more often, or check the \
+         clocks of this server and the service that issues them",
         |all| all.failed_logins.expired,
     ),
     Cause::login(
         LoginFault::Password,
-        "a client's password does not belong to its username (401): it was made with another secret than this server has, or mistyped",
+        "TURN authentication failed (401): wrong password; it was mistyped or generated with a different \
+         secret than this server uses",
         |all| all.failed_logins.password,
     ),
     Cause::login(
         LoginFault::UnknownUser,
-        "a client's username is unknown (401): add it by `meetpoint relay users set`",
+        "TURN authentication failed (401): unknown username; add the user with `meetpoint relay users set`",
         |all| all.failed_logins.unknown_user,
     ),
     Cause::login(
         LoginFault::Realm,
-        "a client's credentials are for another realm (401): it may mean another server",
+        "TURN authentication failed (401): wrong realm; the credentials may be meant for another server",
         |all| all.failed_logins.realm,
     ),
 ];

@@ -165,7 +165,7 @@ impl Seed {
             part = controls => part,
             () = observations => "STUN server",
             () = self.listener.run() => "listener",
-            () = self.home.keep_dialling() => "link to the home server",
+            () = self.home.keep_dialling() => "home server link",
         };
         if stopping.is_cancelled() { Ok(()) } else { Err(RunError::TaskEnded(part)) }
     }

@@ -254,7 +254,7 @@ impl Server {
         let ServerTasks { core, work, soft, hard } = tasks;
 
         supervisor.supervise(writer_ended.map(|_| "registry").boxed());
-        supervisor.supervise(app.service.publisher_ended().map(|()| "publisher of commits").boxed());
+        supervisor.supervise(app.service.publisher_ended().map(|()| "commit publisher").boxed());
         let turn = core.spawn(relay::run(turn, work.clone(), soft.clone(), hard.clone()));
         supervisor.supervise(turn.map(|part| part.unwrap_or("STUN server")).boxed());
         supervisor.spawn_essential("broker", broker.run(soft.clone(), hard.clone()));
@@ -279,7 +279,7 @@ impl Server {
         soft.cancel();
         work.close();
         if timeout(GRACEFUL_STOP_TIMEOUT, work.wait()).await.is_err() {
-            warn!("some connections did not end in time and are cut off");
+            warn!("graceful shutdown timed out; closing the remaining connections");
         }
         relay_usage::finish(&app).await;
         hard.cancel();
@@ -398,7 +398,7 @@ async fn note_stop(service: &Service, outcome: &Result<(), RunError>) {
     match timeout(NOTE_STOP_TIMEOUT, noted).await {
         // A replicated server that has only lost its leadership keeps running.
         Ok(Ok(()) | Err(ServiceError::Store(StoreError::NotLeading | StoreError::NoLeader))) => {}
-        Ok(Err(error)) => warn!(%error, "the audit log has no entry for this shutdown"),
-        Err(_) => warn!("the audit log may have no entry for this shutdown: the registry does not answer"),
+        Ok(Err(error)) => warn!(%error, "failed to record shutdown in the audit log"),
+        Err(_) => warn!("timed out recording shutdown in the audit log; the entry may be missing"),
     }
 }

@@ -31,7 +31,11 @@ impl Linker {
             };
             let seeds: Vec<SeedRow> = cluster.seeds.iter().filter(is_news).cloned().collect();
             for seed in seeds {
-                info!(cluster = %cluster.name, seed = %seed.addr, "a node has reached this server at a seed's address");
+                info!(
+                    cluster = %cluster.name,
+                    seed = %seed.addr,
+                    "seed address confirmed by an incoming node connection"
+                );
                 self.note(&cluster.name, seed, Checked::Arrived).await;
             }
         }

@@ -92,7 +92,7 @@ impl Linker {
             Err(error) => return secured.answer(Err::<(), _>(refusal(&error))).await,
         };
         secured.answer(Ok(seed.addr.to_string())).await?;
-        info!(%cluster, seed = %seed.addr, "linked to a seed");
+        info!(%cluster, seed = %seed.addr, "link to seed established");
         let (queue, queued) = mpsc::channel(MAX_QUEUED);
         let linked = LinkedSeed {
             name: seed.addr.name.clone(),
@@ -117,8 +117,9 @@ impl Linker {
 fn refusal(error: &ServiceError) -> Refusal {
     match error {
         ServiceError::UnknownSeed => Refusal::new(Code::SeedWrongKey).detail(
-            "the home server does not know this seed's key, and the invitation is used up, expired or withdrawn; keep the seed's \
-             data directory across restarts, or run `meetpoint seeds invite` again",
+            "the home server does not recognize this seed's key, and the invitation was already used, has \
+             expired or was revoked; keep the seed's data directory across restarts, or run `meetpoint \
+             seeds invite` again",
         ),
         error => Refusal::new(error.code()).detail(error),
     }
@@ -159,7 +160,7 @@ impl OpenLink<'_> {
         if let Err(error) = ended
             && !linker.sites.links.has(cluster, &seed.addr.name)
         {
-            warn!(%cluster, seed = %seed.addr, %error, "the link to a seed is lost");
+            warn!(%cluster, seed = %seed.addr, %error, "link to seed lost");
             linker.note(cluster, seed, Checked::Failed { code: Code::SeedUnreachable, is_down: true }).await;
         }
     }
@@ -179,7 +180,7 @@ impl OpenLink<'_> {
     async fn read(&self, mut reader: impl AsyncRead + Unpin, answers: mpsc::Sender<Value>) -> io::Result<()> {
         let mut observations = TokenBucket::new(OBSERVATION_BURST, OBSERVATION_INTERVAL);
         let mut moves = TokenBucket::new(MOVE_BURST, MOVE_INTERVAL);
-        let flood = || io::Error::other("the seed sends too many messages");
+        let flood = || io::Error::other("seed exceeded the message rate limit");
         loop {
             match receive_within(&mut reader, self.silence_timeout).await? {
                 ToHome::Site { stun, relay, tcp, tls } => {

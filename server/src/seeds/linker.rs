@@ -139,7 +139,12 @@ impl Linker {
             let outage = outages.entry(key).or_default();
             outage.is_rejected = matches!(error, LinkError::Refused(_));
             if outage.failures.record(&error.to_string()) {
-                warn!(%cluster, seed = %seed.addr, error = %outage.failures.latest(), "no link to a seed");
+                warn!(
+                    %cluster,
+                    seed = %seed.addr,
+                    error = %outage.failures.latest(),
+                    "failed to establish link to seed"
+                );
             }
         }
 
@@ -153,7 +158,7 @@ impl Linker {
     pub(super) async fn note(&self, cluster: &ClusterName, seed: SeedRow, checked: Checked) {
         if let Err(error) = self.service.note_seed_check(UnixMs::now(), cluster.as_str(), seed, checked).await
         {
-            warn!(%error, "what was found out about a seed could not be stored");
+            warn!(%error, "failed to save seed check result");
         }
     }
 }

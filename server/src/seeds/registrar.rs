@@ -46,15 +46,15 @@ pub(crate) struct Registrar {
 /// Why this server is not registered.
 #[derive(Debug, Error)]
 enum Unregistered {
-    #[error("its host does not resolve to an address")]
+    #[error("failed to resolve the host name")]
     Unresolved,
-    #[error("it did not answer in time")]
+    #[error("request timed out")]
     TimedOut,
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("its state is not that of a Meetpoint server: {0}")]
+    #[error("unexpected status response (is this a Meetpoint server?): {0}")]
     Status(#[from] serde_json::Error),
-    #[error("it says {status}: {detail}")]
+    #[error("server responded with {status}: {detail}")]
     Refused { status: StatusCode, detail: String },
 }
 
@@ -81,12 +81,12 @@ impl Registrar {
             let home = format!("{}:{}", self.home.host, self.home.port);
             let next = match outcome.unwrap_or(Err(Unregistered::TimedOut)) {
                 Ok(()) => {
-                    info!(%home, seed = %self.seed, "registered as a seed there");
+                    info!(%home, seed = %self.seed, "registered as a seed with the home server");
                     pause = MIN_RETRY_DELAY;
                     RENEWAL_INTERVAL
                 }
                 Err(error) => {
-                    warn!(%home, seed = %self.seed, %error, "not registered as a seed there; tried again");
+                    warn!(%home, seed = %self.seed, %error, "failed to register as a seed; will retry");
                     let now = pause;
                     pause = MAX_RETRY_DELAY.min(pause * 2);
                     now

@@ -36,13 +36,14 @@ pub(crate) struct RelayTunnel {
 /// Why a tunnel could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TunnelError {
-    #[error("the credential is not valid for any seed that is linked to this server")]
+    #[error("the credentials are not valid for any seed linked to this server")]
     Unauthorized,
     #[error(
-        "this server already forwards {MAX_TUNNELS} streams to seeds; allow the node to reach the seed directly"
+        "too many streams forwarded to seeds (limit {MAX_TUNNELS}); allow the node to connect to the seed \
+         directly"
     )]
     Full,
-    #[error("this server could not connect to the seed {seed}: {source}")]
+    #[error("the server failed to connect to seed {seed}: {source}")]
     Connect { seed: SeedAddr, source: io::Error },
 }
 

@@ -169,10 +169,10 @@ impl Relays {
 fn publish_state(service: &Service, relay: &Relay, seed: Option<&SeedRow>) {
     let state = state_name(relay.state);
     let Some((cluster, seed)) = relay.report.cluster.as_ref().zip(seed) else {
-        return info!(relay = relay.report.id, state, "a server's relay has changed its state");
+        return info!(relay = relay.report.id, state, "server relay state changed");
     };
     let name = seed.addr.name.clone();
-    info!(%cluster, %name, state, "a seed's relay has changed its state");
+    info!(%cluster, %name, state, "seed relay state changed");
     service.events().publish(cluster, Sender::Server, &Event::SeedRelay { name, state });
 }
 

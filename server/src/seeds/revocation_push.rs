@@ -58,7 +58,7 @@ impl RevocationPusher {
     async fn round(&self) {
         let told = match self.service.signed_revocations(UnixMs::now()).await {
             Ok(told) => told,
-            Err(error) => return warn!(%error, "no seed is told who was removed"),
+            Err(error) => return warn!(%error, "failed to load revocations to send to seeds"),
         };
         for (cluster, texts) in told {
             for seed in cluster.seeds.iter().filter(|seed| seed.approved) {
@@ -92,9 +92,9 @@ async fn tell(at: SocketAddr, cluster: &Cluster, texts: &[RevocationText]) {
         match timeout(PUSH_TIMEOUT, fetch(at, request)).await {
             Ok(Ok((status, _))) if status.is_success() => {}
             // The seed may not serve this cluster, or may be the home of another one of that name. The next round tries again.
-            Ok(Ok((status, _))) => debug!(%at, %status, "a seed does not take who was removed"),
-            Ok(Err(error)) => return debug!(%at, %error, "a seed was not told who was removed"),
-            Err(_) => return debug!(%at, "a seed was not told who was removed in time"),
+            Ok(Ok((status, _))) => debug!(%at, %status, "seed rejected revocations"),
+            Ok(Err(error)) => return debug!(%at, %error, "failed to send revocations to seed"),
+            Err(_) => return debug!(%at, "timed out sending revocations to seed"),
         }
     }
 }

@@ -106,7 +106,7 @@ impl Verifier {
                 _ = changes.changed() => self.refresh(),
                 Some(done) = self.running.join_next() => match done {
                     Ok((key, asked, outcome)) => self.done(key, asked, outcome).await,
-                    Err(error) => warn!(%error, "an attempt to ask a seed broke off"),
+                    Err(error) => warn!(%error, "seed probe task failed"),
                 },
                 () = clock::sleep_until(due) => {}
             }
@@ -207,8 +207,20 @@ impl Verifier {
             // The key that this attempt has pinned must not trigger another attempt.
             entry.facts.key = Some(*key);
         }
-        debug!(seed = %asked.addr, ?checked, "asked");
+        debug!(seed = %asked.addr, checked = %describe_check(&checked), "seed probe finished");
         self.linker.note(&key.0, asked, checked).await;
+    }
+}
+
+/// Describes the result of a probe for the log.
+fn describe_check(checked: &Checked) -> String {
+    match checked {
+        Checked::Proven { key, .. } => format!("verified with key {key}"),
+        Checked::Arrived => "confirmed by a node".to_owned(),
+        Checked::Failed { code, is_down: true } => format!("down ({code})"),
+        Checked::Failed { code, is_down: false } => format!("failed ({code})"),
+        Checked::Refused(code) => format!("rejected ({code})"),
+        Checked::NotAsked(code) => format!("skipped ({code})"),
     }
 }
 

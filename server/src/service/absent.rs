@@ -25,14 +25,14 @@ impl Service {
     /// forgotten when it leaves, and may come back.
     pub(crate) async fn unknown_peer(&self, cluster: &ClusterName, peer: &str) -> Refusal {
         let hint = self.unknown_name(cluster.as_str(), peer).await;
-        Refusal { hint, ..Refusal::new(Code::PeerOffline).detail("no node has this name") }
+        Refusal { hint, ..Refusal::new(Code::PeerOffline).detail("no node with this name exists") }
     }
 
     /// The message that no node has this name, with the name that was probably meant.
     pub(crate) async fn unknown_name(&self, cluster: &str, name: &str) -> String {
         // An invalid name is not echoed, because it may be markup.
         let Ok(name) = name.parse::<NodeName>() else {
-            return "no node has such a name; names have letters, digits, '.', '_' and '-'".to_owned();
+            return "invalid node name: only letters, digits, '.', '_' and '-' are allowed".to_owned();
         };
         let known = match self.cluster(cluster) {
             Ok(cluster) => {
@@ -43,8 +43,8 @@ impl Service {
         // If the lookup failed, the message only lacks a suggestion.
         let known = known.unwrap_or_default();
         match nearest(name.as_str(), known.iter().map(String::as_str)) {
-            Some(nearest) => format!("no node is called {name}; did you mean {nearest}?"),
-            None => format!("no node is called {name}; check the name, or wait until the node has joined"),
+            Some(nearest) => format!("no node named {name}; did you mean {nearest}?"),
+            None => format!("no node named {name}; check the name, or wait for the node to join"),
         }
     }
 }

@@ -39,7 +39,7 @@ impl AccessCache {
             rules.or_else(|| {
                 error!(
                     cluster_id = cluster.0,
-                    "the stored access rules are damaged, so nothing is allowed; set them again"
+                    "stored access rules are corrupt; denying all access until they are set again"
                 );
                 Rules::new(Document::default()).ok()
             })

@@ -216,9 +216,9 @@ pub(crate) enum RereadError {
     Secrets(#[from] SecretsError),
     #[error(transparent)]
     Config(#[from] ConfigError),
-    #[error("{0} in the data directory is gone")]
+    #[error("{0} is missing from the data directory")]
     Missing(&'static str),
-    #[error("the audit log does not take it: {0}")]
+    #[error("failed to record the token change in the audit log: {0}")]
     Service(#[from] ServiceError),
 }
 
@@ -342,7 +342,7 @@ impl ApiTokens {
         let mut replaced = Vec::new();
         for role in Role::ALL {
             if self.reread(service, now, role).await? {
-                info!(role = role.as_str(), "the token was replaced by its file");
+                info!(role = role.as_str(), "API token reloaded from file");
                 replaced.push(role.as_str());
             }
         }
@@ -435,7 +435,11 @@ impl ApiTokens {
 /// Commits a transaction, which carries the changed files to the other servers. A failure must not keep the new token from its caller.
 async fn share(service: &Service, now: UnixMs) {
     if let Err(error) = service.probe(now).await {
-        warn!(%error, "another server that takes the lead may accept the former token: replace it again there");
+        warn!(
+            %error,
+            "failed to replicate the new API token; if another server becomes leader, it may still accept \
+             the old token, so replace the token again there"
+        );
     }
 }
 

@@ -299,13 +299,13 @@ pub enum AuditError {
     #[error(transparent)]
     Broken(#[from] AuditBroken),
     /// The log does not parse.
-    #[error("the log is not readable: {0}")]
+    #[error("failed to read the audit log: {0}")]
     Unreadable(String),
     /// The registry can't be opened.
     #[error(transparent)]
     Registry(#[from] OpenError),
     /// The registry has no audit log.
-    #[error("there is no audit log in it")]
+    #[error("no audit log found")]
     NoLog,
 }
 

@@ -17,7 +17,7 @@ impl Service {
             }
         };
         if let Some(fault) = fault {
-            error!(%fault, "the registry is damaged: restore a backup");
+            error!(%fault, "registry is corrupt; restore a backup");
             // Only the first fault is kept.
             let _ = self.registry_fault.set(fault);
         }
@@ -58,6 +58,6 @@ mod tests {
         let options = SqliteConnectOptions::new().filename(&file).foreign_keys(false);
         sqlx::query("DELETE FROM clusters").execute(&mut options.connect().await.unwrap()).await.unwrap();
         service.check_registry().await.unwrap();
-        assert_eq!(service.registry_fault(), Some("a row refers to one that is not there"));
+        assert_eq!(service.registry_fault(), Some("foreign key violation: a row references a missing row"));
     }
 }

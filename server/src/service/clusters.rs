@@ -59,7 +59,11 @@ impl Cluster {
     pub(super) fn new(row: ClusterRow, seeds: Vec<SeedRow>, open_join: bool) -> Self {
         // No change that violates the rules is committed, so this fails only with a damaged registry.
         let effective = effective(row.kind, &seeds).unwrap_or_else(|code| {
-            error!(cluster = %row.name, %code, "the registered seeds do not fit the cluster's type");
+            error!(
+                cluster = %row.name,
+                %code,
+                "registered seeds are incompatible with the cluster's network type"
+            );
             match row.kind {
                 ClusterNetwork::Public => EffectiveNetwork::Public,
                 ClusterNetwork::Private | ClusterNetwork::Dynamic => EffectiveNetwork::Private,
@@ -133,7 +137,7 @@ async fn register(
 ) -> Result<ClusterRow, StoreError> {
     clusters::insert(tx, name, kind, signing_key, now.0).await?;
     let row = clusters::all(&mut **tx).await?.into_iter().find(|row| row.name == *name);
-    row.ok_or(StoreError::Missing("cluster of this name, or its row is damaged: see the log"))
+    row.ok_or(StoreError::Missing("valid record for this cluster; see the server log"))
 }
 
 /// Applies the seeds of the flags to all clusters except `default`, which has them already. A cluster whose type does not allow them
@@ -149,7 +153,12 @@ pub(crate) async fn establish_others(
         let work = store.write(move |tx| Box::pin(async move { give_seeds(tx, now, &row, given).await }));
         match work.await {
             Err(ServiceError::ClusterRule(code)) => {
-                warn!(%cluster, %code, "the flags' seeds do not fit the cluster's type; it keeps those that it has");
+                warn!(
+                    %cluster,
+                    %code,
+                    "seeds given on the command line are incompatible with the cluster's network type; \
+                     keeping its current seeds"
+                );
             }
             outcome => drop(outcome?),
         }

@@ -12,178 +12,187 @@ use crate::types::token_fault::TokenFault;
 /// Why a use case was refused.
 #[derive(Debug, Error)]
 pub(crate) enum ServiceError {
-    #[error("no cluster of that name")]
+    #[error("cluster not found")]
     UnknownCluster,
-    #[error("the cluster's home is another server")]
+    #[error("this is not the cluster's home server")]
     ForeignCluster,
-    #[error("this server is the cluster's home")]
+    #[error("this is the cluster's home server")]
     OwnCluster,
-    #[error("a foreign cluster of that name is served, and has another key")]
+    #[error("a foreign cluster with this name already exists with a different key")]
     ForeignClusterKnown,
-    #[error("the limit of clusters is reached")]
+    #[error("the maximum number of clusters has been reached")]
     TooManyClusters,
-    #[error("a cluster of that name exists, and has another type")]
+    #[error("a cluster with this name already exists with a different network type")]
     KnownCluster,
-    #[error("the cluster has registered nodes")]
+    #[error("the cluster still has registered nodes")]
     ClusterInUse,
-    #[error("no node with that id in the cluster")]
+    #[error("node not found in this cluster")]
     UnknownNode,
-    #[error("no seed of that name in the cluster")]
+    #[error("seed not found in this cluster")]
     UnknownSeed,
-    #[error("the seed {seed} is refused: {code} ({reason})")]
+    #[error("seed {seed} rejected: {code} ({reason})")]
     SeedRefused {
         seed: Box<SeedAddr>,
         /// The rule's code.
         code: Code,
         reason: String,
     },
-    #[error("the registered seeds do not fit the cluster's type: {0}")]
+    #[error("the registered seeds are incompatible with the cluster's network type: {0}")]
     ClusterRule(Code),
-    #[error("the cluster's limit of seeds is reached")]
+    #[error("the cluster has reached its maximum number of seeds")]
     TooManySeeds,
-    #[error("the name {0} belongs to a seed with another key")]
+    #[error("the name {0} is already used by a seed with a different key")]
     SeedNameTaken(SeedName),
-    #[error("the address belongs to the seed {0}")]
+    #[error("this address is already used by seed {0}")]
     SeedAddressTaken(SeedName),
-    #[error("the seed {0} is approved; only the operator can change its address")]
+    #[error("seed {0} is already approved; only the operator can change its address")]
     SeedApproved(SeedName),
-    #[error("the registration is not signed {0}")]
+    #[error("invalid registration: it must be signed {0}")]
     BadRegistration(&'static str),
-    #[error("the registration is older than the last one of this seed")]
+    #[error("a newer registration already exists for this seed")]
     StaleRegistration,
     #[error(
-        "the registration was signed {skew_ms} ms from now by this server's clock, which shows {now_unix_ms}"
+        "the registration timestamp differs from the server clock by {skew_ms} ms (server time: \
+         {now_unix_ms})"
     )]
     Skew { skew_ms: i64, now_unix_ms: i64 },
-    #[error("no join token with that id in the cluster")]
+    #[error("join token not found in this cluster")]
     UnknownToken,
-    #[error("the cluster's limit of nodes or tokens is reached")]
+    #[error("the cluster has reached its maximum number of nodes or tokens")]
     ClusterFull,
     #[error(
-        "the cluster has as many registered nodes as it may; the operator can forget those that are gone \
-         (`meetpoint nodes --forget-away`), or raise `max_nodes`"
+        "the cluster has reached its maximum number of registered nodes; ask the operator to remove \
+         inactive nodes (`meetpoint nodes --forget-away DAYS`) or raise `max_nodes`"
     )]
     TooManyNodes,
     #[error("the join token {0}")]
     BadToken(TokenFault),
-    #[error("the join token is for a {0}")]
+    #[error("the join token is only valid for a {0}")]
     TokenScope(TokenScope),
-    #[error("the join token is for names like {0}")]
+    #[error("the join token only allows names matching {0}")]
     NameNotAllowed(NamePattern),
     #[error(
-        "this machine was invited as {0}, and can't take this name; the operator can rename it (`meetpoint nodes rename`)"
+        "this machine was invited as {0} and cannot use a different name; ask the operator to rename it \
+         with `meetpoint nodes rename`"
     )]
     NotOwnName(String),
-    #[error("no new machine has logged in as {0}")]
+    #[error("no replacement machine has logged in as {0}")]
     NoSuccessor(NodeName),
-    #[error("the join token is an invitation, which only `meetpoint login` takes")]
+    #[error("this token is an invitation; use it with `meetpoint login`")]
     IsInvitation,
     #[error(
-        "{name} ({:.8}) waits for the operator's approval, and goes on by itself after `meetpoint nodes approve {name}` at the server",
+        "{name} ({:.8}) is waiting for approval and will continue once the operator runs `meetpoint nodes \
+         approve {name}` on the server",
         id.to_string()
     )]
     ApprovalPending { id: NodeId, name: NodeName },
-    #[error("as many machines as allowed wait for approval with this join token")]
+    #[error("too many machines are waiting for approval with this join token")]
     TooManyPending,
-    #[error("nobody with that id waits for approval")]
+    #[error("no machine with this ID is waiting for approval")]
     UnknownPending,
-    #[error("another join token has this id")]
+    #[error("a join token with this ID already exists")]
     KnownToken,
-    #[error("the node does not take a name from the operator")]
+    #[error("this node does not support being renamed by the operator")]
     NotRenamable,
     #[error("the node was removed from the cluster")]
     Removed,
-    #[error("not all of these revocations are signed with the cluster's key")]
+    #[error("one or more revocations are not signed with the cluster key")]
     BadRevocation,
-    #[error("no removed node with that id in the cluster")]
+    #[error("no removed node with this ID exists in this cluster")]
     UnknownRevocation,
-    #[error(
-        "the registry does not have this key and name, so the node needs a join token or a cluster secret"
-    )]
+    #[error("no node is registered with this key and name; a join token or cluster secret is required")]
     TokenRequired,
-    #[error("none of the node's cluster secrets is in use")]
+    #[error("none of the node's cluster secrets are valid for this cluster")]
     BadSecret,
-    #[error("no cluster secret with that id in the cluster")]
+    #[error("cluster secret not found")]
     UnknownSecret,
-    #[error("this cluster secret is in use already")]
+    #[error("this cluster secret is already in use")]
     KnownSecret,
-    #[error("the name belongs to another node")]
+    #[error("this name is already used by another node")]
     NameTaken,
-    #[error("nobody holds a lease of that name")]
+    #[error("no lease with this name is currently held")]
     UnknownLease,
     #[error("the node no longer holds the lease")]
     LeaseLost,
-    #[error("the limit of leases is reached")]
+    #[error("the maximum number of leases has been reached")]
     TooManyLeases,
-    #[error("the limit of decisions is reached")]
+    #[error("the maximum number of decisions has been reached")]
     TooManyDecisions,
     #[error("the operator has not allowed {0} to publish")]
     MayNotPublish(NodeName),
-    #[error("this machine or token has no grant of its own")]
+    #[error("this machine or token has not been directly granted permission to publish")]
     UnknownPublisher,
-    #[error("the limit of publishers is reached")]
+    #[error("the maximum number of publishers has been reached")]
     TooManyPublishers,
-    #[error("the cluster has no such public address")]
+    #[error("public address not found in this cluster")]
     UnknownPublication,
-    #[error("the machine that has this address is online")]
+    #[error("this address is in use by a machine that is online")]
     PublicationInUse,
-    #[error("the pass is refused: {0}")]
+    #[error("pass rejected: {0}")]
     BadPass(String),
-    #[error("the pass has ended {ago_s} s ago; if it is new, compare the clocks of backend and server")]
+    #[error(
+        "the pass expired {ago_s} s ago; if it was just issued, check that the backend and server clocks \
+         are in sync"
+    )]
     PassExpired { ago_s: u64 },
-    #[error("the keys of the pass's issuer can't be fetched now; `meetpoint issuers list` says why")]
+    #[error("failed to fetch the keys of the pass issuer; run `meetpoint issuers list` for details")]
     KeysUnavailable,
-    #[error("the operator has locked this user out")]
+    #[error("this user has been locked out by the operator")]
     LockedOut,
     #[error("this user is not locked out")]
     UnknownLockout,
-    #[error("no issuer of that name in the cluster")]
+    #[error("issuer not found in this cluster")]
     UnknownIssuer,
-    #[error("another issuer at this server has the same `issuer` and `audience`")]
+    #[error("an issuer with the same `issuer` and `audience` already exists on this server")]
     KnownIssuer,
     #[error("the cluster has no access rules")]
     NoRules,
-    #[error("the node's owner and tags come from its pass; have the backend change them")]
+    #[error(
+        "this node's owner and tags are set by its pass; change them in the backend that issues the pass"
+    )]
     AttributesOfPass,
-    #[error("the cluster's limit of {0} is reached")]
+    #[error("the cluster has reached its maximum number of {0}")]
     TooMany(&'static str),
-    #[error("a server of an earlier release would not enforce this")]
+    #[error("some servers may be running an older Meetpoint version that would not enforce this setting")]
     OlderServers,
-    #[error("no static user of that name")]
+    #[error("static relay user not found")]
     UnknownRelayUser,
-    #[error("no credential secret with that id")]
+    #[error("credential secret not found")]
     UnknownRelaySecret,
-    #[error("new credentials are made with this secret")]
+    #[error("cannot remove the secret that is currently used to issue credentials")]
     CurrentRelaySecret,
-    #[error("this secret is among the accepted ones already")]
+    #[error("this credential secret has already been added")]
     KnownRelaySecret,
-    #[error("the limit of {0} is reached")]
+    #[error("the maximum number of {0} has been reached")]
     RelayFull(&'static str),
     #[error(transparent)]
     RelayUser(#[from] meetpoint_turn::UserError),
     #[error(transparent)]
     RelaySecret(#[from] meetpoint_turn::SecretError),
-    #[error("the credential secret's file: {0}")]
+    #[error("failed to update the credential secret file: {0}")]
     CredentialFile(#[from] SecretsError),
-    #[error("the token comes from the server's start; write the file of {0} and send the server SIGHUP")]
+    #[error(
+        "this token was provided at startup and cannot be replaced through the API; update the file given \
+         with {0} and send SIGHUP to the server"
+    )]
     GivenToken(&'static str),
-    #[error("a scoped token of that name exists")]
+    #[error("a scoped token with this name already exists")]
     KnownScopedToken,
-    #[error("no scoped token of that name")]
+    #[error("scoped token not found")]
     UnknownScopedToken,
-    #[error("the limit of scoped tokens is reached")]
+    #[error("the maximum number of scoped tokens has been reached")]
     TooManyScopedTokens,
-    #[error("no replaced token is accepted")]
+    #[error("there is no previous token that is still valid")]
     NoTokenBefore,
-    #[error("the token's file: {0}")]
+    #[error("failed to update the token file: {0}")]
     ApiTokenFile(SecretsError),
-    #[error("a backup is being made or downloaded")]
+    #[error("another backup is already being created or downloaded")]
     BackupRuns,
     #[error(transparent)]
     MissingFeature(#[from] MissingFeature),
-    #[error("the backup's file: {0}")]
+    #[error("failed to access the backup file: {0}")]
     BackupFile(std::io::Error),
-    #[error("the system gives no randomness")]
+    #[error("failed to get random bytes from the operating system")]
     Random(#[from] getrandom::Error),
     #[error(transparent)]
     Store(#[from] StoreError),

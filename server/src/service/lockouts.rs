@@ -47,7 +47,7 @@ impl Service {
                     return Ok(());
                 }
                 if lockouts::count(tx, cluster.id).await? > MAX_LOCKOUTS {
-                    return Err(ServiceError::TooMany("lock-outs"));
+                    return Err(ServiceError::TooMany("lockouts"));
                 }
                 record(tx, now, &actor, Action::UserLock, &target, json!({})).await
             })

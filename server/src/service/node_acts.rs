@@ -79,7 +79,7 @@ impl Service {
     /// Records a node's act without waiting for the commit: a full disk must not keep a node from deleting a log. `detail` is an object.
     pub(crate) fn note_act(&self, author: &Author, action: Action, target: String, mut detail: Value) {
         let Author { node, name, source } = author;
-        info!(%node, %name, action = action.as_str(), subject = ?target, "a node changes shared data");
+        info!(%node, %name, action = action.as_str(), subject = ?target, "node modified shared data");
         let Some(left_out) = self.act_budgets.pass(*node, action) else { return };
         detail["by"] = name.as_str().into();
         if left_out > 0 {

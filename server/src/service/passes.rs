@@ -100,7 +100,7 @@ impl Service {
         let Verified { cluster, claims, .. } = self.verify(now, None, pass).await?;
         if claims.node.is_some() || claims.relay != Some(true) {
             return Err(bad(
-                "a pass for relay credentials needs the claim `relay` with the value true, and no claim `node`",
+                "to request relay credentials, set the `relay` claim to true and omit the `node` claim",
             ));
         }
         check_owner(self.store.reads(), cluster, &claims.attributes()?).await?;
@@ -131,7 +131,8 @@ impl Service {
         }
         if !is_signed {
             return Err(bad(
-                "none of the issuer's keys has signed it; compare key, `kid` and `alg` with `meetpoint issuers list`",
+                "the signature does not match any of the issuer's keys; check the signing key, `kid` and \
+                 `alg` against `meetpoint issuers list`",
             ));
         }
         pass.claims.check_times(now)?;
@@ -149,7 +150,7 @@ async fn replace_pass(
     let before = attestations::find(&mut **tx, cluster, node.as_bytes()).await?;
     if before.pass.is_none() || before.attributes.owner != next.attributes.owner {
         return Err(bad(
-            "the node has not joined by a pass with this `sub`; start it again for another user",
+            "the node did not join with a pass for this `sub`; restart the node to switch users",
         ));
     }
     check_owner(&mut **tx, cluster, &next.attributes).await?;
@@ -162,5 +163,5 @@ async fn replace_pass(
 /// Refuses a pass whose issuer was removed after the verification.
 pub(super) fn check_issuer(attestation: &Attestation, issuers: &[String]) -> Result<(), ServiceError> {
     let is_known = attestation.pass.as_ref().is_some_and(|pass| issuers.contains(&pass.issuer));
-    if is_known { Ok(()) } else { Err(bad("the operator has removed its issuer")) }
+    if is_known { Ok(()) } else { Err(bad("its issuer has been removed by the operator")) }
 }

@@ -61,7 +61,11 @@ pub(crate) struct Programs {
 impl Programs {
     pub(crate) fn new(sources: ProgramSources) -> Self {
         if let Some(folder) = sources.folder.as_ref().filter(|folder| !folder.exists()) {
-            info!(folder = %folder.display(), "--programs names no folder, so only the server's own system gets a program");
+            info!(
+                folder = %folder.display(),
+                "--programs directory does not exist; only the binary for this server's platform is \
+                 available for download"
+            );
         }
         Self { sources, hashes: Arc::default() }
     }
@@ -118,7 +122,7 @@ impl HashCache {
             return Some(program.clone());
         }
         let program = describe(file, &path)
-            .inspect_err(|error| warn!(%error, file = %path.display(), "a program can't be handed out"))
+            .inspect_err(|error| warn!(%error, file = %path.display(), "failed to read installer binary"))
             .ok()?;
         self.0.insert(path, (stamp, program.clone()));
         Some(program)

@@ -174,7 +174,7 @@ impl Publisher {
         }
         if before.is_some_and(|before| before.limits != now.limits) {
             let ClusterLimits { admit_relayed, max_nodes } = now.limits;
-            info!(cluster = %now.name, admit_relayed, max_nodes, "changed");
+            info!(cluster = %now.name, admit_relayed, max_nodes, "cluster limits changed");
         }
         match before {
             None if self.is_start => self.publish_state(now, "start"),
@@ -186,7 +186,7 @@ impl Publisher {
 
     fn publish_state(&self, cluster: &Cluster, reason: &'static str) {
         let Cluster { name, kind, effective, .. } = cluster;
-        info!(cluster = %name, %kind, %effective, reason, "cluster");
+        info!(cluster = %name, %kind, %effective, reason, "cluster state updated");
         let state = Event::ClusterState { kind: *kind, effective: *effective, reason: Some(reason) };
         self.events.publish(name, Sender::Server, &state);
     }
@@ -194,7 +194,7 @@ impl Publisher {
     fn publish_seed(&self, cluster: &ClusterName, seed: &SeedRow, status: &'static str) {
         let SeedAddr { name, host, port } = seed.addr.clone();
         let reason = seed.reason.map(Code::as_str);
-        info!(%cluster, %name, %host, port, status, reason, approved = seed.approved, "seed");
+        info!(%cluster, %name, %host, port, status, reason, approved = seed.approved, "seed status updated");
         let event = Event::SeedStatus { name, host: host.to_string(), port, status, reason };
         self.events.publish(cluster, Sender::Server, &event);
     }
@@ -211,7 +211,7 @@ impl Publisher {
         let gone =
             before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name, "foreign_removed"));
         for (name, reason) in added.chain(gone) {
-            info!(cluster = %name, reason, "foreign cluster");
+            info!(cluster = %name, reason, "foreign cluster added or removed");
             // A foreign cluster's effective network type is this server's own, so the event includes it.
             let (kind, effective) = (ClusterNetwork::Dynamic, self.cache.effective_here());
             let state = Event::ClusterState { kind, effective, reason: Some(reason) };
@@ -251,7 +251,7 @@ impl Publisher {
         change(&mut list);
         match users.with(list) {
             Ok(users) => self.cache.set_relay_users(users),
-            Err(error) => error!(%error, "the relay's users stay as they were"),
+            Err(error) => error!(%error, "failed to update relay users; keeping the current list"),
         }
     }
 
@@ -259,16 +259,21 @@ impl Publisher {
         let (rows, secrets) = sound_secrets(rows);
         let secrets = match Secrets::new(secrets) {
             Ok(secrets) => secrets,
-            Err(error) => return error!(%error, "the credential secrets stay as they were"),
+            Err(error) => {
+                return error!(
+                    %error,
+                    "failed to update TURN credential secrets; keeping the current ones"
+                );
+            }
         };
         let before = self.cache.relay_secrets();
         for gone in before.rows.iter().filter(|before| rows.iter().all(|row| row.id != before.id)) {
-            info!(secret = gone.id, "a credential secret is dropped");
+            info!(secret = gone.id, "TURN credential secret removed");
         }
         let current = rows.first().cloned();
         self.cache.set_relay_secrets(rows, secrets);
         if let Some(current) = current.filter(|now| before.rows.first().is_none_or(|row| row.id != now.id)) {
-            info!(secret = current.id, "a credential secret mints from now on");
+            info!(secret = current.id, "new TURN credential secret is active");
             self.write_secret(current.secret).await;
         }
     }
@@ -279,8 +284,8 @@ impl Publisher {
         let write = move || secrets::write_credential_secret(&data, &secret);
         match tokio::task::spawn_blocking(write).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => warn!(%error, "the file of the credential secret is not the current one"),
-            Err(error) => warn!(%error, "the file of the credential secret may not be the current one"),
+            Ok(Err(error)) => warn!(%error, "failed to update the credential secret file; it is out of date"),
+            Err(error) => warn!(%error, "failed to update the credential secret file; it may be out of date"),
         }
     }
 
@@ -288,11 +293,11 @@ impl Publisher {
         let Some(cluster) = self.cluster(cluster) else { return };
         match change {
             NodeChange::Approval { name, status } => {
-                info!(%cluster, %node, %name, status, "approval");
+                info!(%cluster, %node, %name, status, "node approval status changed");
                 self.events.publish(&cluster, Sender::Server, &Event::NodeApproval { node, name, status });
             }
             NodeChange::Renamed { name, former } => {
-                info!(%cluster, %node, %name, %former, "renamed");
+                info!(%cluster, %node, %name, %former, "node renamed");
                 self.events.publish(&cluster, Sender::Server, &Event::NodeRename { node, name, former });
                 self.tell_broker(vec![Input::Renamed { cluster, node }]).await;
                 self.cache.node_changed.notify_one();

@@ -223,7 +223,11 @@ impl Service {
                 if let Some(before) = known.rows.first()
                     && let Err(error) = self.write_secret_file(before.secret.clone()).await
                 {
-                    warn!(%error, "the credential secret's file is ahead of the registry; the next start takes it over");
+                    warn!(
+                        %error,
+                        "failed to roll back the credential secret file; the new secret in it will be \
+                         imported at the next startup"
+                    );
                 }
                 Err(error)
             }

@@ -45,7 +45,7 @@ pub(super) fn sound_secrets(rows: Vec<SecretRow>) -> (Vec<SecretRow>, Vec<Secret
     let sound = rows.into_iter().filter_map(|row| match Secret::new(row.secret.as_bytes()) {
         Ok(secret) => Some((row, secret)),
         Err(error) => {
-            error!(%error, "the registry is damaged; the server goes on without relay_secrets, id = {}", row.id);
+            error!(%error, "registry is corrupt; skipping the row of relay_secrets where id = {}", row.id);
             None
         }
     });
@@ -54,5 +54,5 @@ pub(super) fn sound_secrets(rows: Vec<SecretRow>) -> (Vec<SecretRow>, Vec<Secret
 
 pub(super) fn user(row: &UserRow) -> Option<User> {
     let user = User::new(&row.name, REALM, row.keys.clone());
-    user.inspect_err(|error| error!(name = row.name, %error, "a static user can't use the relay")).ok()
+    user.inspect_err(|error| error!(name = row.name, %error, "skipping invalid static relay user")).ok()
 }

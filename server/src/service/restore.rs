@@ -76,13 +76,13 @@ pub enum BackupError {
         source: io::Error,
     },
     /// The file is not a backup.
-    #[error("{}: not a backup of a Meetpoint server", path.display())]
+    #[error("{}: not a Meetpoint backup", path.display())]
     NotABackup {
         /// The file.
         path: PathBuf,
     },
     /// The file has to be unpacked first.
-    #[error("{}: compressed; unpack it first: {tool} FILE", path.display())]
+    #[error("{}: file is compressed; decompress it first with `{tool} FILE`", path.display())]
     Compressed {
         /// The file.
         path: PathBuf,
@@ -90,7 +90,7 @@ pub enum BackupError {
         tool: &'static str,
     },
     /// SQLite finds the file damaged.
-    #[error("{}: damaged: {fault}", path.display())]
+    #[error("{}: backup is corrupt: {fault}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -98,7 +98,11 @@ pub enum BackupError {
         fault: String,
     },
     /// The backup was made by a later version.
-    #[error("{}: made by meetpoint {version}; this version is too old to read it: {what}", path.display())]
+    #[error(
+        "{}: backup was created by Meetpoint {version}, and this version is too old to read it \
+         (unsupported {what})",
+        path.display()
+    )]
     Newer {
         /// The file.
         path: PathBuf,
@@ -108,7 +112,7 @@ pub enum BackupError {
         what: String,
     },
     /// The backup's audit log is not intact.
-    #[error("{}: the audit log in it: {source}", path.display())]
+    #[error("{}: failed to verify the audit log in the backup: {source}", path.display())]
     Audit {
         /// The file.
         path: PathBuf,
@@ -125,7 +129,7 @@ pub enum BackupError {
     #[error(transparent)]
     Data(#[from] DataError),
     /// The registry can't be restored from the backup.
-    #[error("the registry: {0}")]
+    #[error("failed to restore the registry: {0}")]
     Registry(String),
 }
 

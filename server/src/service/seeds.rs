@@ -216,7 +216,7 @@ impl Service {
             return Err(ServiceError::Skew { skew_ms, now_unix_ms: now.0 });
         }
         if !registration.is_signed(by_seed) {
-            return Err(ServiceError::BadRegistration("by the seed's key, for this server and cluster"));
+            return Err(ServiceError::BadRegistration("with the seed's key for this server and cluster"));
         }
         let found =
             self.store.timed(tokens::find(self.store.reads(), cluster.id, &registration.token)).await?;

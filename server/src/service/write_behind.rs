@@ -68,7 +68,7 @@ impl WriteBehind {
     fn add(&self, store: &Store, node: (ClusterId, NodeId), timing: Timing, change: impl FnOnce(&mut Note)) {
         let mut waiting = self.waiting.lock();
         if waiting.notes.len() >= MAX_NOTES && !waiting.notes.contains_key(&node) {
-            return warn!(node = %node.1, "the registry does not keep up; a note about a node was dropped");
+            return warn!(node = %node.1, "registry write queue is full; dropping node status update");
         }
         change(waiting.notes.entry(node).or_default());
         if waiting.is_queued || (waiting.is_timed && timing == Timing::Paced) {

@@ -40,7 +40,7 @@ impl Store {
         let mut conn = options.connect().await?;
         let path = path
             .to_str()
-            .ok_or_else(|| sqlx::Error::Configuration("the data directory's name is not UTF-8".into()))?;
+            .ok_or_else(|| sqlx::Error::Configuration("the data directory path is not valid UTF-8".into()))?;
         sqlx::query("VACUUM INTO ?").bind(path).execute(&mut conn).await?;
         Ok(conn.close().await?)
     }

@@ -87,5 +87,5 @@ pub(super) async fn fault(conn: &mut SqliteConnection) -> Result<Option<String>,
         return Ok(Some(fault));
     }
     let dangling = sqlx::query("PRAGMA foreign_key_check").fetch_optional(conn).await?;
-    Ok(dangling.map(|_| "a row refers to one that is not there".to_owned()))
+    Ok(dangling.map(|_| "foreign key violation: a row references a missing row".to_owned()))
 }

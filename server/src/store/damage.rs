@@ -30,8 +30,9 @@ impl fmt::Display for Damaged {
         let table = column.split('.').next().unwrap_or_default();
         write!(
             f,
-            "{column} does not parse where {row}; restore a backup, or stop the server, copy its data directory to a \
-             safe place, and correct or delete this row of {table} (sqlite3 {REGISTRY} \"DELETE FROM {table} WHERE {row}\")"
+            "invalid value in {column} where {row}; restore a backup, or stop the server, copy its data \
+             directory to a safe place, and fix or delete this row in {table} (sqlite3 {REGISTRY} \"DELETE \
+             FROM {table} WHERE {row}\")"
         )
     }
 }
@@ -61,9 +62,7 @@ where
     let parse = |row: R| {
         let found = condition(&row);
         let parsed = T::try_from(row).map_err(|unparsed| unparsed.in_row(found));
-        parsed
-            .inspect_err(|error| error!(%error, "the registry is damaged; the server goes on without a row"))
-            .ok()
+        parsed.inspect_err(|error| error!(%error, "skipping corrupt row in the registry")).ok()
     };
     rows.into_iter().filter_map(parse).collect()
 }

@@ -57,7 +57,8 @@ pub(crate) async fn sync(registry: &Path) -> io::Result<()> {
 pub(crate) async fn snapshot(registry: &Path, copy: &Path) -> Result<Option<Vec<u8>>, StoreError> {
     let mut conn = read(registry).await?;
     let path = copy.to_str();
-    let path = path.ok_or_else(|| sqlx::Error::Configuration("the directory's name is not UTF-8".into()))?;
+    let path =
+        path.ok_or_else(|| sqlx::Error::Configuration("the directory path is not valid UTF-8".into()))?;
     sqlx::query("VACUUM INTO ?").bind(path).execute(&mut conn).await?;
     applied(copy).await
 }

@@ -18,12 +18,12 @@ const MIN_FREE_BYTES: i64 = 16 << 20;
 pub(super) async fn shrink(conn: &mut SqliteConnection) {
     match free_bytes(conn).await {
         Ok(Some(bytes)) => match vacuum(conn).await {
-            Ok(()) => info!(bytes, "the registry has given free room back to the disk"),
+            Ok(()) => info!(bytes, "compacted the registry to reclaim disk space"),
             // VACUUM needs some free space itself.
-            Err(error) => warn!(%error, bytes, "the registry can't give free room back to the disk yet"),
+            Err(error) => warn!(%error, bytes, "failed to compact the registry"),
         },
         Ok(None) => {}
-        Err(error) => warn!(%error, "the registry does not say how much of it is free"),
+        Err(error) => warn!(%error, "failed to determine the amount of unused space in the registry"),
     }
 }
 

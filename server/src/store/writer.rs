@@ -92,7 +92,7 @@ where
         match (self.reply.take(), result) {
             // The caller may be gone; the write stands.
             (Some(reply), result) => drop(reply.send(result)),
-            (None, Err(error)) => warn!(%error, "a registry update was lost"),
+            (None, Err(error)) => warn!(%error, "background registry update failed"),
             (None, Ok(_)) => {}
         }
     }
@@ -215,9 +215,9 @@ impl Loop {
             if let Err(failure) = &outcome {
                 let jobs = batch.len();
                 if matches!(failure, StoreError::NotLeading | StoreError::NoLeader) {
-                    info!(error = %failure, jobs, "a batch of writes was interrupted");
+                    info!(error = %failure, jobs, "write batch interrupted by loss of leadership");
                 } else {
-                    error!(error = %failure, jobs, "a batch of writes failed, nothing of it was stored");
+                    error!(error = %failure, jobs, "write batch failed and was rolled back");
                 }
                 self.recover().await;
             }
@@ -226,7 +226,7 @@ impl Loop {
                 // The first use case has not seen the effects of others, so its own error stands.
                 let failure = failure.clone().filter(|_| at > 0 || !done.job.has_failed());
                 if !self.answer(done, failure).await {
-                    error!("nobody follows the commits any more; the registry is closed");
+                    error!("commit publisher has stopped; closing the registry");
                     return;
                 }
             }
@@ -366,9 +366,9 @@ async fn execute(conn: &mut SqliteConnection, sql: &'static str) -> Result<(), S
 /// Checkpoints the write-ahead log, so that a copy of the one file is a copy of everything.
 async fn finish(mut conn: SqliteConnection) {
     if let Err(error) = execute(&mut conn, "PRAGMA wal_checkpoint(TRUNCATE)").await {
-        warn!(%error, "the last checkpoint failed; the log is kept and nothing is lost");
+        warn!(%error, "final WAL checkpoint failed; the WAL file is kept, so no data is lost");
     }
     if let Err(error) = conn.close().await {
-        warn!(%error, "the registry did not close cleanly");
+        warn!(%error, "failed to close the registry cleanly");
     }
 }

@@ -90,7 +90,11 @@ impl Members {
         registry.register("sessions", "Connected nodes by network class", sessions);
         let relayed = Gauge::<i64>::default();
         relayed.set(self.relayed);
-        registry.register("sessions_relayed", "Connected nodes that can only be relayed", relayed);
+        registry.register(
+            "sessions_relayed",
+            "Connected nodes that are only reachable via the relay",
+            relayed,
+        );
     }
 }
 
@@ -159,17 +163,17 @@ fn process_registries(
 ) -> [Registry; 2] {
     let mut state = registry();
     let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
-    state.register("build", "Version of the server", build);
+    state.register("build", "Meetpoint version of the server", build);
     let leading = Gauge::<i64>::default();
     leading.set(i64::from(is_leading));
     state.register(
         "leading",
-        "1 if the server can change the registry: the only one, or the leading one of several",
+        "1 if this server can write to the registry (it is standalone or the leader), otherwise 0",
         leading,
     );
     let draining = Gauge::<i64>::default();
     draining.set(i64::from(is_draining));
-    state.register("draining", "1 while the server drains before it stops", draining);
+    state.register("draining", "1 if this server is draining before shutdown, otherwise 0", draining);
     process::register_certificate(&mut state, certificate_ends_s);
     machines::register(&mut state, machines);
     process::register_lag(&mut state, lag);

@@ -132,16 +132,16 @@ pub struct Config {
 #[non_exhaustive]
 pub enum ConfigError {
     /// There is no listener, or more than two addresses by two ports by two families.
-    #[error("give between 1 and {MAX_LISTENERS} listeners")]
+    #[error("invalid number of listeners: expected 1 to {MAX_LISTENERS}")]
     ListenerCount,
     /// More stream listeners than two addresses by two transports by two families.
-    #[error("give at most {MAX_STREAM_LISTENERS} stream listeners")]
+    #[error("too many stream listeners (limit {MAX_STREAM_LISTENERS})")]
     StreamCount,
     /// A stream listener has UDP as its transport.
-    #[error("the stream listener {0} needs TCP or TLS, not UDP")]
+    #[error("stream listener {0} must use TCP or TLS, not UDP")]
     NoStream(SocketAddr),
     /// A listener's id is not its index.
-    #[error("the listener at index {index} has the id {id}")]
+    #[error("listener ID {id} does not match its index {index}")]
     ListenerId {
         /// The listener's index.
         index: usize,
@@ -149,10 +149,10 @@ pub enum ConfigError {
         id: u8,
     },
     /// A listener has port 0.
-    #[error("listener {0} has no port")]
+    #[error("listener {0} must have a nonzero port")]
     NoPort(SocketAddr),
     /// Two listeners of one family have the same role.
-    #[error("two {family} listeners are both {role:?}")]
+    #[error("two {family} listeners have the same role ({role:?})")]
     DuplicateRole {
         /// The role.
         role: ListenerRole,
@@ -160,34 +160,42 @@ pub enum ConfigError {
         family: &'static str,
     },
     /// A family has alternate listeners without a primary one.
-    #[error("there are {0} listeners but none of them is the primary address with the main port")]
+    #[error("missing {0} listener for the primary address and main port")]
     NoPrimary(&'static str),
     /// The listeners' addresses contradict their roles: two differ that should be equal, or the reverse.
-    #[error("the {0} listeners do not form two addresses with two ports each")]
+    #[error(
+        "the addresses of the {0} listeners do not match their roles: expected two IP addresses with the \
+         same two ports on each"
+    )]
     NotASquare(&'static str),
     /// The realm is empty, too long, or not plain printable text.
-    #[error("a realm is 1 to {MAX_REALM_LEN} printable ASCII characters without quotes and backslashes")]
+    #[error(
+        "invalid realm: must be 1 to {MAX_REALM_LEN} printable ASCII characters without quotes or backslashes"
+    )]
     Realm,
     /// The source table would have no slot or take more than a quarter of a gigabyte.
-    #[error("give between 1 and {MAX_SOURCE_SLOTS} source slots")]
+    #[error("invalid number of source slots: expected 1 to {MAX_SOURCE_SLOTS}")]
     SourceSlots,
     /// A budget that never allows anything.
-    #[error("a budget allows at least one response a second and a burst of one")]
+    #[error("invalid response budget: the rate per second and the burst size must both be at least 1")]
     Budget,
     /// There is no relay address, or one of the other family, or one that is not a single host's.
-    #[error("give a relay address of one host, each in its own family")]
+    #[error("missing or invalid relay address: expected a single host address of the matching IP family")]
     RelayAddress,
     /// The range of relay ports is empty or has port 0.
-    #[error("give a range of relay ports that starts at 1 or more and is not empty")]
+    #[error("invalid relay port range: must not be empty or include port 0")]
     RelayPorts,
     /// Too many blocks of peers.
-    #[error("give at most {MAX_PEER_BLOCKS} blocks of allowed peers and as many of denied ones")]
+    #[error("too many allowed or denied peer address ranges (limit {MAX_PEER_BLOCKS} each)")]
     PeerBlocks,
     /// There is no such shard, or its configuration differs from that of the others.
-    #[error("give 1 to {MAX_SHARDS} shards, counted from 0, with one configuration")]
+    #[error(
+        "invalid shard setup: expected 1 to {MAX_SHARDS} shards, numbered from 0, that share the same \
+         configuration"
+    )]
     Shards,
     /// A limit that never allows anything.
-    #[error("each limit of the relay is at least 1")]
+    #[error("invalid relay limits: every limit must be at least 1")]
     RelayLimits,
 }
 

@@ -34,10 +34,10 @@ const ISSUE_TIME_LEN: usize = 13;
 #[non_exhaustive]
 pub enum SecretError {
     /// Shorter than [`MIN_SECRET_LEN`].
-    #[error("a credential secret has at least {MIN_SECRET_LEN} bytes")]
+    #[error("credential secret is too short: must be at least {MIN_SECRET_LEN} bytes")]
     TooShort,
     /// No secret, or more than [`MAX_SECRETS`].
-    #[error("give between 1 and {MAX_SECRETS} credential secrets, the current one first")]
+    #[error("invalid number of credential secrets: expected 1 to {MAX_SECRETS}, with the current one first")]
     Count,
 }
 

@@ -246,7 +246,7 @@ impl StunServer {
     ///
     /// A datagram that is not a request to this server is dropped without a response (RFC 8489, section 6.3), and so are requests
     /// with a method that it does not have.
-    #[must_use = "what is to be relayed is sent by the caller"]
+    #[must_use = "the caller must send the returned packet"]
     pub fn datagram<'a>(
         &mut self,
         now: Instant,
@@ -275,7 +275,7 @@ impl StunServer {
 
     /// Takes a datagram that arrived at a relay socket, like [`Input::Relayed`], and returns what is to be relayed as
     /// [`Self::datagram`] does.
-    #[must_use = "what is to be relayed is sent by the caller"]
+    #[must_use = "the caller must send the returned packet"]
     pub fn relayed<'a>(
         &mut self,
         now: Instant,
@@ -289,7 +289,7 @@ impl StunServer {
 
     /// Counts all that the shell has relayed for an offload so far, and returns what it may relay. `None` is followed by an
     /// [`Output::StopOffload`].
-    #[must_use = "an offload relays only within its allowance"]
+    #[must_use = "the caller must apply the returned allowance to the offload"]
     pub fn renew_offload(
         &mut self,
         now: Instant,

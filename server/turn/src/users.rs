@@ -38,14 +38,15 @@ pub fn userhash(name: &str, realm: &str) -> [u8; USERHASH_LEN] {
 pub enum UserError {
     /// The name is empty, too long, or has a character that names do not have.
     #[error(
-        "a user's name is 1 to {MAX_USER_NAME_LEN} letters, digits and `.`, `_`, `-`, `+`, `@`, and neither `.` nor `..`"
+        "invalid username: must be 1 to {MAX_USER_NAME_LEN} letters, digits, `.`, `_`, `-`, `+` or `@`, and \
+         must not be `.` or `..`"
     )]
     Name,
     /// Two users have the same name.
-    #[error("two users have one name")]
+    #[error("duplicate username")]
     Duplicate,
     /// More than [`MAX_USERS`].
-    #[error("there are at most {MAX_USERS} users")]
+    #[error("too many users (limit {MAX_USERS})")]
     Count,
 }
 

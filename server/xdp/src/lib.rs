@@ -36,12 +36,15 @@ pub struct Config {
 #[non_exhaustive]
 pub enum StartError {
     /// This system has no XDP.
-    #[error("XDP needs Linux")]
+    #[error("XDP is only supported on Linux")]
     NotLinux,
     /// The process lacks a capability, or a filter of system calls forbids `bpf`.
-    #[error("loading a program needs the capabilities CAP_BPF and CAP_NET_ADMIN, and the system call bpf")]
+    #[error(
+        "not permitted to load the XDP program; this requires CAP_BPF, CAP_NET_ADMIN and access to the bpf \
+         system call"
+    )]
     NotPermitted,
     /// Anything else, with the kernel's reason.
-    #[error("the program was not loaded (docs/guides/operations.md names the tested kernels): {0}")]
+    #[error("failed to load the XDP program (tested on Linux 6.1, 6.12 and 7.3): {0}")]
     Refused(String),
 }

@@ -124,8 +124,8 @@ impl Shared {
     async fn admit_behind_proxy(self: Arc<Self>, mut stream: TcpStream, proxy: SocketAddr, port: Port) {
         match timeout(HANDSHAKE_TIMEOUT, proxy_protocol::read_client_addr(&mut stream, proxy, true)).await {
             Ok(Ok(client)) => self.admit(stream, client, port),
-            Ok(Err(error)) => debug!(%proxy, %error, "a proxy's connection has no valid header"),
-            Err(_) => trace!(%proxy, "a proxy's connection sent nothing"),
+            Ok(Err(error)) => debug!(%proxy, %error, "failed to read PROXY protocol header"),
+            Err(_) => trace!(%proxy, "timed out waiting for PROXY protocol header"),
         }
     }
 
@@ -134,7 +134,7 @@ impl Shared {
         let shared = Arc::clone(self);
         self.tasks.spawn(async move {
             if let Err(error) = shared.open(stream, source, port).await {
-                trace!(%source, %error, "a connection failed before its first frame");
+                trace!(%source, %error, "connection failed before the first frame");
                 shared.log_refused_certificate(source, &error);
             }
             // The permit is held until here, because until here the shard can get messages about this connection.
@@ -163,7 +163,7 @@ impl Shared {
 
     fn permit(&self, listener: ListenerId, source: SocketAddr) -> Option<StreamPermit> {
         let permit = self.limiter.acquire(listener, source);
-        permit.inspect_err(|refused| debug!(%source, reason = %refused, "a connection was refused")).ok()
+        permit.inspect_err(|refused| debug!(%source, reason = %refused, "connection rejected")).ok()
     }
 
     /// Serves a connection, after a TLS handshake if the client begins one.
@@ -199,7 +199,13 @@ impl Shared {
         let mut log = self.certificate_log.lock();
         if let Some(left_out) = log.pass(Instant::now()) {
             let times = left_out + 1;
-            warn!(%source, ?alert, times, "a client refuses the certificate of TURN over TLS: browsers want one from a public authority, for the name in their `turns:` address (--tls-cert)");
+            warn!(
+                %source,
+                ?alert,
+                times,
+                "client rejected the TLS certificate for TURN; browsers require a publicly trusted \
+                 certificate that matches the host in the `turns:` URL (see --tls-cert)"
+            );
         }
     }
 
@@ -210,7 +216,7 @@ impl Shared {
         // An inbox is missing only while the server shuts down.
         let Some(inbox) = self.inboxes.of(info.source) else { return };
         let end = connection::serve(stream, info, inbox, &self.tasks, &self.stop).await;
-        trace!(source = %info.source, reason = %end, "a connection ended");
+        trace!(source = %info.source, reason = %end, "connection closed");
     }
 }
 

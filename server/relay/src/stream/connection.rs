@@ -57,17 +57,17 @@ pub(super) enum CloseReason {
     ByClient,
     #[error("closed by the shard")]
     ByShard,
-    #[error("the server is ending")]
+    #[error("server is shutting down")]
     Stopped,
     #[error(transparent)]
     ShardGone(#[from] ShardGone),
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("a frame took too long")]
+    #[error("timed out while receiving a frame")]
     SlowFrame,
-    #[error("no frame for too long")]
+    #[error("idle timeout")]
     Idle,
-    #[error("the client does not read")]
+    #[error("client is reading too slowly")]
     SlowReader,
     #[error(transparent)]
     Io(#[from] io::Error),

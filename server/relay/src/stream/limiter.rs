@@ -24,7 +24,7 @@ pub(super) enum Refused {
     Limit(#[from] LimitReached),
     /// The shard has not yet processed `Closed` of an earlier connection between the same two addresses, and would close this one
     /// instead.
-    #[error("an earlier connection from there is still ending")]
+    #[error("a previous connection from the same address is still closing")]
     Lingering,
 }
 

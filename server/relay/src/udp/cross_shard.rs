@@ -46,7 +46,7 @@ impl ShardLinks {
     pub(super) fn flush(&mut self) {
         for (batch, inbox) in self.batches.iter_mut().zip(self.inboxes.iter()) {
             if !batch.is_empty() && !inbox.try_send(Message::Inside(std::mem::take(batch))) {
-                trace!("a shard is busy; relayed datagrams were dropped");
+                trace!("shard queue is full; dropping relayed datagrams");
             }
         }
     }
@@ -55,7 +55,7 @@ impl ShardLinks {
     pub(super) fn send(&self, shard: ShardId, message: Message) {
         let is_sent = self.inboxes.at(shard).is_some_and(|inbox| inbox.try_send(message));
         if !is_sent {
-            trace!("a shard is busy; a message to it was dropped");
+            trace!("shard queue is full; dropping message");
         }
     }
 }

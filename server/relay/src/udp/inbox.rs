@@ -56,7 +56,7 @@ pub(crate) enum Message {
 
 /// The shard's thread has ended, and so the server ends.
 #[derive(Debug, thiserror::Error)]
-#[error("the server is ending")]
+#[error("server is shutting down")]
 pub(crate) struct ShardGone;
 
 /// The sending end of a shard's channel.

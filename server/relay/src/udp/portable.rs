@@ -145,7 +145,7 @@ impl Sender {
     ) {
         for packet in group {
             if let Err(error) = socket.send_to(&arena[packet.start..packet.start + packet.len], packet.to) {
-                trace!(%error, "a datagram was not sent");
+                trace!(%error, "failed to send datagram");
             }
         }
     }

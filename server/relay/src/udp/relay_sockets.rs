@@ -65,7 +65,7 @@ impl RelaySockets {
         let mut relay = RelaySocket { id, socket, is_ipv6, reads_since_burst: 0, dont_fragment: true };
         relay.set_dont_fragment(false);
         if let Err(error) = system::ask_for_errors(&relay.socket, is_ipv6) {
-            debug!(%error, "a relay socket does not report errors");
+            debug!(%error, "failed to enable ICMP error reporting on relay socket");
         }
         let index = id.index();
         if self.0.len() <= index {

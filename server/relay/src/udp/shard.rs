@@ -148,7 +148,7 @@ impl RunningShard {
             if let Err(error) = self.poller.wait(&mut ready, self.timeout())
                 && error.kind() != io::ErrorKind::Interrupted
             {
-                debug!(%error, "waiting for the STUN sockets failed");
+                debug!(%error, "failed to poll STUN sockets");
                 std::thread::sleep(ERROR_PAUSE);
             }
             self.round(&ready);
@@ -223,7 +223,7 @@ impl RunningShard {
             }
         });
         if let Err(error) = received {
-            debug!(%error, "receiving on a STUN socket failed");
+            debug!(%error, "failed to receive on STUN socket");
         }
         self.execute(now);
     }
@@ -238,7 +238,7 @@ impl RunningShard {
             }
         });
         if let Err(error) = received {
-            trace!(%error, "receiving on a relay socket failed");
+            trace!(%error, "failed to receive on relay socket");
         }
     }
 
@@ -253,7 +253,7 @@ impl RunningShard {
                 Ok(None) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) => {
-                    trace!(%error, "reading a relay socket's errors failed");
+                    trace!(%error, "failed to read the error queue of a relay socket");
                     return;
                 }
             }
@@ -318,7 +318,10 @@ impl RunningShard {
                     });
                 }
                 // For the broker this is the same as a node that can't be reached: no probe arrives.
-                Output::DialBackImpossible { to, .. } => trace!(%to, "no place to dial back from"),
+                Output::DialBackImpossible { to, .. } => trace!(
+                    %to,
+                    "no suitable source address for dial-back"
+                ),
                 Output::TransmitRelayed { from, to, payload, dont_fragment } => {
                     let relay = Relay::ToPeer { from, to, payload: &payload, dont_fragment };
                     self.sockets.out.relay(&relay);
@@ -357,7 +360,7 @@ impl RunningShard {
             UdpSocket::bind(from)?.send_to(payload, to)
         };
         if let Err(error) = sent() {
-            debug!(%error, %to, "a dial-back was not sent");
+            debug!(%error, %to, "failed to send dial-back");
         }
     }
 
@@ -368,7 +371,7 @@ impl RunningShard {
 
     fn report_observation(&self, seen: StunObservation) {
         if self.observations.try_send(seen).is_err() {
-            trace!("the broker is busy; an observation was dropped");
+            trace!("broker queue is full; dropping STUN observation");
         }
     }
 
@@ -377,7 +380,7 @@ impl RunningShard {
         let input = match opened {
             Ok(()) => Input::RelayOpened { id },
             Err(error) => {
-                debug!(%error, %bind, "a relay socket was not opened");
+                debug!(%error, %bind, "failed to open relay socket");
                 if error.raw_os_error().is_some_and(|code| OUT_OF_DESCRIPTORS.contains(&code)) {
                     Input::OutOfDescriptors { id }
                 } else {
@@ -401,7 +404,7 @@ impl RunningShard {
     fn adopt(&mut self, now: Instant, socket: UdpSocket, message: ShardMessage) {
         let Some(id) = self.machine.adopt(now, message) else { return };
         if let Err(error) = self.watch(id, socket) {
-            debug!(%error, "a relay socket of another shard can't be used");
+            debug!(%error, "failed to take over relay socket from another shard");
         }
     }
 

@@ -28,10 +28,12 @@ pub(crate) enum End {
 }
 
 /// The end of a connection at the server's shutdown.
-pub(crate) const STOPPING: End = End::Close(close_code::AWAY, "the server is going away");
+pub(crate) const STOPPING: End = End::Close(close_code::AWAY, "server is shutting down");
 /// The end of a connection whose [right](super::right) has ended.
-pub(crate) const REVOKED: End =
-    End::Close(close_code::POLICY, "the token was replaced, or the node was removed or renamed");
+pub(crate) const REVOKED: End = End::Close(
+    close_code::POLICY,
+    "access revoked: the token was replaced, or the node was removed or renamed",
+);
 
 /// Serves a WebSocket until it ends or the server halts.
 pub(crate) fn upgrade<F: Future<Output = ()> + Send + 'static>(
@@ -66,7 +68,7 @@ pub(crate) async fn send(socket: &mut WebSocket, text: Bytes) -> Result<(), End>
 /// Tells the client why the connection ends, and gives it time to read that.
 pub(crate) async fn close(mut socket: WebSocket, end: End) {
     let End::Close(code, reason) = end else { return };
-    debug!(code, reason, "a connection of a program ends");
+    debug!(code, reason, "closing client WebSocket");
     let frame = CloseFrame { code, reason: reason.into() };
     let goodbye = async {
         // The client may have closed first.

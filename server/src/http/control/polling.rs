@@ -73,7 +73,7 @@ impl FromRequestParts<App> for NamedChannel {
         let channel = app.access.polling.0.lock().get(channel_token(&parts.headers)?).cloned();
         let channel = channel.ok_or_else(unknown_channel)?;
         let permit = Arc::clone(&channel.requests).try_acquire_owned();
-        let busy = |_| Problem::new(ProblemCode::Overloaded, "too many requests of this channel at once");
+        let busy = |_| Problem::new(ProblemCode::Overloaded, "too many concurrent requests on this channel");
         Ok(Self { channel, _permit: permit.map_err(busy)? })
     }
 }
@@ -83,63 +83,70 @@ pub(crate) fn channel_token(headers: &HeaderMap) -> Result<&str, Problem> {
     let missing = || {
         Problem::new(
             ProblemCode::BadRequest,
-            format!("the header {CHANNEL_HEADER} is missing; a proxy has to pass it on"),
+            format!("missing {CHANNEL_HEADER} header; if you use a proxy, make sure it forwards this header"),
         )
     };
     Ok(headers.get(CHANNEL_HEADER).ok_or_else(missing)?.to_str().unwrap_or_default())
 }
 
 fn unknown_channel() -> Problem {
-    Problem::new(ProblemCode::UnknownChannel, format!("the header {CHANNEL_HEADER} names no open channel"))
+    Problem::new(
+        ProblemCode::UnknownChannel,
+        format!("the channel in the {CHANNEL_HEADER} header is unknown or closed"),
+    )
 }
 
-/// A new channel, or the reason why the server takes no node now.
+/// The result of opening a control channel: either a token or a rejection.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OpenedChannel {
-    /// The secret token for the header `meetpoint-channel`; `null` if the node is refused.
+    /// The secret token to send in the `meetpoint-channel` header, or `null` if the node was
+    /// rejected.
     channel: Option<String>,
-    /// The text of the message `rejected`, if the node is refused.
+    /// The serialized `rejected` message, if the node was rejected.
     rejected: Option<String>,
 }
 
-/// Messages of the node.
+/// A batch of control messages from the node to the server.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct NodeMessages {
-    /// The number of the first message. A node's messages count from 0; those that the server has already are skipped.
+    /// The sequence number of the first message in this batch. Numbering starts at 0. The server
+    /// ignores messages that it has already received.
     first: u64,
-    /// The text of each message.
+    /// The serialized control messages, in order.
     messages: Vec<String>,
-    /// Closes the channel after these messages.
+    /// Whether to close the channel after these messages.
     #[serde(default)]
     close: bool,
 }
 
-/// A request for the server's messages.
+/// A long-polling request for messages from the server.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct MessagePoll {
-    /// How many messages the node has received so far. The server forgets these.
+    /// The number of messages that the node has received so far. This acknowledges them, and the
+    /// server discards its copies.
     received: u64,
-    /// How long the server waits if it has no further message; 20,000 at most count.
+    /// How long to wait for a message if none is pending, in milliseconds. Capped at 20,000.
     wait_ms: u32,
 }
 
-/// Messages of the server.
+/// A batch of control messages from the server to the node.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub(crate) struct ServerMessages {
-    /// The number of the first message. A server's messages count from 0.
+    /// The sequence number of the first message in this batch. Numbering starts at 0.
     first: u64,
-    /// The text of each message.
+    /// The serialized control messages, in order.
     messages: Vec<String>,
-    /// The server has closed the channel, and these are its last messages.
+    /// Whether the server has closed the channel. If true, no more messages will follow.
     closed: bool,
 }
 
-/// Opens a control channel without a WebSocket.
+/// Open a long-polling control channel
 ///
-/// The node has to join on it within 10 seconds.
+/// Use this when a WebSocket is not available. The node must join over the new channel within
+/// 10 seconds.
 #[utoipa::path(
     post, path = "/v1/control/open", tag = "control", operation_id = "open_channel",
-    responses((status = OK, body = OpenedChannel, description = "The channel's token, or the refusal"))
+    responses((status = OK, body = OpenedChannel, description = "The channel token, or a rejection"))
 )]
 pub(crate) async fn open(
     State(app): State<App>,
@@ -166,7 +173,8 @@ pub(crate) async fn open(
 
 /// Registers a channel with the broker and starts its task. Returns its token.
 async fn start(app: App, source: SocketAddr, route: Route, permit: JoinPermit) -> Result<String, Problem> {
-    let token = random::text().map_err(|_| Problem::new(ProblemCode::Internal, "no randomness"))?;
+    let token = random::text()
+        .map_err(|_| Problem::new(ProblemCode::Internal, "failed to generate a channel token"))?;
     let connection = app.broker.open(source, route.via.clone()).await?;
     let conn = connection.id;
     app.broker.tell(vec![Input::LongPolling { conn }]).await?;
@@ -193,13 +201,13 @@ async fn start(app: App, source: SocketAddr, route: Route, permit: JoinPermit) -
     Ok(token)
 }
 
-/// Sends messages on a control channel.
+/// Send messages on a control channel
 ///
-/// The request can be repeated.
+/// This request is safe to retry, because the server ignores duplicate messages.
 #[utoipa::path(
     post, path = "/v1/control/send", tag = "control", operation_id = "send_on_channel", request_body = NodeMessages,
-    params(("meetpoint-channel" = String, Header, description = "The channel's token")),
-    responses((status = NO_CONTENT, description = "The server has the messages"))
+    params(("meetpoint-channel" = String, Header, description = "The channel token")),
+    responses((status = NO_CONTENT, description = "The messages were accepted"))
 )]
 pub(crate) async fn send(
     State(app): State<App>,
@@ -209,7 +217,10 @@ pub(crate) async fn send(
     let channel = &named.channel;
     let mut inbound = channel.inbound.lock().await;
     let Some(known) = inbound.next.checked_sub(first) else {
-        return Err(Problem::new(ProblemCode::Invalid, format!("first: message {} is next", inbound.next)));
+        return Err(Problem::new(
+            ProblemCode::Invalid,
+            format!("invalid `first`: the next expected message is {}", inbound.next),
+        ));
     };
     for text in messages.iter().skip(usize::try_from(known).unwrap_or(usize::MAX)) {
         let delay = inbound.bucket.delay(Instant::now());
@@ -226,13 +237,14 @@ pub(crate) async fn send(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Waits for messages on a control channel.
+/// Wait for messages on a control channel
 ///
-/// The request can be repeated; an earlier one that still waits is answered at once.
+/// This request is safe to retry. If an earlier request on the same channel is still waiting, it
+/// returns immediately.
 #[utoipa::path(
     post, path = "/v1/control/receive", tag = "control", operation_id = "receive_on_channel", request_body = MessagePoll,
-    params(("meetpoint-channel" = String, Header, description = "The channel's token")),
-    responses((status = OK, body = ServerMessages, description = "The messages that the node has not acknowledged, if any"))
+    params(("meetpoint-channel" = String, Header, description = "The channel token")),
+    responses((status = OK, body = ServerMessages, description = "Any unacknowledged messages"))
 )]
 pub(crate) async fn receive(
     named: NamedChannel,

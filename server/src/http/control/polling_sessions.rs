@@ -55,13 +55,13 @@ impl FromRequestParts<PollingSessions> for Named {
     async fn from_request_parts(parts: &mut Parts, sessions: &PollingSessions) -> Result<Self, Problem> {
         let token = channel_token(&parts.headers)?;
         let queues = sessions.0.lock().get(token).cloned().ok_or_else(ended)?;
-        let busy = |_| Problem::new(ProblemCode::Overloaded, "too many requests of this session at once");
+        let busy = |_| Problem::new(ProblemCode::Overloaded, "too many concurrent requests in this session");
         Ok(Self { _permit: Arc::clone(&queues.requests).try_acquire_owned().map_err(busy)?, queues })
     }
 }
 
 fn ended() -> Problem {
-    Problem::new(ProblemCode::UnknownChannel, "the session has ended")
+    Problem::new(ProblemCode::UnknownChannel, "the session is unknown or closed")
 }
 
 /// The routes of sessions at `path`. The handler `open` gets [`PollingSessions`] as an extension.
@@ -81,17 +81,15 @@ impl PollingSessions {
         app: &App,
         serve: impl FnOnce(BoxStream<'static, Bytes>, PollSender<Bytes>) -> Served,
     ) -> Result<String, Problem> {
-        let token = random::text().map_err(|_| Problem::new(ProblemCode::Internal, "no randomness"))?;
+        let token = random::text()
+            .map_err(|_| Problem::new(ProblemCode::Internal, "failed to generate a session token"))?;
         let (incoming, mut received) = mpsc::channel(QUEUE_LEN);
         let (sent, outgoing) = mpsc::channel(QUEUE_LEN);
         let queues =
             Queues { requests: Arc::new(Semaphore::new(MAX_REQUESTS)), incoming, outgoing: outgoing.into() };
         let mut sessions = self.0.lock();
         if sessions.len() >= MAX_SESSIONS {
-            return Err(Problem::new(
-                ProblemCode::Overloaded,
-                "there are as many sessions by polling as there may be",
-            ));
+            return Err(Problem::new(ProblemCode::Overloaded, "too many long-polling sessions"));
         }
         sessions.insert(token.clone(), Arc::new(queues));
         drop(sessions);

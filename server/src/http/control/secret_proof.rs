@@ -33,7 +33,7 @@ impl Verdict {
     pub(super) fn into_headers(self) -> Result<HeaderMap, Response> {
         let Self::Proven { proof, seeds } = self else {
             let differs = [(PROOF_HEADER, HeaderValue::from_static(DIFFERS))];
-            let problem = Problem::new(ProblemCode::SecretDiffers, "the cluster secret differs");
+            let problem = Problem::new(ProblemCode::SecretDiffers, "the cluster secret does not match");
             return Err((differs, problem).into_response());
         };
         let headers =

@@ -85,7 +85,7 @@ where
 {
     let upgrade = hyper::upgrade::on(&mut request);
     let link = async move { serve(upgraded(upgrade).await?).await };
-    let link = link.map(|ended| ended.unwrap_or_else(|error| debug!(%error, "a link has ended")));
+    let link = link.map(|ended| ended.unwrap_or_else(|error| debug!(%error, "seed link closed")));
     app.lifecycle.tasks.spawn(app.lifecycle.shutdown.clone().run_until_cancelled_owned(Box::pin(link)));
     switching_protocols()
 }
@@ -98,10 +98,14 @@ async fn serve_home(app: App, cluster: Arc<Foreign>, transport: Transport) -> Re
     let is_removed = |(): &()| cache.foreign().get(&cluster.name).is_none_or(|now| now.home != cluster.home);
     let secret = guest_secret(&homes.key, &cluster.home).map_err(std::io::Error::other)?;
     if is_removed(&()) || !cache.accept_link_secret(cluster.home, secret) {
-        warn!(cluster = %cluster.name, "a home server gets no link: its cluster was removed, or too many others have one");
+        warn!(
+            cluster = %cluster.name,
+            "rejected link from home server: its cluster was removed, or too many home servers are already \
+             linked"
+        );
         return Ok(());
     }
-    info!(cluster = %cluster.name, "linked to the home server");
+    info!(cluster = %cluster.name, "link to home server established");
     let mut changes = cache.watch_clusters();
     tokio::select! {
         ended = homes.serve(greeted) => Ok(ended?),

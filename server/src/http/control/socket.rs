@@ -49,7 +49,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Upgrade {
         let buffered = WebSocketUpgrade::from_request_parts(parts, state).await;
         let buffered = buffered.map_err(|error| NoUpgrade(error.body_text()))?;
         let (Some(pending), Some(key)) = (pending, parts.headers.get(SEC_WEBSOCKET_KEY)) else {
-            return Err(NoUpgrade("the control channel needs HTTP/1.1".to_owned()));
+            return Err(NoUpgrade("the control channel requires HTTP/1.1".to_owned()));
         };
         Ok(Self { buffered, pending, accept_key: derive_accept_key(key.as_bytes()) })
     }

@@ -157,7 +157,7 @@ impl Listener {
             lifecycle.tasks.spawn(async move {
                 let served = halt.run_until_cancelled(shared.serve(arrival, permit)).await;
                 if let Some(Err(error)) = served {
-                    trace!(%source, %error, "a connection ended");
+                    trace!(%source, %error, "connection closed with an error");
                 }
             });
         }

@@ -49,7 +49,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Body<T> {
         let bytes = as_utf8(bytes);
         // The parser's error would have the value, which may be a secret.
         if matches!(bytes.trim_ascii_start().first(), Some(b'"' | b'-' | b'0'..=b'9')) {
-            return Err(Problem::new(ProblemCode::Invalid, "expected an object"));
+            return Err(Problem::new(ProblemCode::Invalid, "expected a JSON object"));
         }
         let request = Request::from_parts(parts, body::Body::from(bytes));
         let Json(Object(body)) = Json::from_request(request, state).await?;
@@ -165,8 +165,12 @@ impl<C: Cursor> IntoParams for PageQuery<C> {
             .default(Some(DEFAULT_LIMIT.into()));
         let after = ObjectBuilder::new().schema_type(Type::String).pattern(C::PATTERN);
         vec![
-            parameter("limit", "The maximum number of entries.", limit),
-            parameter("after", "`next` of the page before; leave it out for the first page.", after),
+            parameter("limit", "The maximum number of entries to return.", limit),
+            parameter(
+                "after",
+                "The `next` cursor from the previous page. Omit it to get the first page.",
+                after,
+            ),
         ]
     }
 }
@@ -181,11 +185,15 @@ impl<C> PageQuery<C> {
     pub(crate) fn parse<T: std::str::FromStr>(&self) -> Result<(Option<T>, u32), Problem> {
         let limit = self.limit.unwrap_or(DEFAULT_LIMIT);
         if !(1..=MAX_LIMIT).contains(&limit) {
-            return Err(Problem::new(ProblemCode::BadLimit, format!("limit is {limit}")));
+            return Err(Problem::new(
+                ProblemCode::BadLimit,
+                format!("invalid `limit` {limit}: must be between 1 and {MAX_LIMIT}"),
+            ));
         }
         let cursor = self.after.as_deref().map(str::parse).transpose();
-        let cursor = cursor
-            .map_err(|_| Problem::new(ProblemCode::BadCursor, "`after` is not a cursor of this list"))?;
+        let cursor = cursor.map_err(|_| {
+            Problem::new(ProblemCode::BadCursor, "`after` is not a valid cursor for this list")
+        })?;
         Ok((cursor, limit))
     }
 }
@@ -237,20 +245,19 @@ impl FromRequestParts<App> for Caller {
 }
 
 /// The refusal of an unknown token.
-pub(crate) const UNKNOWN: Denied = Denied::Unauthorized(
-    "the token is neither the admin token nor the viewer token, nor a valid scoped token",
-);
+pub(crate) const UNKNOWN: Denied =
+    Denied::Unauthorized("invalid token: expected the admin token, the viewer token or a valid scoped token");
 
 /// The bearer token of a request.
 pub(crate) fn bearer(headers: &HeaderMap) -> Result<&str, Denied> {
     let header = headers.get(AUTHORIZATION);
-    let header = header.ok_or(Denied::Unauthorized("there is no Authorization header"))?;
+    let header = header.ok_or(Denied::Unauthorized("missing Authorization header"))?;
     let text = header.to_str().unwrap_or_default();
     let (scheme, token) = text.split_once(' ').unwrap_or((text, ""));
     if scheme.eq_ignore_ascii_case("bearer") {
         Ok(token.trim())
     } else {
-        Err(Denied::Unauthorized("the Authorization header has another scheme than Bearer"))
+        Err(Denied::Unauthorized("the Authorization header must use the Bearer scheme"))
     }
 }
 

@@ -36,9 +36,9 @@ enum ForwardedError {
 impl fmt::Display for ForwardedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Malformed => "X-Forwarded-For or Forwarded has something else than an address",
-            Self::TooLong => "X-Forwarded-For or Forwarded has more than 32 addresses",
-            Self::Contradiction => "X-Forwarded-For and Forwarded disagree",
+            Self::Malformed => "invalid address in the X-Forwarded-For or Forwarded header",
+            Self::TooLong => "too many addresses in the X-Forwarded-For or Forwarded header (limit 32)",
+            Self::Contradiction => "the X-Forwarded-For and Forwarded headers specify different clients",
         })
     }
 }

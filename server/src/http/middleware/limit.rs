@@ -107,7 +107,7 @@ impl UnauthenticatedLimiter {
         match limiter.count(now, Key::source(source)) {
             Verdict::Pass { .. } => Ok(()),
             Verdict::Refuse { wait } => {
-                let problem = Problem::new(ProblemCode::RateLimited, "this address has asked too often");
+                let problem = Problem::new(ProblemCode::RateLimited, "too many requests from this address");
                 let mut response = problem.into_response();
                 response.headers_mut().insert(RETRY_AFTER, value(seconds(wait).to_string()));
                 Err(response)
@@ -143,7 +143,8 @@ pub(crate) async fn rest(
         }
         Verdict::Refuse { wait } => {
             let Quota { max, window } = app.access.rest.0.lock().policy.quota;
-            let detail = format!("more than {max} requests in {} seconds", window.as_secs());
+            let detail =
+                format!("rate limit exceeded: more than {max} requests in {} seconds", window.as_secs());
             let mut response = Problem::new(ProblemCode::RateLimited, detail).into_response();
             let headers = response.headers_mut();
             headers.insert(RETRY_AFTER, value(seconds(wait).to_string()));
@@ -172,13 +173,13 @@ fn key(app: &App, client: SocketAddr, headers: &HeaderMap) -> Key {
 pub(crate) async fn head(request: Request, next: Next) -> Response {
     let url = request.uri().path_and_query().map_or(0, |url| url.as_str().len());
     if url > MAX_URL_BYTES {
-        let detail = format!("path and query have {url} bytes");
+        let detail = format!("URL is too long: {url} bytes (limit {MAX_URL_BYTES})");
         return Problem::new(ProblemCode::UrlTooLong, detail).into_response();
     }
     let headers =
         request.headers().iter().map(|(name, value)| name.as_str().len() + value.len()).sum::<usize>();
     if headers > MAX_HEADER_BYTES {
-        let detail = format!("the headers have {headers} bytes");
+        let detail = format!("request headers are too large: {headers} bytes (limit {MAX_HEADER_BYTES})");
         return Problem::new(ProblemCode::HeadersTooLarge, detail).into_response();
     }
     next.run(request).await

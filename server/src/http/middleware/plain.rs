@@ -30,8 +30,8 @@ impl PlainHttp {
             *told = Some(now);
             warn!(
                 %source,
-                "PLAIN HTTP FROM A PUBLIC ADDRESS: tokens that travel so can be read on the way; use https://, or name \
-                 the proxy that ends TLS by --trusted-proxy"
+                "received plain HTTP from a public address; tokens sent this way can be intercepted. Use \
+                 https://, or set --trusted-proxy if a proxy terminates TLS"
             );
         }
     }

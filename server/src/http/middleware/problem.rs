@@ -22,27 +22,27 @@ const PAGES_PATH: &str = "/problems";
 /// The media type of problem details.
 pub(crate) const MEDIA_TYPE: &str = "application/problem+json";
 
-/// Problem details (RFC 9457).
+/// An error response in the problem details format (RFC 9457).
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct Problem {
-    /// The page that explains the code, on this server.
+    /// A link to the page on this server that explains the error code.
     #[serde(rename = "type")]
     #[schema(format = "uri-reference", example = "/problems/unknown_cluster")]
     kind: &'static str,
-    /// The status in words.
+    /// The reason phrase of the HTTP status.
     #[schema(example = "Not Found")]
     title: &'static str,
-    /// The HTTP status.
+    /// The HTTP status code.
     #[schema(example = 404)]
     status: u16,
-    /// Details of this case.
+    /// A human-readable explanation of this particular error.
     detail: String,
-    /// The stable code, for programs.
+    /// A stable, machine-readable error code.
     #[schema(example = "unknown_cluster")]
     code: &'static str,
-    /// Advice on what to do.
+    /// A suggestion for how to resolve the error.
     hint: &'static str,
-    /// The checks of `/readyz`.
+    /// The results of the readiness checks. Only `/readyz` returns this field.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Check>,
 }
@@ -100,16 +100,16 @@ impl From<ServiceError> for Problem {
         match &error {
             // The database's message goes only to the log.
             ServiceError::Store(cause) => {
-                tracing::error!(error = %cause, "a request failed in the registry");
-                Self::new(code, "the registry could not be read or written")
+                tracing::error!(error = %cause, "request failed: registry error");
+                Self::new(code, "failed to read or write the registry")
             }
             ServiceError::BackupFile(cause) => {
-                tracing::error!(error = %cause, "a backup failed in the data directory");
-                Self::new(code, "the data directory could not be read or written")
+                tracing::error!(error = %cause, "backup failed: cannot access the data directory");
+                Self::new(code, "failed to read or write the data directory")
             }
             ServiceError::CredentialFile(cause) | ServiceError::ApiTokenFile(cause) => {
-                tracing::error!(error = %cause, "a request failed in the data directory");
-                Self::new(code, "the data directory could not be read or written")
+                tracing::error!(error = %cause, "request failed: cannot access the data directory");
+                Self::new(code, "failed to read or write the data directory")
             }
             _ => Self::new(code, error.to_string()),
         }
@@ -118,7 +118,7 @@ impl From<ServiceError> for Problem {
 
 impl From<Gone> for Problem {
     fn from(_: Gone) -> Self {
-        Self::new(ProblemCode::NotReady, "the broker does not answer")
+        Self::new(ProblemCode::NotReady, "the broker is not responding")
     }
 }
 
@@ -164,8 +164,9 @@ fn by_status(status: StatusCode) -> ProblemCode {
 }
 
 /// The answer to `POST /join`, by which other clustered programs take a new member.
-const NO_JOIN_ROUTE: &str = "there is no request for joining: start a further server with `meetpoint serve --join HOST:PORT`, a member with \
-    `meetpoint cluster start --seed NAME@HOST:PORT`, and a node with `meetpoint node --rendezvous URL`";
+const NO_JOIN_ROUTE: &str = "there is no join endpoint; to add a server, run `meetpoint serve --join \
+     HOST:PORT`; to add a member, run `meetpoint cluster start --seed NAME@HOST:PORT`; to add a node, run \
+     `meetpoint node --rendezvous URL`";
 
 /// Turns the refusals of libraries (an unknown path, a wrong method, a body over the limit, a
 /// timeout) into problem details. Their headers stay: Allow is one of them.
@@ -188,9 +189,9 @@ pub(crate) async fn normalise(request: Request, next: Next) -> Response {
     }
     let detail = match status {
         StatusCode::NOT_FOUND if asks_to_join => NO_JOIN_ROUTE.to_owned(),
-        StatusCode::NOT_FOUND => "there is nothing at this path".to_owned(),
-        StatusCode::METHOD_NOT_ALLOWED => "this path does not have this method".to_owned(),
-        _ => format!("the request was refused: {status}"),
+        StatusCode::NOT_FOUND => "no endpoint exists at this path".to_owned(),
+        StatusCode::METHOD_NOT_ALLOWED => "this endpoint does not support the request method".to_owned(),
+        _ => format!("request failed with status {status}"),
     };
     let problem = Problem::new(by_status(status), detail).into_response();
     let (mut parts, _) = response.into_parts();
@@ -207,13 +208,13 @@ fn is_problem(response: &Response<Body>) -> bool {
 
 /// The response when a handler has panicked. The server keeps running.
 pub(crate) fn panicked(_: Box<dyn std::any::Any + Send>) -> Response {
-    tracing::error!("a request handler panicked");
-    Problem::new(ProblemCode::Internal, "the server failed while it handled this request").into_response()
+    tracing::error!("request handler panicked");
+    Problem::new(ProblemCode::Internal, "internal error while handling the request").into_response()
 }
 
 /// The response when the limit of concurrent requests is reached.
 pub(crate) async fn overloaded(_: tower::BoxError) -> Problem {
-    Problem::new(ProblemCode::Overloaded, "too many requests at once")
+    Problem::new(ProblemCode::Overloaded, "too many concurrent requests")
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ use crate::util::clock::UnixMs;
 /// The contract's security scheme of scoped tokens.
 pub(crate) const SCHEME: &str = "scoped";
 /// The refusal of a request beyond a token's cluster. It does not reveal whether another cluster exists.
-const BEYOND_CLUSTER: &str = "the token is bound to one cluster, and this request goes beyond it";
+const BEYOND_CLUSTER: &str = "this request is outside the cluster that the token is restricted to";
 
 /// Verifies a token, and that it may use the request's route.
 pub(crate) async fn admit(app: &App, parts: &mut Parts, presented: &str) -> Result<VerifiedToken, Denied> {
@@ -85,7 +85,8 @@ pub(crate) fn confine(
 pub(crate) fn confine_relay_user(app: &App, token: VerifiedToken, user: &str) -> Result<(), Problem> {
     match confine(app, token, None)? {
         Some(own) if !user.starts_with(&format!("{own}/")) => {
-            let detail = format!("user: the token is bound to a cluster, so begin the name with `{own}/`");
+            let detail =
+                format!("user: must start with `{own}/`, because the token is restricted to that cluster");
             Err(Problem::new(ProblemCode::Forbidden, detail))
         }
         _ => Ok(()),
@@ -94,10 +95,10 @@ pub(crate) fn confine_relay_user(app: &App, token: VerifiedToken, user: &str) ->
 
 fn lacks(token: VerifiedToken, scopes: &[ApiScope]) -> String {
     if token.holder == Holder::Role(Role::Viewer) {
-        return "the viewer token does not suffice".to_owned();
+        return "the viewer token is not permitted to perform this operation".to_owned();
     }
     let scopes: Vec<_> = scopes.iter().map(|scope| scope.as_str()).collect();
-    format!("the token needs the scope `{}`", scopes.join("` or `"))
+    format!("this operation requires a token with the scope `{}`", scopes.join("` or `"))
 }
 
 /// Adds to each listed operation the scopes of which it needs one.

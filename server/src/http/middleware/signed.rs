@@ -20,7 +20,9 @@ pub(crate) fn signature(headers: &HeaderMap) -> Option<&str> {
 pub(crate) fn signer(text: &str, request: &str) -> Result<NodeId, Problem> {
     let signed = decode(text)?;
     if signed.payload != request {
-        return Err(refused(format_args!("the payload is not {request:?}")));
+        return Err(refused(format_args!(
+            "the signed payload does not match the request: expected {request:?}"
+        )));
     }
     signed.verify(UnixMs::now().unsigned()).map_err(refused)
 }

@@ -48,24 +48,72 @@ static CONTRACT: OnceLock<String> = OnceLock::new();
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0")
     ),
     tags(
-        (name = "seeds", description = "The addresses at which nodes meet. A public seed makes a DYNAMIC cluster public."),
-        (name = "nodes", description = "Registered nodes, which of them are present, and the paths between them."),
-        (name = "clusters", description = "Clusters and their network types."),
-        (name = "join-tokens", description = "Tokens with which nodes join a cluster."),
-        (name = "access", description = "An application's users: issuers of passes, access rules and lock-outs."),
-        (name = "relay", description = "TURN: credentials and allocations. Needs a server with a relay."),
-        (name = "events", description = "A stream of events. `/asyncapi.yaml` describes them."),
-        (name = "status", description = "The server's state (public, without addresses), reload and drain."),
-        (name = "health", description = "Probes. Public."),
-        (name = "cluster-secrets", description = "Shared secrets with which nodes join instead of a token."),
-        (name = "api-tokens", description = "The tokens of this interface."),
-        (name = "audit", description = "Who did what, when, from where."),
-        (name = "backup", description = "The registry, logs, keys and tokens as one file, while the server runs."),
-        (name = "control", description = "The control channel by long polling, for nodes whose network breaks WebSockets."),
-        (name = "server", description = "Add-on: several servers that replicate one registry."),
-        (name = "publishing", description = "Add-on: public addresses for the offers of machines, and who may have them."),
-        (name = "logs", description = "Add-on: logs, whose entries all readers get in one order, and the messages that are kept for members."),
-        (name = "blocks", description = "Add-on: the directory of which node has which block, how hot it is, and which nodes are there.")
+        (
+            name = "seeds",
+            description = "Manage seeds, the addresses that nodes connect to. Adding a public seed makes a \
+                 DYNAMIC cluster public."
+        ),
+        (
+            name = "nodes",
+            description = "Manage registered nodes, see which are online, and inspect the paths between \
+                 them."
+        ),
+        (name = "clusters", description = "Manage clusters and their network types."),
+        (name = "join-tokens", description = "Manage the tokens that nodes use to join a cluster."),
+        (
+            name = "access",
+            description = "Control access for your application's users with pass (JWT) issuers, access \
+                 rules and lockouts."
+        ),
+        (
+            name = "relay",
+            description = "Manage TURN credentials and allocations. Requires the relay to be enabled."
+        ),
+        (
+            name = "events",
+            description = "Subscribe to server events. The event types are described in `/asyncapi.yaml`."
+        ),
+        (
+            name = "status",
+            description = "Check the server status, reload the configuration, or drain the server. The \
+                 status requires no authentication and contains no addresses."
+        ),
+        (name = "health", description = "Health probes. No authentication is required."),
+        (
+            name = "cluster-secrets",
+            description = "Manage the shared secrets that nodes can use instead of a join token."
+        ),
+        (name = "api-tokens", description = "Manage the tokens that grant access to this API."),
+        (
+            name = "audit",
+            description = "Read the audit log, which records who did what, when, and from which address."
+        ),
+        (
+            name = "backup",
+            description = "Back up the registry, logs, keys and tokens of a running server to a single \
+                 file."
+        ),
+        (
+            name = "control",
+            description = "The control channel over HTTP long polling, for nodes on networks that block \
+                 WebSockets."
+        ),
+        (name = "server", description = "Add-on: manage replicated servers that share one registry."),
+        (
+            name = "publishing",
+            description = "Add-on: manage the public addresses of services that machines offer, and who is \
+                 allowed to publish them."
+        ),
+        (
+            name = "logs",
+            description = "Add-on: ordered logs, and messages stored for members. All readers of a log \
+                 receive its entries in the same order."
+        ),
+        (
+            name = "blocks",
+            description = "Add-on: the block directory, which tracks which nodes hold each block, how \
+                 often blocks are used, and which nodes are online."
+        )
     )
 )]
 struct Head;
@@ -75,11 +123,20 @@ pub(crate) fn contract_head() -> utoipa::openapi::OpenApi {
     let mut contract = Head::openapi();
     let components = contract.components.get_or_insert_default();
     let schemes = [
-        ("admin", "The admin token, which allows everything: `admin-token` in the server's data directory."),
-        ("viewer", "The viewer token, which allows reading: `viewer-token` in the server's data directory."),
+        (
+            "admin",
+            "The admin token grants full access. It is stored in the `admin-token` file in the server's \
+             data directory.",
+        ),
+        (
+            "viewer",
+            "The viewer token grants read-only access. It is stored in the `viewer-token` file in the \
+             server's data directory.",
+        ),
         (
             scopes::SCHEME,
-            "A token from `POST /v1/scoped-tokens`. It needs one of the scopes that an operation names, or `admin`.",
+            "A scoped token created with `POST /v1/scoped-tokens`. It must have the `admin` scope or one of \
+             the scopes listed for the operation.",
         ),
     ];
     for (name, description) in schemes {

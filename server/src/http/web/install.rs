@@ -42,9 +42,7 @@ async fn script(
     let is_plain =
         |host: &&str| host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte));
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).filter(is_plain);
-    let host = host.ok_or_else(|| {
-        Problem::new(ProblemCode::BadRequest, "the Host header is missing, or is no host and port")
-    })?;
+    let host = host.ok_or_else(|| Problem::new(ProblemCode::BadRequest, "missing or invalid Host header"))?;
     let programs = list(State(app)).await?.0.programs;
     let lines: Vec<String> = programs
         .iter()
@@ -66,12 +64,12 @@ async fn download(
     let missing = || {
         Problem::new(
             ProblemCode::NotFound,
-            "this server hands out no such file: GET /programs lists its programs",
+            "file not found; GET /programs lists the binaries available for download",
         )
     };
     let path = app.programs.path_of(&name).ok_or_else(missing)?;
     let Ok(permit) = app.access.downloads.acquire(Some(client.ip())) else {
-        let problem = Problem::new(ProblemCode::RateLimited, "too many programs are being downloaded");
+        let problem = Problem::new(ProblemCode::RateLimited, "too many concurrent downloads");
         return Ok(([(RETRY_AFTER, RETRY_AFTER_S)], problem).into_response());
     };
     let file = tokio::fs::File::open(path).await.map_err(|_| missing())?;

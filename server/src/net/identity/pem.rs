@@ -19,7 +19,8 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
     match text::decode(&bytes) {
         Ok(text) => Ok(text.into_owned()),
         Err(_) if bytes.first() == Some(&DER_SEQUENCE) => {
-            let why = "in binary form (DER or PKCS#12), and not PEM; `openssl x509`, `openssl pkey` or `openssl pkcs12` converts it";
+            let why = "file is in a binary format (DER or PKCS#12); convert it to PEM with `openssl x509`, \
+                 `openssl pkey` or `openssl pkcs12`";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
         Err(_) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
@@ -39,7 +40,7 @@ pub(super) fn certificates(file: &str) -> Result<Vec<CertificateDer<'static>>, S
 /// The private key in a file.
 pub(super) fn private_key(file: &str) -> Result<PrivateKeyDer<'static>, String> {
     if file.contains("ENCRYPTED") {
-        let remedy = "`openssl pkey -in KEY -out NEW` writes it without";
+        let remedy = "remove it with `openssl pkey -in KEY -out NEW`";
         return Err(format!("the key is protected by a passphrase; {remedy}"));
     }
     PrivateKeyDer::from_pem_slice(text::pem(file).as_bytes()).map_err(|error| {
@@ -50,19 +51,19 @@ pub(super) fn private_key(file: &str) -> Result<PrivateKeyDer<'static>, String> 
 
 fn why_not(file: &str, is_damaged: bool) -> String {
     if is_damaged {
-        return "the text between BEGIN and END is damaged; copy the whole file again".to_owned();
+        return "the data between the BEGIN and END lines is corrupt; copy the whole file again".to_owned();
     }
     let Some((_, section)) = file.split_once("-----BEGIN ") else {
-        return "it has no line that begins with -----BEGIN".to_owned();
+        return "no -----BEGIN line found".to_owned();
     };
     if !file.contains("-----END ") {
-        return "the end of the file is missing; copy the whole file again".to_owned();
+        return "the file is truncated; copy the whole file again".to_owned();
     }
     let is_label = |label: &&str| {
         label.len() <= MAX_LABEL_LEN && label.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | ' '))
     };
     let label = section.split_once("-----").map(|(label, _)| label).filter(is_label);
-    format!("the file has a {} only", label.unwrap_or("section of an unknown kind"))
+    format!("found a section of type {} instead", label.unwrap_or("(unknown)"))
 }
 
 #[cfg(test)]
@@ -74,10 +75,10 @@ mod tests {
         let certificate = "-----BEGIN CERTIFICATE-----\nTWVldA==\n-----END CERTIFICATE-----\n";
         let key = "-----BEGIN PRIVATE KEY-----\nTWVldA==\n-----END PRIVATE KEY-----\n";
         for (file, expect) in [
-            ("mpj1", "it has no line"),
-            (&key[..40], "the end of the file is missing"),
-            (certificate, "has a CERTIFICATE only"),
-            (&key.replace("TW", "T!"), "damaged"),
+            ("mpj1", "no -----BEGIN line"),
+            (&key[..40], "truncated"),
+            (certificate, "of type CERTIFICATE instead"),
+            (&key.replace("TW", "T!"), "corrupt"),
             (&key.replace("PRIVATE", "ENCRYPTED PRIVATE"), "passphrase"),
         ] {
             let error = private_key(file).unwrap_err();
@@ -85,7 +86,7 @@ mod tests {
         }
         for label in ["PRIVATE KEY", "CERTIFICATE REQUEST", "TRUSTED CERTIFICATE"] {
             let error = certificates(&key.replace("PRIVATE KEY", label)).unwrap_err();
-            assert!(error.contains(&format!("has a {label} only")), "{error}");
+            assert!(error.contains(&format!("of type {label} instead")), "{error}");
         }
         assert_eq!(certificates(&format!("{key}{certificate}{certificate}")).unwrap().len(), 2);
     }

@@ -36,7 +36,7 @@ impl Watched {
             match (reloaded, &self.data) {
                 (Reloaded::Same, _) => {}
                 (Reloaded::Rekeyed { .. }, Some(data)) => repin(reloaded, data),
-                _ => info!("the certificate was renewed; new connections get the new one"),
+                _ => info!("renewed TLS certificate loaded; new connections will use it"),
             }
         }
         self.identity.warnings(UnixMs::now())
@@ -74,11 +74,11 @@ pub(crate) fn repin(reloaded: Reloaded, data: &DataDir) {
     let Reloaded::Rekeyed { before, after } = reloaded else { return };
     warn!(
         %before, %after,
-        "the certificate was replaced by one with ANOTHER KEY: nodes whose join token has the old fingerprint refuse \
-         this server until they get a new token"
+        "the new TLS certificate uses a different key; nodes whose join token pins the old fingerprint \
+         cannot connect until they get a new token"
     );
     if let Err(error) = secrets::repin_join_token(data, after) {
-        error!(%error, "the stored join token still has the old fingerprint");
+        error!(%error, "failed to update the fingerprint in the stored join token");
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(identity.reload().unwrap(), Reloaded::Renewed);
         let other = rcgen::KeyPair::generate().unwrap();
         write_cert(&files, &other);
-        refused("cert.pem: does not match the key");
+        refused("cert.pem: certificate does not match the private key");
         std::fs::write(&files.cert, "").unwrap();
         refused("cert.pem: not a PEM certificate");
         std::fs::remove_file(&files.cert).unwrap();

@@ -99,8 +99,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Secured<S> {
         let mut link = Self { binding: binding(stream.get_ref().1)?, stream: stream.into() };
         let HomeHello { signature, seed_ip } = receive(&mut link.stream).await?;
         let is_home = LinkKey::Cluster.verify(home, &link.binding, &signature);
-        let other =
-            || Refusal::new(Code::SeedOtherCluster).detail("the seed and the server have different clusters");
+        let other = || {
+            Refusal::new(Code::SeedOtherCluster)
+                .detail("the seed and the server belong to different clusters")
+        };
         link.answer(is_home.then(|| hello(&link.binding)).ok_or_else(other)).await?;
         link.read_answer::<String>().await?;
         Ok((link, seed_ip))
@@ -118,7 +120,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Secured<S> {
 }
 
 fn binding<D>(tls: &ConnectionCommon<D>) -> io::Result<ChannelBinding> {
-    channel_binding(tls).ok_or_else(|| io::Error::other("a link needs TLS 1.3"))
+    channel_binding(tls).ok_or_else(|| io::Error::other("seed links require TLS 1.3"))
 }
 
 #[cfg(test)]

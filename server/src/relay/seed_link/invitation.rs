@@ -76,8 +76,8 @@ impl FromStr for SeedInvitation {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         // A terminal may put line breaks into a copy.
         let text: String = text.split_whitespace().collect();
-        let encoded = text.strip_prefix(PREFIX).ok_or("does not begin with mpi1")?;
-        Self::decode(encoded).ok_or("is incomplete or has a typing error")
+        let encoded = text.strip_prefix(PREFIX).ok_or("does not start with \"mpi1\"")?;
+        Self::decode(encoded).ok_or("is truncated or contains a typo")
     }
 }
 

@@ -61,7 +61,9 @@ pub(crate) fn redial_delay(outcome: &Result<(), LinkError>) -> Duration {
 pub(crate) async fn dial(to: &SeedAddr, path: &str) -> io::Result<(Transport, IpAddr)> {
     let mut ips = lookup(to).await;
     if ips.is_empty() {
-        return Err(io::Error::other("cannot resolve the host name; check the name and this machine's DNS"));
+        return Err(io::Error::other(
+            "failed to resolve the host name; check the name and this machine's DNS settings",
+        ));
     }
     ips.retain(|ip| addr::is_public(*ip));
     ips.sort_by_key(IpAddr::is_ipv6);
@@ -79,7 +81,7 @@ pub(crate) async fn dial(to: &SeedAddr, path: &str) -> io::Result<(Transport, Ip
             Ok(Ok(transport)) => return Ok((transport, reached.unwrap_or(preferred).ip())),
             Ok(Err(error)) => error,
             Err(_) => io::Error::other(format!(
-                "the connection was accepted, but TLS and the upgrade did not finish within {UPGRADE_TIMEOUT:?}"
+                "connected, but the TLS handshake and HTTP upgrade timed out after {UPGRADE_TIMEOUT:?}"
             )),
         };
         // Another address of the host may lead to the right server.
@@ -104,7 +106,7 @@ async fn upgrade(to: &SeedAddr, tcp: impl ByteStream + 'static, path: &str) -> i
     };
     let protocols = vec![PROTOCOL.into(), "http/1.1".into()];
     let tls = unverified_connector()?.with_alpn(protocols).connect(name, tcp).await;
-    let tls = tls.map_err(|error| io::Error::other(format!("the TLS handshake failed: {error}")))?;
+    let tls = tls.map_err(|error| io::Error::other(format!("TLS handshake failed: {error}")))?;
     let request = Request::get(path).header(HOST, format!("{}:{}", to.host, to.port));
     let request = request.header(CONNECTION, "upgrade").header(UPGRADE, PROTOCOL);
     let request = request.body(Body::empty()).map_err(io::Error::other)?;
@@ -118,7 +120,7 @@ async fn upgrade(to: &SeedAddr, tcp: impl ByteStream + 'static, path: &str) -> i
                 io::ErrorKind::Unsupported,
                 "the server at this address does not accept a link for this cluster (404 Not Found)",
             )),
-            status => Err(io::Error::other(format!("the request for a link failed with {status}"))),
+            status => Err(io::Error::other(format!("link request failed with status {status}"))),
         }
     };
     // The exchange gets the errors of the connection too.

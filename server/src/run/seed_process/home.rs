@@ -78,9 +78,9 @@ impl Home {
 
         *self.failures.lock() = Failures::default();
         self.learn_address(greeted.seen_at);
-        info!(%cluster, %name, address = %greeted.seen_at, "linked to the home server");
+        info!(%cluster, %name, address = %greeted.seen_at, "link to home server established");
         if let Err(error) = self.homes.serve(greeted).await {
-            warn!(%error, "the link to the home server is lost");
+            warn!(%error, "link to home server lost");
         }
         Ok(())
     }
@@ -108,7 +108,7 @@ impl Home {
     fn log_failure(&self, cause: &str) {
         let mut failures = self.failures.lock();
         if failures.record(cause) {
-            warn!("no link to the home server: {}", failures.latest());
+            warn!("failed to establish link to home server: {}", failures.latest());
         }
     }
 }

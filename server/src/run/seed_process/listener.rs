@@ -84,7 +84,7 @@ impl Listener {
             let shared = Arc::clone(&self.shared);
             connections.spawn(async move {
                 if let Err(error) = shared.serve(stream, peer, permit).await {
-                    trace!(%peer, %error, "a connection ended");
+                    trace!(%peer, %error, "connection closed with an error");
                 }
             });
         }
@@ -124,21 +124,22 @@ impl Shared {
 
     fn health(&self, request: &Request<Incoming>) -> Response {
         let (status, detail) = match request.uri().path() {
-            "/healthz" => (StatusCode::OK, "the seed runs"),
+            "/healthz" => (StatusCode::OK, "the seed is running"),
             "/readyz" if self.controls.drain().is_on() => {
                 (StatusCode::SERVICE_UNAVAILABLE, "the seed is draining")
             }
             "/readyz" if self.home.opener().is_some() => {
-                (StatusCode::OK, "the seed has a link to its home server")
+                (StatusCode::OK, "the seed is connected to its home server")
             }
             "/readyz" => {
                 let body =
-                    json!({ "code": HOME_OFFLINE, "detail": "the seed has no link to its home server" });
+                    json!({ "code": HOME_OFFLINE, "detail": "the seed is not connected to its home server" });
                 return (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response();
             }
             _ => (
                 StatusCode::BAD_REQUEST,
-                "this is a seed, which passes only TLS on: use https://, and let a proxy in front of it pass TCP on unchanged",
+                "this seed only forwards TLS connections; use https://, and configure any proxy in front of \
+                 it for TCP passthrough",
             ),
         };
         (status, Json(json!({ "detail": detail }))).into_response()

@@ -73,28 +73,26 @@ impl Background {
 
     /// Starts all tasks. They run until `stop`.
     pub(super) fn spawn(self, supervisor: &Tasks, stop: &CancellationToken) {
-        supervisor.spawn_essential("watch over the addresses", self.address_notifier.run(stop.clone()));
+        supervisor.spawn_essential("address notifier", self.address_notifier.run(stop.clone()));
         let history = crate::http::api::status::history::sampler::run(self.upkeep.app.clone());
         supervisor.spawn_essential("history", stop.clone().run_until_cancelled_owned(history).map(drop));
         if let Some(proxy) = self.proxy {
             let check = proxy_check::run(proxy, self.upkeep.app.stun.addresses.clone());
-            supervisor.spawn_essential(
-                "check of the proxy",
-                stop.clone().run_until_cancelled_owned(check).map(drop),
-            );
+            supervisor
+                .spawn_essential("proxy check", stop.clone().run_until_cancelled_owned(check).map(drop));
         }
-        supervisor.spawn_essential("removal of expired data", self.upkeep.run(stop.clone()));
-        supervisor.spawn_essential("watch over the seeds", self.verifier.run(stop.clone()));
+        supervisor.spawn_essential("expired data cleanup", self.upkeep.run(stop.clone()));
+        supervisor.spawn_essential("seed verifier", self.verifier.run(stop.clone()));
         let relays = stop.clone().run_until_cancelled_owned(self.relays.run());
-        supervisor.spawn_essential("watch over the relays", relays.map(drop));
+        supervisor.spawn_essential("relay monitor", relays.map(drop));
         let links = Arc::clone(&self.linker).run(self.seed_timing.settle);
-        supervisor.spawn_essential("links to seeds", stop.clone().run_until_cancelled_owned(links).map(drop));
+        supervisor.spawn_essential("seed links", stop.clone().run_until_cancelled_owned(links).map(drop));
         let lookups = async move { self.linker.sites.follow(&self.linker.service).await };
         supervisor
-            .spawn_essential("look-up of seeds", stop.clone().run_until_cancelled_owned(lookups).map(drop));
-        supervisor.spawn_essential("push of revocations", self.revocation_pusher.run(stop.clone()));
+            .spawn_essential("seed resolver", stop.clone().run_until_cancelled_owned(lookups).map(drop));
+        supervisor.spawn_essential("revocation push", self.revocation_pusher.run(stop.clone()));
         if let Some(registrar) = self.registrar {
-            supervisor.spawn_essential("registration as a seed", registrar.run(stop.clone()));
+            supervisor.spawn_essential("seed registration", registrar.run(stop.clone()));
         }
     }
 }

@@ -30,7 +30,7 @@ pub enum StartError {
     #[error(transparent)]
     Registry(#[from] OpenError),
     /// The registry refused the cluster.
-    #[error("the registry: {0}")]
+    #[error("failed to initialize the registry: {0}")]
     Establish(String),
     /// The certificate can't be read or made.
     #[error(transparent)]
@@ -50,7 +50,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// Another call of the system has failed, for example while the consensus started.
-    #[error("the server can't start: {0}")]
+    #[error("failed to start the server: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -99,27 +99,29 @@ impl From<getrandom::Error> for StartError {
 #[non_exhaustive]
 pub enum RunError {
     /// A task ended that runs as long as the server.
-    #[error("the server's {0} ended unexpectedly")]
+    #[error("server task {0:?} exited unexpectedly")]
     TaskEnded(&'static str),
     /// Some task did not end in time.
-    #[error("the server did not shut down in time; what was acknowledged is stored")]
+    #[error("shutdown timed out; all acknowledged changes were saved")]
     Stuck,
     /// This server has founded a Raft group of its own, while another group still counts it as a member.
     #[error(
-        "this server has founded a new service, because its data directory was empty or restored and it has no --join, but \
-         other servers expect one of their members at this address. If this server has the data that you want, stop the \
-         others and start it again. To join them instead, {}, and start with an empty one and --join",
+        "this server created a new Raft group because it was started without --join on an empty or restored \
+         data directory, but other servers still expect a member of their group at this address. To keep \
+         this server's data, stop the other servers and restart this one. To join their group instead, {}, \
+         and restart with --join and an empty data directory",
         MoveAside("the data directory")
     )]
     SecondService,
     /// This server was removed from the group of servers that share the registry.
     #[error(
-        "this server was removed from the service. That happens when another server replaces it at its address, and with \
-         `meetpoint servers remove` or `meetpoint servers recover`. To rejoin, {}, and start with an empty one and --join",
+        "this server was removed from its Raft group, either by `meetpoint servers remove` or `meetpoint \
+         servers recover`, or because another server took over its address. To rejoin, {}, and restart with \
+         --join and an empty data directory",
         MoveAside("this server's data directory")
     )]
     Removed,
     /// The other servers have lost changes of this one's registry. It has kept a copy, and rejoins them when it is started again.
-    #[error("the other servers have lost changes that this one had; start it again, and it rejoins them")]
+    #[error("this server has changes that the other servers lost; restart it to rejoin them")]
     Diverged,
 }

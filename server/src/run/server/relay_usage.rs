@@ -35,7 +35,7 @@ pub(super) async fn run(app: &App) {
         if pruned.elapsed() >= PRUNE_INTERVAL {
             pruned = Instant::now();
             if let Err(error) = app.service.prune_relay_usage(UnixMs::now()).await {
-                warn!(%error, "the relayed bytes of old days could not be dropped");
+                warn!(%error, "failed to prune old relay usage records");
             }
         }
     }
@@ -44,7 +44,7 @@ pub(super) async fn run(app: &App) {
 /// Stores the last bytes of a single server that shuts down. One of several leads no longer by then.
 pub(super) async fn finish(app: &App) {
     if app.raft_group.servers.is_none() && timeout(LAST_TIMEOUT, collect_own(app)).await.is_err() {
-        warn!("the last relayed bytes may not be counted: the registry does not answer");
+        warn!("timed out saving relay usage at shutdown; recent traffic may not be counted");
     }
 }
 
@@ -61,6 +61,6 @@ async fn collect_other(app: &App, servers: &dyn Servers, server: u64) {
 
 async fn store(app: &App, usage: Usage) {
     if let Err(error) = app.service.add_relay_usage(UnixMs::now(), usage).await {
-        warn!(%error, "some relayed bytes could not be stored, and count towards no quota");
+        warn!(%error, "failed to save relay usage; this traffic will not count toward quotas");
     }
 }

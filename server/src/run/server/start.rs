@@ -32,7 +32,8 @@ use crate::util::clock::UnixMs;
 use crate::util::random;
 
 /// The advice for a damaged registry.
-const DAMAGE_ADVICE: &str = "restore a backup, which `meetpoint backup` makes from a running server: `meetpoint restore --force FILE`";
+const DAMAGE_ADVICE: &str = "restore a backup with `meetpoint restore --force FILE` (use `meetpoint \
+     backup` to back up a running server safely)";
 
 /// The network type of the cluster `default`, and the rules' verdict on the seeds of the flags.
 pub(super) struct NetworkDecision {
@@ -123,7 +124,7 @@ async fn stored_kind(config: &ServeConfig) -> Result<Option<ClusterNetwork>, Sta
     }
     let kind = store::peek_kind(&path, DEFAULT_CLUSTER).await?;
     let parse = |text: String| {
-        text.parse().map_err(|_| StartError::Establish(format!("cluster type {text} in the registry")))
+        text.parse().map_err(|_| StartError::Establish(format!("unknown cluster type {text:?}")))
     };
     kind.map(parse).transpose()
 }
@@ -141,7 +142,9 @@ pub(super) async fn establish(
     service::establish_others(store, now, &verdict.seeds).await?;
     established.map_err(|error| match error {
         ServiceError::ClusterRule(code) => {
-            let reason = "by the seeds of the flags and those registered over REST together".to_owned();
+            let reason =
+                "considering both the seeds given on the command line and those registered through the API"
+                    .to_owned();
             ConfigError::Cluster { kind, code, reason }.into()
         }
         error => StartError::from(error),
@@ -183,7 +186,8 @@ pub(super) async fn open_service(
         service.limit_cluster(now, &Actor::SERVER, DEFAULT_CLUSTER, Some(admit_relayed), None).await?;
     } else if service.cluster(DEFAULT_CLUSTER).is_ok_and(|cluster| cluster.limits.admit_relayed) {
         info!(
-            "nodes without UDP are admitted, as an earlier start or an operator has set it: --admit-relayed=false ends that"
+            "nodes without UDP connectivity are allowed to join, as configured earlier; use \
+             --admit-relayed=false to disable this"
         );
     }
     Ok(Arc::new(service))

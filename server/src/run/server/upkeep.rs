@@ -66,7 +66,7 @@ impl Upkeep {
         loop {
             tick.tick().await;
             if let Err(error) = self.app.service.drop_unneeded_relay_secrets(UnixMs::now()).await {
-                warn!(%error, "a credential secret that is no longer needed could not be removed, and is still accepted");
+                warn!(%error, "failed to remove obsolete TURN credential secret; it is still accepted");
                 sleep(RETIRE_PAUSE).await;
             }
         }
@@ -77,8 +77,8 @@ impl Upkeep {
         sleep(RETURN_TIMEOUT).await;
         match self.app.service.forget_unseen(self.started).await {
             Ok(0) => {}
-            Ok(forgotten) => info!(forgotten, "ephemeral nodes that did not come back are forgotten"),
-            Err(error) => warn!(%error, "ephemeral nodes that did not come back are still registered"),
+            Ok(forgotten) => info!(forgotten, "removed ephemeral nodes that did not reconnect"),
+            Err(error) => warn!(%error, "failed to remove ephemeral nodes that did not reconnect"),
         }
     }
 
@@ -93,7 +93,7 @@ impl Upkeep {
                     Ok(true) => sleep(SHORTEN_PAUSE).await,
                     Ok(false) => break,
                     Err(error) => {
-                        break warn!(%error, "the audit log could not be shortened, and has entries older than --audit-retention");
+                        break warn!(%error, "failed to prune audit log entries older than --audit-retention");
                     }
                 }
             }
@@ -112,7 +112,7 @@ impl Upkeep {
     async fn check_registry(&self) {
         sleep(CHECK_DELAY).await;
         if let Err(error) = self.app.service.check_registry().await {
-            warn!(%error, "the registry could not be checked for damage");
+            warn!(%error, "failed to run registry integrity check");
         }
     }
 
@@ -124,7 +124,7 @@ impl Upkeep {
             tick.tick().await;
             let now = UnixMs::now();
             if let Err(error) = self.app.service.note_present(now, now.minus(NOTE_INTERVAL)).await {
-                warn!(%error, "the registry does not know which nodes are present");
+                warn!(%error, "failed to record online nodes in the registry");
             }
         }
     }

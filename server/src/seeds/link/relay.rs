@@ -79,7 +79,10 @@ impl SeedRelay {
             sleep(USAGE_INTERVAL).await;
             let usage = self.member.take_usage().await;
             if let Err(error) = service.add_relay_usage(UnixMs::now(), usage).await {
-                warn!(%error, "some bytes that a seed has relayed could not be stored, and count towards no quota");
+                warn!(
+                    %error,
+                    "failed to save relay usage from seed; this traffic will not count toward quotas"
+                );
             }
         }
     }

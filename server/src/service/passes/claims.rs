@@ -19,7 +19,7 @@ use crate::util::clock::UnixMs;
 const LEEWAY_S: u64 = 60;
 /// A time in the year 5138. A later one is given in milliseconds, and would never come.
 const MAX_UNIX_S: u64 = 100_000_000_000;
-const UNIX_TIME: &str = "a number of seconds since 1970";
+const UNIX_TIME: &str = "a Unix timestamp in seconds";
 
 /// The claims that this server knows.
 pub(super) struct Claims {
@@ -46,14 +46,14 @@ pub(super) struct Unverified<'a> {
 impl<'a> Unverified<'a> {
     pub(super) fn parse(text: &'a str) -> Result<Self, ServiceError> {
         if text.len() > MAX_PASS_BYTES {
-            return Err(bad(format!("it has more than {MAX_PASS_BYTES} bytes")));
+            return Err(bad(format!("too large (limit {MAX_PASS_BYTES} bytes)")));
         }
         // The body of a backend's response often ends with a line break.
         let text = text.trim();
         let TokenData { header, claims } = decode(text)
             .filter(|jwt| signature::scheme(jwt.header.alg).is_some() && jwt.header.crit.is_none())
             .ok_or_else(|| {
-                bad("expected a JWT that is signed with EdDSA, ES256 or RS256, without `crit` in its header")
+                bad("expected a JWT signed with EdDSA, ES256 or RS256 and without a `crit` header")
             })?;
         Ok(Self { text, header, claims: Claims::parse(&claims)? })
     }
@@ -69,11 +69,11 @@ impl<'a> Unverified<'a> {
         };
         let mut named = known.iter().filter(is_named).peekable();
         if named.peek().is_none() {
-            return Err(bad("`iss` names no registered issuer; see `meetpoint issuers list`"));
+            return Err(bad("`iss` does not match any registered issuer; see `meetpoint issuers list`"));
         }
         named
             .find(|known| self.claims.aud.contains(&known.row.audience))
-            .ok_or_else(|| bad("`aud` is not the issuer's audience, which by default is meetpoint:CLUSTER"))
+            .ok_or_else(|| bad("`aud` does not match the issuer's audience (meetpoint:CLUSTER by default)"))
     }
 
     pub(super) fn is_signed_by(&self, keys: &[IssuerKey]) -> bool {
@@ -88,7 +88,7 @@ impl Claims {
     fn parse(claims: &Value) -> Result<Self, ServiceError> {
         let aud = match claims["aud"].as_str() {
             Some(one) => vec![one.to_owned()],
-            None => claim(claims, "aud", "a string or a list of strings")?,
+            None => claim(claims, "aud", "a string or an array of strings")?,
         };
         Ok(Self {
             iss: claim(claims, "iss", "a string")?,
@@ -97,10 +97,10 @@ impl Claims {
             exp: claim(claims, "exp", UNIX_TIME)?,
             nbf: claim(claims, "nbf", UNIX_TIME)?,
             iat: claim(claims, "iat", UNIX_TIME)?,
-            node: claim(claims, "node", "the node's id")?,
+            node: claim(claims, "node", "a node ID")?,
             name: claim(claims, "name", "a string")?,
-            tags: claim(claims, "tags", "a list of strings")?,
-            rooms: claim(claims, "rooms", "a list of strings")?,
+            tags: claim(claims, "tags", "an array of strings")?,
+            rooms: claim(claims, "rooms", "an array of strings")?,
             relay: claim(claims, "relay", "true or false")?,
         })
     }
@@ -111,13 +111,14 @@ impl Claims {
 
     pub(super) fn check_times(&self, now: UnixMs) -> Result<(), ServiceError> {
         if self.until_unix_s() > MAX_UNIX_S {
-            return Err(bad(format!("`exp` must be {UNIX_TIME}, not of milliseconds")));
+            return Err(bad(format!("`exp` must be {UNIX_TIME}, not milliseconds")));
         }
         for (name, time) in [("nbf", self.nbf), ("iat", self.iat)] {
             let ahead_s = (time.unwrap_or_default() as u64).saturating_sub(now.unsigned() / 1000);
             if ahead_s > LEEWAY_S {
                 return Err(bad(format!(
-                    "`{name}` is {ahead_s} s in the future; compare the clocks of backend and server"
+                    "`{name}` is {ahead_s} s in the future; check that the backend and server clocks are in \
+                     sync"
                 )));
             }
         }
@@ -126,20 +127,21 @@ impl Claims {
 
     pub(super) fn attributes(&self) -> Result<Attributes, ServiceError> {
         Attributes::new(Some(self.sub.clone()), self.tags.clone().unwrap_or_default())
-            .map_err(|error| bad(format!("`sub` or `tags`: {error}")))
+            .map_err(|error| bad(format!("invalid `sub` or `tags`: {error}")))
     }
 
     /// What the pass attests about the node that has proven this key.
     pub(super) fn attestation(&self, node: NodeId, issuer: String) -> Result<Attestation, ServiceError> {
         if self.node != Some(node) {
-            return Err(bad(format!("`node` must be this node's id, {node}")));
+            return Err(bad(format!("`node` must match this node's ID ({node})")));
         }
         let rooms = self.rooms.clone().unwrap_or_default();
         let is_room =
             |room: &String| room == "*" || room.strip_suffix('*').unwrap_or(room).parse::<NodeName>().is_ok();
         if rooms.len() > MAX_PASS_ROOMS || !rooms.iter().all(is_room) {
             return Err(bad(format!(
-                "`rooms` must be at most {MAX_PASS_ROOMS} names of letters, digits, '.', '_' or '-', which may end with *"
+                "`rooms` must contain at most {MAX_PASS_ROOMS} names, each made of letters, digits, '.', \
+                 '_' or '-' with an optional trailing '*'"
             )));
         }
         let terms = PassTerms { rooms, until_unix_s: self.until_unix_s() };
@@ -150,10 +152,10 @@ impl Claims {
     pub(super) fn node_name(&self, node: NodeId) -> Result<NodeName, ServiceError> {
         let name = self.name.clone().unwrap_or_else(|| format!("node-{:.20}", node.to_string()));
         if name.to_ascii_lowercase().parse::<NodeId>().is_ok() {
-            return Err(bad("`name` must not have the form of a node's id"));
+            return Err(bad("`name` must not look like a node ID"));
         }
         name.parse()
-            .map_err(|_| bad("`name` must be a node's name: up to 63 letters, digits, '.', '_' or '-'"))
+            .map_err(|_| bad("`name` must be a valid node name of up to 63 letters, digits, '.', '_' or '-'"))
     }
 }
 

@@ -59,7 +59,7 @@ impl Jwks {
     fn note(&self, error: Option<String>) {
         let mut last = self.error.lock();
         if let (None, Some(error)) = (&*last, &error) {
-            warn!(url = %self.url, %error, "an issuer's keys could not be fetched; the known ones stay in use");
+            warn!(url = %self.url, %error, "failed to fetch issuer keys; continuing with cached keys");
         }
         *last = error;
     }
@@ -105,7 +105,7 @@ impl Service {
     async fn update_keys(&self, url: String) -> Result<(), String> {
         let fetched = timeout(FETCH_TIMEOUT, fetch(&url))
             .await
-            .map_err(|_| format!("no answer within {FETCH_TIMEOUT:?}"))?;
+            .map_err(|_| format!("request timed out after {FETCH_TIMEOUT:?}"))?;
         let keys = fetched.map_err(|error| error.to_string())?;
         if self
             .issuers()
@@ -132,7 +132,7 @@ pub(crate) fn parse_url(text: &str) -> Result<Url, &'static str> {
         is_protected && url.username().is_empty() && url.password().is_none() && text.len() <= MAX_URL_BYTES
     };
     Url::parse(text).ok().filter(is_allowed).ok_or(
-        "expected an https:// URL without a user or password; http:// only on the server's own machine",
+        "expected an https:// URL without a username or password (http:// is only allowed for localhost)",
     )
 }
 
@@ -159,7 +159,7 @@ async fn fetch(url: &str) -> Result<Vec<IssuerKey>, Box<dyn Error + Send + Sync>
     };
     if !response.status.is_success() {
         return Err(format!(
-            "the backend answered {}; check the URL, which must not redirect",
+            "the backend responded with {}; check the URL (redirects are not followed)",
             response.status
         )
         .into());

@@ -12,7 +12,7 @@ use crate::store::issuers::IssuerKey;
 const MAX_KEYS: usize = 16;
 /// The remedy for keys that can't be used.
 pub(crate) const EXPECTED: &str =
-    "expected 1 to 16 public keys: Ed25519, P-256, or RSA with 2048 to 8192 bits";
+    "expected 1 to 16 public keys of type Ed25519, P-256 or RSA (2048 to 8192 bits)";
 /// Each algorithm's `AlgorithmIdentifier` in DER (RFC 8410, RFC 5480, RFC 3279).
 const IDENTIFIERS: [(Algorithm, &[u8]); 3] = [
     (Algorithm::EdDSA, b"\x30\x05\x06\x03\x2b\x65\x70"),
@@ -27,7 +27,8 @@ const IDENTIFIERS: [(Algorithm, &[u8]); 3] = [
 pub(crate) fn from_pem(text: &str) -> Result<Vec<IssuerKey>, &'static str> {
     if text.contains("PRIVATE KEY") || !text.contains("BEGIN PUBLIC KEY") {
         return Err(
-            "expected BEGIN PUBLIC KEY and no private key; `openssl pkey -in FILE -pubout` prints that",
+            "expected a PEM public key (BEGIN PUBLIC KEY) and no private key; extract the public key with \
+             `openssl pkey -in FILE -pubout`",
         );
     }
     let keys: Option<Vec<IssuerKey>> = SubjectPublicKeyInfoDer::pem_slice_iter(text.as_bytes())
@@ -38,9 +39,9 @@ pub(crate) fn from_pem(text: &str) -> Result<Vec<IssuerKey>, &'static str> {
 
 /// Reads a JWK Set. Keys for other purposes and algorithms are skipped (RFC 7517, section 5).
 pub(crate) fn from_jwks(set: &Value) -> Result<Vec<IssuerKey>, &'static str> {
-    let all = set["keys"].as_array().ok_or("expected a JWK Set: a JSON object with the list `keys`")?;
+    let all = set["keys"].as_array().ok_or("expected a JWK Set (a JSON object with a `keys` array)")?;
     if all.iter().any(|jwk| jwk.get("d").is_some()) {
-        return Err("the set has a private key; replace that key, and give only public halves");
+        return Err("the JWK Set contains a private key; rotate that key and provide only public keys");
     }
     let keys: Vec<IssuerKey> = all.iter().filter_map(from_jwk).collect();
     if keys.len() <= MAX_KEYS { Ok(keys) } else { Err(EXPECTED) }

@@ -186,7 +186,7 @@ pub(super) fn delete(
     name: &SeedName,
 ) -> Result<SeedRow, ServiceError> {
     let gone = seeds.remove(&registered_name(seeds, name)).ok_or(ServiceError::UnknownSeed)?;
-    check_rules(kind, seeds, &gone.addr, || "it is the last one".to_owned())?;
+    check_rules(kind, seeds, &gone.addr, || "it is the last remaining seed".to_owned())?;
     Ok(gone)
 }
 

@@ -363,12 +363,12 @@ async fn registration_needs_fresh_signatures_for_this_server() {
         signed
     };
     let cases = [
-        (good(skew_ms + 1), "ms from now"),
-        (good(-skew_ms - 1), "ms from now"),
-        (other_words, "not signed by the seed's key"),
-        (other_key, "not signed by the seed's key"),
-        (other_token, "does not fit the signature"),
-        (registration(1, "b@10.0.0.2:80", &stranger, 0), "is not known here"),
+        (good(skew_ms + 1), "differs from the server clock"),
+        (good(-skew_ms - 1), "differs from the server clock"),
+        (other_words, "must be signed with the seed's key"),
+        (other_key, "must be signed with the seed's key"),
+        (other_token, "does not match the signature"),
+        (registration(1, "b@10.0.0.2:80", &stranger, 0), "is not recognized by this server"),
         (registration(1, "b@10.0.0.2:80", &of_nodes, 0), "node"),
         (registration(1, "b@10.0.0.2:80", &of_others, 0), "eu-*"),
         (public, "public_seed_in_private_cluster"),

@@ -23,7 +23,7 @@ async fn only_the_bearer_learns_a_tokens_state() {
     let signature = claims.transcript.sign(Domain::Admission, &stranger.signing_key());
     claims.token = Some(TokenProof { token: token.id(), signature });
     let (code, detail) = code(&service, NOW, guess).await.unwrap_err();
-    assert_eq!((code, detail.as_str()), (Code::BadToken, "the join token does not fit the signature"));
+    assert_eq!((code, detail.as_str()), (Code::BadToken, "the join token does not match the signature"));
 }
 
 #[tokio::test]
@@ -33,7 +33,7 @@ async fn uses_are_counted_once_for_each_new_node() {
     for (key, name) in [(1, "a"), (1, "a"), (2, "b"), (1, "renamed")] {
         code(&service, NOW, request(key, name, &token)).await.unwrap();
     }
-    let used_up = Err((Code::BadToken, "the join token is used up".to_owned()));
+    let used_up = Err((Code::BadToken, "the join token has no uses left".to_owned()));
     assert_eq!(code(&service, NOW, request(3, "c", &token)).await, used_up);
     // A refused join has changed nothing, also if it is refused late.
     let taken = code(&service, NOW, request(2, "renamed", &token)).await.unwrap_err();
@@ -54,10 +54,13 @@ async fn token_admits_only_its_scope_and_names() {
     };
     let web = make(NewToken { names: Some("web-*".parse().unwrap()), ..NEW_TOKEN }).await;
     let seed = make(NewToken { scope: TokenScope::Seed, ..NEW_TOKEN }).await;
-    let refused = |code, text: &str| Err((code, format!("the join token is for {text}")));
-    let like_web = refused(Code::NameNotAllowed, "names like web-*");
+    let refused = |code, text: &str| Err((code, format!("the join token {text}")));
+    let like_web = refused(Code::NameNotAllowed, "only allows names matching web-*");
     assert_eq!(code(&service, NOW, request(1, "db-1", &web)).await, like_web);
-    assert_eq!(code(&service, NOW, request(2, "s", &seed)).await, refused(Code::TokenScope, "a seed"));
+    assert_eq!(
+        code(&service, NOW, request(2, "s", &seed)).await,
+        refused(Code::TokenScope, "is only valid for a seed")
+    );
     code(&service, NOW, request(1, "web-1", &web)).await.unwrap();
     // A known node gets no other name by it either, nor by its session.
     assert_eq!(code(&service, NOW, request(1, "db-1", &web)).await, like_web);
@@ -163,7 +166,8 @@ async fn any_cluster_secret_in_use_admits() {
     let (service, dir) = service(EffectiveNetwork::Private).await;
     let (old_row, old) = service.add_secret(NOW, &Actor::SERVER, CLUSTER, None).await.unwrap();
     let given = ClusterSecret::from_bytes([5; 32]);
-    let wrong = Err((Code::BadSecret, "none of the node's cluster secrets is in use".to_owned()));
+    let wrong =
+        Err((Code::BadSecret, "none of the node's cluster secrets are valid for this cluster".to_owned()));
     assert_eq!(code(&service, NOW, shows(1, "a", &[&given], false)).await, wrong);
     assert_eq!(code(&service, NOW, shows(1, "a", &[&old], true)).await, wrong);
     code(&service, NOW, shows(1, "a", &[&old], false)).await.unwrap();

@@ -203,7 +203,7 @@ kinds! {
 
 /// No event has this type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("no event has this type")]
+#[error("unknown event type")]
 pub(crate) struct UnknownKind;
 
 /// The originator of an event.

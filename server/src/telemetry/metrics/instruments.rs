@@ -72,7 +72,7 @@ impl SqliteTimes {
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
-        let help = "Duration of the registry's operations: a read use case, a write use case, and a commit of many writes";
+        let help = "Duration of registry operations (read, write, or commit of a batch of writes)";
         registry.register_with_unit("sqlite", help, Unit::Seconds, self.0.clone());
     }
 }
@@ -103,9 +103,9 @@ impl StreamLag {
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
-        let help = "Events waiting for a reader of the event stream each time it reads";
+        let help = "Number of events queued for an event stream subscriber, sampled at each read";
         registry.register("event_stream_lag_events", help, self.behind.clone());
-        let help = "Gaps in event streams because their readers were too slow";
+        let help = "Number of times an event stream subscriber fell behind and missed events";
         registry.register("event_stream_gaps", help, self.gaps.clone());
     }
 }
@@ -184,12 +184,16 @@ impl Meetings {
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
-        let help = "Joins by outcome; the code is the reason of a rejection";
+        let help = "Join attempts by outcome and rejection code";
         registry.register("joins", help, self.joins.clone());
-        registry.register("introductions", "Introductions of two nodes", self.introductions.clone());
-        let help = "Ended introductions by outcome and by the NATs of both sides";
+        registry.register(
+            "introductions",
+            "Introductions between pairs of nodes",
+            self.introductions.clone(),
+        );
+        let help = "Finished introductions by outcome and by the NAT type of each peer";
         registry.register("introduction_outcomes", help, self.outcomes.clone());
-        let help = "From an introduction to the first verified packet on a direct path";
+        let help = "Time from an introduction to the first verified packet on a direct path";
         registry.register_with_unit("time_to_direct", help, Unit::Seconds, self.direct_after.clone());
     }
 }
@@ -249,9 +253,9 @@ impl Requests {
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
-        let help = "Requests by path template and class of the response status; 507 means a full disk";
+        let help = "HTTP requests by route and status class; status 507 (disk full) is counted separately";
         registry.register("http_requests", help, self.count.clone());
-        let help = "Time from the head of a request to the head of its response";
+        let help = "Time from receiving the request headers to sending the response headers";
         registry.register_with_unit("http_request", help, Unit::Seconds, self.times.clone());
     }
 }

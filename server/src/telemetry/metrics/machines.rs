@@ -27,7 +27,7 @@ fn counters<const N: usize>(
 /// Registers the machines' counters in the registry of one scrape.
 pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     let all = || machines.iter().map(|machine| &machine.counters);
-    let help = "Datagrams and stream frames that the STUN and TURN listeners received and sent";
+    let help = "Datagrams and stream frames received and sent by the STUN and TURN listeners";
     counters(
         registry,
         "stun_datagrams",
@@ -36,49 +36,56 @@ pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
             [([("direction", "in")], all.datagrams_in), ([("direction", "out")], all.datagrams_out)]
         }),
     );
-    let help = "Success responses by method";
+    let help = "STUN and TURN success responses by method";
     counters(registry, "stun_success_responses", help, all().flat_map(successes));
-    let help = "Error responses by method and code";
+    let help = "STUN and TURN error responses by method and error code";
     counters(registry, "stun_error_responses", help, all().flat_map(errors));
-    let help = "Datagrams that the STUN server did not answer, by reason";
+    let help = "Datagrams dropped by the STUN server without a response, by reason";
     counters(registry, "stun_dropped", help, all().flat_map(dropped));
-    let help = "Dial-backs, with which the server proves that a node is reachable";
+    let help = "Dial-back probes, which test whether a node is reachable";
     counters(registry, "dial_backs", help, all().flat_map(dial_backs));
     let relays = || all().map(|all| &all.relay);
-    let help = "Relayed datagrams; those between two allocations of this server (`inside`) are also in the other two";
+    let help = "Relayed datagrams by direction; datagrams between two allocations on this server \
+                (`inside`) are also counted in the other two directions";
     counters(
         registry,
         "relay_packets",
         help,
         relays().flat_map(|relay| by_direction(relay, |traffic| traffic.packets)),
     );
-    let help = "Relayed bytes of payload, by the same directions";
+    let help = "Relayed payload bytes by direction";
     let bytes = relays().flat_map(|relay| by_direction(relay, |traffic| traffic.bytes));
     counters(registry, "relay_bytes", help, bytes);
-    let help = "The part of the relayed datagrams, to peers and to clients, that the kernel relayed (--relay-kernel)";
+    let help = "Datagrams relayed in the kernel (--relay-kernel) in either direction, a subset of all \
+                relayed datagrams";
     let in_kernel: Counter = Counter::default();
     in_kernel.inc_by(relays().map(|relay| relay.offloaded.packets).sum());
     registry.register("relay_kernel_packets", help, in_kernel);
-    let help = "Datagrams that were not relayed, by reason";
+    let help = "Datagrams dropped by the relay, by reason";
     counters(registry, "relay_dropped", help, relays().flat_map(not_relayed));
-    let help = "TURN requests refused because of a quota, by quota";
+    let help = "TURN requests rejected for exceeding a quota, by quota";
     counters(registry, "relay_quota_refusals", help, relays().flat_map(refused));
-    let help = "STUN and TURN requests with bad credentials, except those of nodes, by what was wrong";
+    let help = "STUN and TURN requests with invalid credentials by reason, excluding requests from nodes";
     counters(registry, "relay_failed_logins", help, all().flat_map(failed_logins));
     let ended: u64 = relays().map(|relay| relay.ended).sum();
-    counters(registry, "relay_allocations_ended", "Allocations that ended", [([], ended)]);
+    counters(
+        registry,
+        "relay_allocations_ended",
+        "TURN allocations that expired or were closed",
+        [([], ended)],
+    );
     let allocations = Gauge::<i64>::default();
     allocations.set(machines.iter().map(|machine| machine.allocations as i64).sum());
-    registry.register("relay_allocations", "Current allocations", allocations);
+    registry.register("relay_allocations", "Active TURN allocations", allocations);
 }
 
 /// Registers the totals that the linked seeds have reported.
 pub(super) fn register_seeds(registry: &mut Registry, allocations: u64, bytes: u64) {
-    let help = "Payload bytes that linked seeds have relayed, in both directions";
+    let help = "Payload bytes relayed by linked seeds, in both directions";
     counters(registry, "seed_relay_bytes", help, [([], bytes)]);
     let current = Gauge::<i64>::default();
     current.set(i64::try_from(allocations).unwrap_or(i64::MAX));
-    registry.register("seed_relay_allocations", "Current allocations at linked seeds", current);
+    registry.register("seed_relay_allocations", "Active TURN allocations on linked seeds", current);
 }
 
 fn successes(all: &Counters) -> [(Labels<1>, u64); 5] {

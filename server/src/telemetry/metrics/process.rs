@@ -49,17 +49,18 @@ pub(crate) fn free_bytes(dir: &Path) -> Option<u64> {
 
 /// Registers how far this server is behind the leader, if that is known.
 pub(super) fn register_lag(registry: &mut Registry, lag: Option<Lag>) {
-    let help = "Changes to the registry, the logs and the block directory that this server lacks";
+    let help =
+        "Changes to the registry, logs and block directory that have not yet been replicated to this server";
     gauge(registry, "replication_behind", help, lag.map(|lag| lag.changes));
-    let help = "1 if this server has caught up with the leader";
+    let help = "1 if this server has caught up with the leader, otherwise 0";
     gauge(registry, "replication_caught_up", help, lag.map(|lag| lag.is_caught_up.into()));
 }
 
 /// Registers [`free_bytes`], and this server's troubles.
 pub(super) fn register_disk(registry: &mut Registry, dir: &Path, troubles: &Troubles) {
-    let help = "1 while the disk of one of several servers does not complete writes";
+    let help = "1 if disk writes are stalled on this replicated server, otherwise 0";
     gauge(registry, "disk_hung", help, Some(troubles.is_disk_hung().into()));
-    let help = "Copies in the data directory with changes that the other servers have lost";
+    let help = "Copies kept in the data directory because they contain changes that the other servers lost";
     gauge(registry, "diverged_copies", help, Some(troubles.diverged.lock().len() as u64));
     gauge(
         registry,
@@ -71,6 +72,6 @@ pub(super) fn register_disk(registry: &mut Registry, dir: &Path, troubles: &Trou
 
 /// Registers when the server's certificate expires.
 pub(super) fn register_certificate(registry: &mut Registry, ends_s: Option<u64>) {
-    let help = "End of the server's certificate since unix epoch in seconds";
+    let help = "Expiration time of the server certificate since unix epoch in seconds";
     gauge(registry, "certificate_not_after_seconds", help, ends_s);
 }

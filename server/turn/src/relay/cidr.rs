@@ -20,15 +20,13 @@ pub enum ParseCidrError {
     #[error("expected ADDRESS/BITS, for example 10.0.0.0/8")]
     Form,
     /// More bits than the address has.
-    #[error("the prefix is longer than the address")]
+    #[error("prefix length is too large: the maximum is 32 for IPv4 and 128 for IPv6")]
     TooLong,
     /// The address has bits behind the prefix. This is a typing error, and ignoring it would allow or deny another block.
-    #[error(
-        "the address has bits behind its prefix: write the first address of the block, for example 10.0.0.0/8 for 10.0.0.5/8"
-    )]
+    #[error("host bits are set; use the network address, for example 10.0.0.0/8 instead of 10.0.0.5/8")]
     HostBits,
     /// An IPv4 address in IPv6 notation. Peers are compared in canonical notation, so it would match none.
-    #[error("write an IPv4 block in IPv4 form")]
+    #[error("IPv4 range is written in IPv6 notation; use IPv4 notation instead")]
     Embedded,
 }
 

@@ -79,7 +79,7 @@ impl ShardMessage {
 impl StunServer {
     /// Takes a packet from a relayed address of another shard to one of this shard, as [`Relay::ToShard`] described it
     /// there. The sender's side was checked by the other shard.
-    #[must_use = "what is to be relayed is sent by the caller"]
+    #[must_use = "the caller must send the returned packet"]
     pub fn from_shard<'a>(
         &mut self,
         now: Instant,
@@ -93,7 +93,7 @@ impl StunServer {
 
     /// Takes the socket that came with the message of an [`Output::HandOver`]. Returns the id for it, or `None` if it has to be
     /// closed because nobody waits for it any more.
-    #[must_use = "the socket is the caller's"]
+    #[must_use = "the caller must register or close the socket"]
     pub fn adopt(&mut self, now: Instant, message: ShardMessage) -> Option<RelayId> {
         match message.0 {
             Message::Granted { claim, lease } => {

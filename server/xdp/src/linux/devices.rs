@@ -15,19 +15,24 @@ use super::{AnyError, os_error, program, root_cause};
 /// Why the program is not attached to a device.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum AttachError {
-    #[error("it is no Ethernet device")]
+    #[error("not an Ethernet device")]
     NotEthernet,
     #[error(
-        "its driver offers no XDP: it may be a bridge or a VLAN, or have LRO on (then restart after `ethtool -K DEVICE lro off`)"
+        "the driver does not support XDP; the device may be a bridge or VLAN, or LRO may be enabled (run \
+         `ethtool -K DEVICE lro off` and restart the server)"
     )]
     NoDriver,
     #[error(
-        "the other end of this veth would drop the packets; run `ethtool -K OTHER_END gro on` (Linux 6.3 or later)"
+        "the veth peer would drop the packets; run `ethtool -K OTHER_END gro on` (requires Linux 6.3 or \
+         later)"
     )]
     VethPeer,
-    #[error("it has another XDP program")]
+    #[error("another XDP program is already attached")]
     Busy,
-    #[error("its driver refuses XDP, which may need a smaller MTU, or fewer queues and a restart: {0}")]
+    #[error(
+        "the driver rejected the XDP program (try a smaller MTU, or reduce the number of queues and restart \
+         the server): {0}"
+    )]
     Refused(String),
 }
 
@@ -81,8 +86,11 @@ impl Devices {
         };
         if logged.as_ref().map(Option::as_ref) != Some(attachment.as_ref().err()) {
             match &attachment {
-                Ok(_) => info!("the kernel relays on {}", link.name),
-                Err(error) => warn!("the kernel does not relay on {}, the process does: {error}", link.name),
+                Ok(_) => info!("kernel relaying enabled on {}", link.name),
+                Err(error) => warn!(
+                    "kernel relaying is unavailable on {}; falling back to user space: {error}",
+                    link.name
+                ),
             }
         }
         Device { link, attachment }

@@ -87,7 +87,7 @@ impl Installer {
         if entry.stored != Some(rule) {
             match self.rules.insert(flow, rule, 0) {
                 Ok(()) => entry.stored = Some(rule),
-                Err(error) => debug!(%error, "a rule was not stored in the kernel"),
+                Err(error) => debug!(%error, "failed to install forwarding rule in the kernel"),
             }
         }
         self.entries.insert(flow, entry);

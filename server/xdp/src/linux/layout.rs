@@ -125,12 +125,12 @@ unsafe impl Sync for Slots {}
 
 impl Slots {
     pub(super) fn map(map: &Map) -> Result<Self, AnyError> {
-        let Map::Array(array) = map else { return Err("the slots are no array".into()) };
+        let Map::Array(array) = map else { return Err("BPF map `slots` is not an array".into()) };
         let info = array.info()?;
         let len = info.max_entries() as usize;
         let bytes = NonZeroUsize::new(len * size_of::<Slot>())
             .filter(|_| info.value_size() as usize == size_of::<Slot>());
-        let bytes = bytes.ok_or("the slots have the wrong size")?;
+        let bytes = bytes.ok_or("BPF map `slots` has an unexpected size")?;
         let access = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
         // SAFETY: the kernel chooses the address, so no memory of this process is replaced.
         let start = unsafe { mmap(None, bytes, access, MapFlags::MAP_SHARED, array.fd(), 0) }?;

@@ -44,7 +44,7 @@ pub fn start(config: Config) -> Result<Vec<KernelChannels>, StartError> {
 
 fn explain(error: &(dyn Error + 'static)) -> StartError {
     if let Some(reason) = verifier_reason(error) {
-        StartError::Refused(format!("{}; the verifier says: {reason}", root_cause(error)))
+        StartError::Refused(format!("{}; BPF verifier output: {reason}", root_cause(error)))
     } else if os_error(error).is_some_and(|error| error.raw_os_error() == Some(nix::libc::EPERM)) {
         StartError::NotPermitted
     } else {
@@ -73,8 +73,8 @@ fn load(object: &[u8]) -> Result<Ebpf, AnyError> {
 
 fn try_start(Config { listeners, shards, relay_ips }: Config) -> Result<Vec<KernelChannels>, AnyError> {
     let mut ebpf = load(aya::include_bytes_aligned!("../../bpf/relay.o"))?;
-    let rules = HashMap::try_from(ebpf.take_map("rules").ok_or("the program has no rules")?)?;
-    let slots = Arc::new(Slots::map(&ebpf.take_map("slots").ok_or("the program has no slots")?)?);
+    let rules = HashMap::try_from(ebpf.take_map("rules").ok_or("BPF map `rules` not found")?)?;
+    let slots = Arc::new(Slots::map(&ebpf.take_map("slots").ok_or("BPF map `slots` not found")?)?);
     let (sender, receiver) = mpsc::sync_channel(installer::MAX_WAITING_RULES);
     let installer =
         Installer::new(Network::open()?, Devices::new(ebpf, relay_ips), rules, Arc::clone(&slots));
@@ -88,7 +88,7 @@ fn try_start(Config { listeners, shards, relay_ips }: Config) -> Result<Vec<Kern
 }
 
 fn program(ebpf: &mut Ebpf) -> Result<&mut Xdp, AnyError> {
-    Ok(ebpf.program_mut(PROGRAM).ok_or("the object has no program")?.try_into()?)
+    Ok(ebpf.program_mut(PROGRAM).ok_or("XDP program not found in the BPF object")?.try_into()?)
 }
 
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
@@ -119,7 +119,7 @@ mod tests {
         match explain(&*load(&object).unwrap_err()) {
             // An unprivileged user does not reach the verifier.
             StartError::NotPermitted => {}
-            error => assert!(error.to_string().contains("the verifier says: invalid func"), "{error}"),
+            error => assert!(error.to_string().contains("BPF verifier output: invalid func"), "{error}"),
         }
     }
 }

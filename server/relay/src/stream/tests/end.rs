@@ -51,7 +51,7 @@ async fn stopping_server_closes_the_connection_after_pending_responses() {
     let mut answer = Vec::new();
     piped.client.read_to_end(&mut answer).await.unwrap();
     assert!(is_answer(&answer, 1), "what was asked before is answered");
-    assert_eq!(piped.end().await, "the server is ending");
+    assert_eq!(piped.end().await, "server is shutting down");
 }
 
 #[tokio::test(start_paused = true)]
@@ -68,7 +68,7 @@ async fn shard_can_close_the_connection() {
 async fn connection_closes_when_its_shard_is_gone() {
     let Piped { client, shard, served, .. } = Piped::new();
     drop(shard);
-    assert_eq!(served.await.unwrap().to_string(), "the server is ending");
+    assert_eq!(served.await.unwrap().to_string(), "server is shutting down");
     drop(client);
 }
 

@@ -42,7 +42,7 @@ async fn check(before: Before, limit_s: u64, reason: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn silence_ends_a_connection() {
-    let (idle, slow) = ("no frame for too long", "a frame took too long");
+    let (idle, slow) = ("idle timeout", "timed out while receiving a frame");
     check(Before::Nothing, 10, idle).await;
     check(Before::HalfAFrame, 10, slow).await;
     check(Before::Binding, 60, idle).await;
@@ -73,7 +73,7 @@ async fn frame_sent_byte_by_byte_times_out() {
             waited_s += 1;
         }
         assert_eq!(waited_s, limit_s);
-        assert_eq!(piped.end().await, "a frame took too long");
+        assert_eq!(piped.end().await, "timed out while receiving a frame");
     }
 }
 
@@ -106,5 +106,5 @@ async fn slow_reader_is_disconnected() {
     piped.shard.settle().await;
     assert!(!piped.served.is_finished());
     advance(Duration::from_secs(2)).await;
-    assert_eq!(piped.end().await, "the client does not read");
+    assert_eq!(piped.end().await, "client is reading too slowly");
 }

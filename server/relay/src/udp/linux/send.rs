@@ -118,7 +118,7 @@ impl Sender {
                 Err(error) => {
                     is_repeated = false;
                     let (first, others) = (&rest[0], &rest[1..]);
-                    trace!(%error, "a datagram was not sent");
+                    trace!(%error, "failed to send datagram");
                     if segment.is_some() && first.segment.is_some() {
                         self.send_singly(origin, &slices, group, first, error);
                     }
@@ -192,7 +192,7 @@ impl Sender {
             .is_ok();
         }
         if is_sent && matches!(error, Errno::EIO | Errno::EOPNOTSUPP | Errno::ENOPROTOOPT) {
-            debug!(%error, "datagrams are sent one by one from now on: there is no segmentation");
+            debug!(%error, "UDP segmentation offload is unavailable; sending datagrams individually");
             self.can_segment = false;
         }
     }

@@ -236,7 +236,8 @@ impl HeldConnections {
 
     async fn receive(&self, mut channel: Channel<impl AsyncRead + Unpin>) -> io::Result<Infallible> {
         let mut shared: Vec<Option<Arc<str>>> = vec![None; SHARED_SLOTS];
-        let no_slot = || io::Error::new(io::ErrorKind::InvalidData, "the leader names no shared text");
+        let no_slot =
+            || io::Error::new(io::ErrorKind::InvalidData, "leader referenced an unknown shared message slot");
         loop {
             let batch = frames::receive(&mut channel, frames::SILENT_LEADER_TIMEOUT).await?;
             let state = &mut *self.state.lock();
@@ -299,7 +300,7 @@ impl HeldConnections {
         binding: Option<ChannelBinding>,
         proofs: &str,
     ) -> Result<Verdict, String> {
-        const GONE: &str = "the leading server has changed";
+        const GONE: &str = "the leader changed during the request";
         let place = link.reserve().await.map_err(|_| GONE)?;
         let (request, verdict) = oneshot::channel();
         {

@@ -94,8 +94,11 @@ async fn serve(
     tokio::select! {
         biased;
         () = link.end.cancelled() => {}
-        Err(error) = link.write(FrameWriter::new(write), queued, checked) => debug!(%error, "a control link has ended"),
-        Err(error) = link.read(Channel::on(read), &mut conns) => debug!(%error, "a control link has ended"),
+        Err(error) = link.write(FrameWriter::new(write), queued, checked) => debug!(
+            %error,
+            "control link closed"
+        ),
+        Err(error) = link.read(Channel::on(read), &mut conns) => debug!(%error, "control link closed"),
     }
     link.publish_site(&sites, false).await;
     for conn in conns.into_values() {
@@ -334,7 +337,7 @@ async fn all_awaited(app: &App) -> io::Result<Vec<Down>> {
 }
 
 fn broker_ended(_: Gone) -> io::Error {
-    io::Error::other("the broker has ended")
+    io::Error::other("broker has stopped")
 }
 
 /// The texts in the other end's slots. The oldest is replaced first.

@@ -144,7 +144,7 @@ async fn upgrade(
         }
     };
     let verdict = timeout(LEADER_TIMEOUT, verdict).await;
-    let verdict = verdict.unwrap_or_else(|_| Err("none of the servers leads at the moment".to_owned()));
+    let verdict = verdict.unwrap_or_else(|_| Err("no leader is currently available".to_owned()));
     let verdict = verdict.map_err(|reason| Problem::new(ProblemCode::NotLeading, reason).into_response())?;
     let proof = match verdict {
         Some(verdict) => verdict.into_headers()?,

@@ -105,7 +105,10 @@ impl Delivery {
                     let taken = first.into_iter().chain(std::iter::from_fn(|| outbound.pop()));
                     taken.take(MAX_WAITING_MESSAGES).for_each(|outgoing| self.push(outgoing));
                     if self.unacknowledged.messages.len() > MAX_WAITING_MESSAGES {
-                        info!(source = %self.source.ip(), "a node does not poll; its channel is closed");
+                        info!(
+                            source = %self.source.ip(),
+                            "node is polling too slowly; closing control channel"
+                        );
                         return Disconnect::Unknown;
                     }
                     if has_ended {
@@ -131,7 +134,8 @@ impl Delivery {
 
     fn poll(&mut self, poll: Poll) {
         if !self.unacknowledged.acknowledge(poll.received) {
-            let problem = Problem::new(ProblemCode::Invalid, "received: the server has sent fewer messages");
+            let problem =
+                Problem::new(ProblemCode::Invalid, "invalid `received`: exceeds the number of messages sent");
             // The client may be gone.
             let _ = poll.reply.send(Err(problem));
             return;
@@ -146,10 +150,16 @@ impl Delivery {
     fn push(&mut self, outgoing: Outgoing) {
         self.unacknowledged.messages.push_back(match outgoing {
             Outgoing::Message(message) => {
-                if let ServerMessage::Welcome(welcome) = &*message && let Some(permit) = self.permit.take() {
+                if let ServerMessage::Welcome(welcome) = &*message
+                    && let Some(permit) = self.permit.take()
+                {
                     permit.complete();
                     let (name, source) = (&welcome.certificate.name, self.source.ip());
-                    info!(%name, %source, "the node uses HTTP long polling: no WebSocket passes between it and this server");
+                    info!(
+                        %name,
+                        %source,
+                        "node is using HTTP long polling because it could not open a WebSocket to this server"
+                    );
                 }
                 encode(&message)
             }

@@ -70,7 +70,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream<S> {
     /// Reads once, and processes the records that are complete.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.received.bytes.len() > MAX_RECEIVED_BYTES {
-            return Poll::Ready(Err(io::Error::other("a TLS message is too long")));
+            return Poll::Ready(Err(io::Error::other("TLS message is too long")));
         }
         ready!(self.received.poll_receive(cx, &mut self.stream))?;
         let processed = self.process(None);

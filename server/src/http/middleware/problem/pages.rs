@@ -29,7 +29,7 @@ fn one(word: &str) -> Response {
     let code = ProblemCode::ALL.iter().find(|code| code.as_str() == word);
     match code {
         Some(code) => page(&text(*code)),
-        None => Problem::new(ProblemCode::NotFound, "no problem has this code").into_response(),
+        None => Problem::new(ProblemCode::NotFound, "unknown error code").into_response(),
     }
 }
 
@@ -49,8 +49,8 @@ fn frame(root: &str, title: &str, body: &str) -> String {
          <title>{title} · Meetpoint</title>\n<link rel=\"icon\" href=\"{root}/dashboard/icon.svg\" type=\"image/svg+xml\">\n\
          <link rel=\"stylesheet\" href=\"{root}/dashboard/style.css\">\n</head>\n<body>\n<header class=\"bar\">\
          <a class=\"brand\" href=\"{root}/\">Meetpoint</a></header>\n<main>\n{body}</main>\n\
-         <footer class=\"foot\"><a href=\"{root}/\">Dashboard</a><a href=\"{root}/docs/\">REST interface</a>\
-         <a href=\"{root}{PAGES_PATH}\">Problems</a></footer>\n</body>\n</html>\n"
+         <footer class=\"foot\"><a href=\"{root}/\">Dashboard</a><a href=\"{root}/docs/\">REST API</a>\
+         <a href=\"{root}{PAGES_PATH}\">Error codes</a></footer>\n</body>\n</html>\n"
     )
 }
 
@@ -69,8 +69,9 @@ fn text(code: ProblemCode) -> String {
         body,
         "<section class=\"card\"><header><h2>Likely causes</h2></header><div class=\"body\"><ul>{causes}</ul></div></section>\n\
          <section class=\"card\"><header><h2>What to do</h2></header><div class=\"body\"><p>{}.</p></div></section>\n\
-         <p class=\"soft\">The answer's <code>detail</code> has details; its header <code>x-request-id</code> is \
-         in the server's log. <a href=\"..{PAGES_PATH}\">All problems</a></p>",
+         <p class=\"soft\">See the <code>detail</code> field of the response for more information. \
+         Use the <code>x-request-id</code> header to find the request in the server log. \
+         <a href=\"..{PAGES_PATH}\">All error codes</a></p>",
         markup(&capitalised(code.hint()))
     );
     frame("..", word, &body)
@@ -86,12 +87,13 @@ fn index() -> String {
     };
     let rows: String = ProblemCode::ALL.iter().map(row).collect();
     let body = format!(
-        "<div class=\"head\"><h1>Problems</h1><p class=\"soft\">Each refusal of the REST interface has one of these codes. Its \
-         <code>type</code> leads to the code's page here.</p></div>\n<section class=\"card\" aria-label=\"Problems\">\
-         <div class=\"frame whole\" tabindex=\"0\" role=\"region\" aria-label=\"Problems, scrollable\"><table><thead><tr><th scope=\"col\">Code</th>\
+        "<div class=\"head\"><h1>Error codes</h1><p class=\"soft\">Every error response from the REST API \
+         includes one of these codes. The <code>type</code> field links to the page for that code.</p></div>\n\
+         <section class=\"card\" aria-label=\"Error codes\">\
+         <div class=\"frame whole\" tabindex=\"0\" role=\"region\" aria-label=\"Error codes, scrollable\"><table><thead><tr><th scope=\"col\">Code</th>\
          <th scope=\"col\" class=\"right\">Status</th><th scope=\"col\">What it means</th></tr></thead><tbody>\n{rows}</tbody></table></div></section>\n"
     );
-    frame(".", "Problems", &body)
+    frame(".", "Error codes", &body)
 }
 
 fn capitalised(text: &str) -> String {

@@ -77,7 +77,7 @@ pub(super) fn complete(contract: &mut OpenApi) {
             }
             // Probes have no other answers than their own.
             if !operation.tags.iter().flatten().any(|tag| tag == "health") {
-                let refused = RefOr::T(problem_answer("Refused"));
+                let refused = RefOr::T(problem_answer("Error"));
                 operation.responses.responses.entry("default".to_owned()).or_insert(refused);
             }
             examples.fill(operation);
@@ -366,7 +366,7 @@ fn of_blocks(id: &str) -> &'static [ProblemCode] {
 /// Adds a problem to the response with its status. The example is a reference into the components.
 fn add_problem(operation: &mut Operation, code: ProblemCode) {
     let status = code.status().as_str().to_owned();
-    let reason = code.status().canonical_reason().unwrap_or("Refused");
+    let reason = code.status().canonical_reason().unwrap_or("Error");
     let answer =
         operation.responses.responses.entry(status).or_insert_with(|| RefOr::T(problem_answer(reason)));
     let RefOr::T(answer) = answer else { return };
@@ -376,7 +376,7 @@ fn add_problem(operation: &mut Operation, code: ProblemCode) {
 }
 
 fn example(code: ProblemCode) -> RefOr<Example> {
-    let problem = serde_json::to_value(Problem::new(code, "the particulars of the case")).ok();
+    let problem = serde_json::to_value(Problem::new(code, "a description of the specific error")).ok();
     RefOr::T(ExampleBuilder::new().summary(code.hint()).value(problem).build())
 }
 

@@ -33,23 +33,21 @@ pub(super) fn describe(path: &str, operation: &mut Operation) {
 fn common(collection: &str, name: &str) -> Option<Parameter> {
     let text = ObjectBuilder::new().schema_type(Type::String);
     let (description, schema) = match (collection, name) {
-        ("clusters", "cluster") => ("The cluster's name", text),
+        ("clusters", "cluster") => ("The cluster name", text),
         ("nodes" | "pending" | "revocations", "id") => {
-            ("The node's id", text.pattern(<NodeId as Cursor>::PATTERN))
+            ("The node ID", text.pattern(<NodeId as Cursor>::PATTERN))
         }
-        ("invitations" | "join-tokens", "id") => {
-            ("The token's id", text.pattern(<TokenId as Cursor>::PATTERN))
-        }
-        ("issuers", "name") => ("The issuer's name", text.pattern(Some(NAME_PATTERN))),
+        ("invitations" | "join-tokens", "id") => ("The token ID", text.pattern(<TokenId as Cursor>::PATTERN)),
+        ("issuers", "name") => ("The issuer name", text.pattern(Some(NAME_PATTERN))),
         ("lockouts", "owner") => (
-            "The user, with `/` as `%2F`: 255 bytes of UTF-8 at most",
+            "The user, up to 255 bytes of UTF-8. Encode `/` as `%2F`.",
             text.min_length(Some(1)).max_length(Some(255)).pattern(Some(r"^[^\x00-\x1f\x7f-\x9f]+$")),
         ),
-        ("logs", "log") => ("The log's name", text.pattern(Some(NAME_PATTERN))),
-        ("groups", "group") => ("The group's name", text.pattern(Some(NAME_PATTERN))),
-        ("mailboxes", "member") => ("The member's name", text.pattern(Some(NAME_PATTERN))),
+        ("logs", "log") => ("The log name", text.pattern(Some(NAME_PATTERN))),
+        ("groups", "group") => ("The group name", text.pattern(Some(NAME_PATTERN))),
+        ("mailboxes", "member") => ("The member name", text.pattern(Some(NAME_PATTERN))),
         ("blocks", "block") => (
-            "The block's id, with `/` as `%2F`: 256 bytes of UTF-8 at most",
+            "The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.",
             text.min_length(Some(1)).max_length(Some(256)).pattern(Some(r"^[^\x00-\x1f\x7f-\x9f]+$")),
         ),
         _ => return None,

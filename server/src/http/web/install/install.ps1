@@ -55,14 +55,14 @@
             try { return [IO.File]::Move($new, $program) } catch { Start-Sleep -Milliseconds 100 }
         }
         if ($aside) { [IO.File]::Move($aside, $program) }
-        throw "another program holds $new open; nothing is installed"
+        throw "$new is in use by another process; nothing was installed"
     }
 
     function Install-Program($file, $hash, $program) {
         $new = [IO.Path]::ChangeExtension($program, '.new.exe')
         $download = if ($file.EndsWith('.gz')) { "$new.gz" } else { $new }
         try {
-            Say "downloading the program for $system"
+            Say "downloading Meetpoint for $system"
             # The hash vouches for the file, so the certificate need not. A relative name avoids curl's trouble with other alphabets.
             Push-Location -LiteralPath ([IO.Path]::GetDirectoryName($program))
             try {
@@ -71,15 +71,15 @@
             } finally {
                 Pop-Location
             }
-            if ($LASTEXITCODE -ne 0) { throw 'the download failed; nothing is installed' }
+            if ($LASTEXITCODE -ne 0) { throw 'failed to download the binary; nothing was installed' }
             if ((Get-FileHash -LiteralPath $download -Algorithm SHA256).Hash -ne $hash) {
-                throw 'the download is damaged, or the server has a new program by now: paste the line again'
+                throw 'checksum mismatch: the download is corrupt or the binary on the server has changed; run the install command again'
             }
             if ($download -ne $new) { Expand-Gzip $download $new }
             $version = try { Invoke-Program $new @('--version') } catch { $null }
-            if (-not $version) { throw "the program does not run here: a virus scanner or a policy may have blocked $new" }
+            if (-not $version) { throw "failed to run $new; antivirus software or a security policy may have blocked it" }
             Move-Program $new $program
-            Say "$version is installed as $program"
+            Say "installed $version to $program"
         } finally {
             Remove-Item -LiteralPath $new, $download -ErrorAction Ignore
         }
@@ -96,7 +96,7 @@
             # This call tells running programs that the environment has changed.
             [Environment]::SetEnvironmentVariable('MEETPOINT_INSTALLING', [NullString]::Value, 'User')
         } catch {
-            Say "new windows do not find the program: add $folder to Path"
+            Say "failed to update your Path; add $folder to it so that new terminals can find meetpoint"
         }
     }
 
@@ -115,7 +115,7 @@
     }
 
     $line = $programs -split '\r?\n' | Where-Object { $_.StartsWith("$system ") }
-    if (-not $line) { throw "the server has no program for ${system}: its operator gives it those of a release by --programs" }
+    if (-not $line) { throw "the server has no binary for ${system}; ask its operator to provide one with --programs" }
     $null, $file, $hash = $line -split ' '
 
     $folders = if ($env:MEETPOINT_INSTALL_DIR) { $env:MEETPOINT_INSTALL_DIR } else {
@@ -123,19 +123,19 @@
         (Join-Path $env:ProgramW6432 'Meetpoint'), (Join-Path $env:LOCALAPPDATA 'Programs\Meetpoint')
     }
     $folder = $folders | Where-Object { Test-Writable $_ } | Select-Object -First 1
-    if (-not $folder) { throw "$($folders -join ' and ') can't be written: name another folder in `$env:MEETPOINT_INSTALL_DIR" }
+    if (-not $folder) { throw "cannot write to $($folders -join ' or '); set `$env:MEETPOINT_INSTALL_DIR to another directory" }
     $program = Join-Path $folder 'meetpoint.exe'
 
     Install-Program $file $hash $program
     Add-ToPath $folder
     if ($invitation) {
         Invoke-Program $program (@('login', $url, $invitation) + $loginFlags)
-        if ($LASTEXITCODE -ne 0) { throw 'the program is installed, but this machine is not logged in' }
+        if ($LASTEXITCODE -ne 0) { throw 'Meetpoint was installed, but login failed' }
     }
     if ($upFlags.Count -gt 0) {
         Invoke-Program $program (@('up', '--install') + $loginFlags + $upFlags)
-        if ($LASTEXITCODE -ne 0) { throw "the service is not installed: run ``meetpoint up --install $upFlags`` again" }
+        if ($LASTEXITCODE -ne 0) { throw "failed to install the service; run ``meetpoint up --install $upFlags`` again" }
     } elseif ($invitation) {
-        Say 'to let other machines reach Remote Desktop here, as an administrator: meetpoint up --install --offer rdp=3389'
+        Say 'to allow Remote Desktop access from your other machines, run as administrator: meetpoint up --install --offer rdp=3389'
     }
 } @args

@@ -30,7 +30,7 @@
                 os=macos
                 # Under Rosetta, uname says x86_64.
                 [ "$(sysctl -n hw.optional.arm64 2>/dev/null)" != 1 ] || processor=aarch64 ;;
-            mingw* | msys* | cygwin*) fail "on Windows, paste the line for PowerShell" ;;
+            mingw* | msys* | cygwin*) fail "on Windows, use the PowerShell install command instead" ;;
         esac
         case $processor in
             amd64) processor=x86_64 ;;
@@ -41,9 +41,9 @@
 
     # Sets $file and $hash.
     find_program() {
-        [ -n "$programs" ] || fail "this server hands out no programs: its operator gives it those of a release by --programs"
+        [ -n "$programs" ] || fail "this server has no binaries to download; ask its operator to provide them with --programs"
         line=$(printf '%s\n' "$programs" | grep "^$system ") ||
-            fail "the server has no program for $system, only for $(printf '%s' "$programs" | cut -d' ' -f1 | tr '\n' ' ')(see --programs)"
+            fail "the server has no binary for $system; available platforms: $(printf '%s' "$programs" | cut -d' ' -f1 | tr '\n' ' ')(see --programs)"
         hash=${line##* }
         file=${line#* }
         file=${file% *}
@@ -56,11 +56,11 @@
             folder=/usr/local/bin
         else
             home=${HOME:-$(grep "^[^:]*:[^:]*:$(id -u):" /etc/passwd | cut -d: -f6)}
-            [ -n "$home" ] || fail "this user has no home: name a folder for the program in MEETPOINT_INSTALL_DIR"
+            [ -n "$home" ] || fail "cannot determine your home directory; set MEETPOINT_INSTALL_DIR to the directory to install to"
             folder=$home/.local/bin
         fi
         if ! mkdir -p "$folder" 2>/dev/null || [ ! -w "$folder" ]; then
-            fail "$folder can't be written: name another folder, as in \`| MEETPOINT_INSTALL_DIR=/opt/bin sh\`"
+            fail "cannot write to $folder; choose another directory, for example with \`| MEETPOINT_INSTALL_DIR=/opt/bin sh\`"
         fi
     }
 
@@ -78,15 +78,15 @@
     fetch_program() {
         for pause in 5 10 20 last; do
             ! curl -gfsSk --connect-timeout 20 --speed-limit 1 --speed-time 60 "$url/programs/$file" >"$download" || return 0
-            [ "$pause" != last ] || fail "the download to $folder failed; nothing is installed"
-            say "another attempt follows in $pause s"
+            [ "$pause" != last ] || fail "failed to download the binary to $folder; nothing was installed"
+            say "download failed; retrying in $pause seconds"
             sleep "$pause"
         done
     }
 
     # The files are created beside the program: /tmp may forbid execution, and SELinux would keep its label.
     install_program() {
-        have sha256sum || have shasum || have openssl || fail "the download can't be checked: install sha256sum"
+        have sha256sum || have shasum || have openssl || fail "cannot verify the download; install sha256sum and try again"
         new=$folder/.meetpoint.$$
         trap 'rm -f "$new" "$new.gz"' EXIT
         trap 'exit 130' INT TERM HUP
@@ -94,16 +94,16 @@
             *.gz) download=$new.gz ;;
             *) download=$new ;;
         esac
-        say "downloading the program for $system"
+        say "downloading Meetpoint for $system"
         fetch_program
-        [ "$(sha256 <"$download")" = "$hash" ] || fail "the download is damaged, or the server has a new program by now: paste the line again"
-        [ "$download" = "$new" ] || gzip -dc <"$download" >"$new" || fail "the program can't be unpacked in $folder; nothing is installed"
+        [ "$(sha256 <"$download")" = "$hash" ] || fail "checksum mismatch: the download is corrupt or the binary on the server has changed; run the install command again"
+        [ "$download" = "$new" ] || gzip -dc <"$download" >"$new" || fail "failed to decompress the binary in $folder; nothing was installed"
         chmod 755 "$new"
         version=$("$new" --version) ||
-            fail "the program does not run here: $folder may forbid execution, or the server needs the static programs of a release (--programs)"
+            fail "failed to run the downloaded binary; $folder may be mounted noexec, or the server may need to provide static binaries (--programs)"
         # A rename, because the former program may be running.
         mv -f "$new" "$folder/meetpoint"
-        say "$version is installed in $folder"
+        say "installed $version to $folder"
     }
 
     # Sets $command to the word by which this user's shell starts the program.
@@ -113,9 +113,9 @@
         [ "$found" != "$folder/meetpoint" ] || return 0
         command=$folder/meetpoint
         if [ -n "$found" ]; then
-            say "your shell finds $found first: remove that one, or type $command"
+            say "$found takes precedence in your PATH; remove it, or run $command instead"
         else
-            say "your shell does not look there yet: add this line to its profile: export PATH=\"$folder:\$PATH\""
+            say "$folder is not in your PATH; add this line to your shell profile: export PATH=\"$folder:\$PATH\""
         fi
     }
 
@@ -138,7 +138,7 @@
             --cluster=*) export MEETPOINT_CLUSTER="${1#*=}" ;;
             --name=*) export MEETPOINT_NAME="${1#*=}" ;;
             --cluster | --name)
-                [ "$count" -gt 1 ] || fail "$1 needs a value"
+                [ "$count" -gt 1 ] || fail "$1 requires a value"
                 if [ "$1" = --name ]; then export MEETPOINT_NAME="$2"; else export MEETPOINT_CLUSTER="$2"; fi
                 shift
                 count=$((count - 1)) ;;
@@ -162,6 +162,6 @@
     if [ $# -gt 0 ]; then
         "$folder/meetpoint" up --install "$@" </dev/null
     elif [ -n "$invitation" ]; then
-        say "to let other machines reach this one by SSH: $command up --install --offer ssh=22"
+        say "to allow SSH access from your other machines, run: $command up --install --offer ssh=22"
     fi
 }
