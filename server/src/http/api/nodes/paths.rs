@@ -26,7 +26,8 @@ use crate::util::clock::{UnixMs, millis};
 pub(crate) struct PairView {
     /// A human-readable explanation.
     #[schema(
-        example = "alice: a port-restricted NAT; bob: a full-cone NAT; they met directly 90 s ago, after 84 ms"
+        example = "alice is behind a port-restricted NAT; bob is behind a full-cone NAT; they established \
+                   a direct path 90 s ago (in 84 ms)"
     )]
     text: String,
     /// The two nodes, in the same order as in the request URL.

@@ -23,7 +23,7 @@ pub(crate) struct Refusal {
     #[schema(example = "the join token has expired")]
     reason: String,
     /// A suggested fix.
-    #[schema(example = "ask the operator for another one (`meetpoint tokens create`)")]
+    #[schema(example = "ask the operator for a new one (`meetpoint tokens create`)")]
     remedy: &'static str,
     /// The node's source address.
     #[schema(example = "20.0.0.7")]
