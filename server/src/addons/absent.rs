@@ -89,7 +89,7 @@ const FEATURES: &[Feature] = &[
 
 /// A flag or some data needs a feature that this build lacks.
 #[derive(Debug, Clone, Copy, Error)]
-#[error("{subject} needs the feature `{feature}`, and this program was built without it")]
+#[error("{subject} requires the `{feature}` feature, which this binary was built without")]
 pub(crate) struct MissingFeature {
     subject: &'static str,
     feature: &'static str,
@@ -129,14 +129,14 @@ pub(crate) fn flags() -> impl Iterator<Item = Arg> {
 /// Checks that this build can back up or replace a whole data directory.
 pub(crate) fn check_data(data: &Path) -> Result<(), MissingFeature> {
     let needed = absent().find(|feature| feature.folder.is_some_and(|folder| data.join(folder).exists()));
-    needed.map_or(Ok(()), |feature| Err(feature.needed_by("a part of the data directory")))
+    needed.map_or(Ok(()), |feature| Err(feature.needed_by("some data in the data directory")))
 }
 
 /// Checks that this build can restore a backup with these tables.
 pub(crate) fn check_backup(tables: &[String]) -> Result<(), MissingFeature> {
     let has_table = |prefix: &str| tables.iter().any(|table| table.starts_with(prefix));
     let needed = absent().find(|feature| feature.backup_prefix.is_some_and(has_table));
-    needed.map_or(Ok(()), |feature| Err(feature.needed_by("a part of the backup")))
+    needed.map_or(Ok(()), |feature| Err(feature.needed_by("some data in the backup")))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub(super) fn open(context: &Context<'_>) -> Addon {
 
 pub(super) fn spawn(app: &App, supervisor: &Tasks) {
     let feed = Arc::clone(app.blocks()).publish_changes(app.lifecycle.shutdown.clone());
-    supervisor.spawn_essential("feed of block changes", feed);
+    supervisor.spawn_essential("block change feed", feed);
 }
 
 pub(super) async fn upkeep(app: &App) {
@@ -66,7 +66,7 @@ async fn tidy_blocks(blocks: &Blocks) {
     loop {
         tick.tick().await;
         if let Err(error) = blocks.tidy(UnixMs::now()).await {
-            warn!(%error, "the directory of blocks still has what has expired");
+            warn!(%error, "failed to remove expired blocks");
         }
     }
 }
@@ -79,9 +79,9 @@ async fn forget_locations(blocks: &Blocks) {
         tick.tick().await;
         match blocks.forget_gone(UnixMs::now()).await {
             Ok(0) => {}
-            Ok(forgotten) => info!(forgotten, "locations of blocks at nodes that are gone are forgotten"),
+            Ok(forgotten) => info!(forgotten, "removed block locations of departed nodes"),
             Err(error) => {
-                warn!(%error, "the directory of blocks still has locations at nodes that are gone");
+                warn!(%error, "failed to remove block locations of departed nodes");
             }
         }
     }

@@ -63,7 +63,7 @@ pub(super) fn spawn(app: &App, supervisor: &Tasks) {
     let logs = app.logs().clone();
     let lead = async move { logs.lead().await };
     let halt = app.lifecycle.halt.clone();
-    supervisor.spawn_essential("leader of the logs", halt.run_until_cancelled_owned(lead).map(drop));
+    supervisor.spawn_essential("log leader", halt.run_until_cancelled_owned(lead).map(drop));
 }
 
 /// Closes the database, unless this is one of several servers and goes on as a follower.
@@ -86,14 +86,14 @@ pub(super) async fn upkeep(app: &App) {
     loop {
         sleep(ORPHAN_INTERVAL).await;
         if let Err(error) = delete_orphans(app).await {
-            warn!(%error, "the logs of removed clusters may still take space");
+            warn!(%error, "failed to delete logs of removed clusters");
         }
     }
 }
 
 pub(super) async fn cluster_removed(app: &App) {
     if let Err(error) = delete_orphans(app).await {
-        warn!(%error, "the logs of a removed cluster still take space; they are deleted within a day");
+        warn!(%error, "failed to delete logs of removed cluster; will retry within a day");
     }
 }
 

@@ -55,10 +55,8 @@ pub(super) fn spawn(app: &App, supervisor: &Tasks) {
         certificates: super::certificate_sources(app),
         is_draining: Box::new(move || drain.is_on()),
     };
-    supervisor.spawn_essential(
-        "notifications",
-        Arc::clone(app.notifier()).run(sources, app.lifecycle.shutdown.clone()),
-    );
+    supervisor
+        .spawn_essential("notifier", Arc::clone(app.notifier()).run(sources, app.lifecycle.shutdown.clone()));
 }
 
 pub(super) fn reload(addon: &Addon, now: UnixMs, config: &ServeConfig) {

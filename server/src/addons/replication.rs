@@ -84,9 +84,9 @@ use stores::Stores;
 /// The advice for an operator whose registry or log is damaged.
 static DAMAGE_REMEDY: LazyLock<String> = LazyLock::new(|| {
     format!(
-        "if this is the last server, restore a backup (`meetpoint restore --force`). To rejoin the others with an empty \
-         data directory, {}",
-        MoveAside("the current one")
+        "if this is the only remaining server, restore a backup with `meetpoint restore --force`. \
+         To rejoin the other servers with an empty data directory, {}",
+        MoveAside("the current data directory")
     )
 });
 
@@ -246,14 +246,13 @@ impl RaftServer {
         self.tasks
             .spawn_essential("control link", stop.clone().run_until_cancelled_owned(linker.run()).map(drop));
         let apply = async move { registry.apply_deferred().await };
-        self.tasks
-            .spawn_essential("writer of deferred joins", stop.run_until_cancelled_owned(apply).map(drop));
+        self.tasks.spawn_essential("deferred join writer", stop.run_until_cancelled_owned(apply).map(drop));
         let stopping = CancellationToken::new();
         let outcome = tokio::select! {
             outcome = self.serve(&stopping) => outcome,
             never = self.follow_controls(&shutdown, &stopping) => match never {},
             ended = self.consensus.run() => Err(match ended {
-                Ended::Failed => RunError::TaskEnded("part in the consensus"),
+                Ended::Failed => RunError::TaskEnded("Raft consensus"),
                 Ended::Diverged => RunError::Diverged,
                 Ended::Removed => RunError::Removed,
                 Ended::SecondService => RunError::SecondService,
@@ -266,8 +265,8 @@ impl RaftServer {
         self.tasks.shutdown().await;
         self.stores.close().await;
         if let Err(error) = self.consensus.give_up_registry(files::REGISTRY).await {
-            error!(%error, "this server can't keep a copy of its registry");
-            return Err(RunError::TaskEnded("part in the consensus"));
+            error!(%error, "failed to save a copy of the registry");
+            return Err(RunError::TaskEnded("Raft consensus"));
         }
         outcome
     }
@@ -296,16 +295,16 @@ impl RaftServer {
             if has_no_leader {
                 let read_only = Box::pin(self.serve_read_only(shutdown));
                 if let Err(error) = self.watch_disks_during(read_only, shutdown).await {
-                    warn!(%error, "no server leads, and this one can't serve alone");
+                    warn!(%error, "no leader available, and failed to serve in read-only mode");
                 }
                 continue;
             }
             match self.watch_disks_during(Box::pin(self.lead(shutdown)), shutdown).await {
                 Ok(()) if shutdown.is_cancelled() => return Ok(()),
-                Ok(()) => info!("this server leads no longer"),
+                Ok(()) => info!("no longer the leader"),
                 Err(error) => {
-                    error!(%error, "this server can't lead");
-                    return Err(RunError::TaskEnded("leading part"));
+                    error!(%error, "failed to run as leader");
+                    return Err(RunError::TaskEnded("leader service"));
                 }
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -327,7 +326,7 @@ impl RaftServer {
         // On a worker thread, an accepted connection needs no other thread to be woken.
         let following = CancellationToken::new();
         let accept = following.clone().run_until_cancelled_owned(leader_proxy.run(listener));
-        self.tasks.spawn("listener for clients", accept.map(drop));
+        self.tasks.spawn("client listener", accept.map(drop));
         let _stop_accepting = following.drop_guard();
         tokio::select! {
             () = visitors::pass_on(&self.config, public, for_visitors, &self.tasks) => false,
@@ -395,9 +394,10 @@ async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> 
     let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
     if joins && data.join(files::REGISTRY).exists() && !has_log {
         let why = format!(
-            "this directory contains a registry that was restored or belongs to a single server, and joining would replace \
-             it. To keep this data, start exactly one server without --join, and let the others join it. To join an \
-             existing service, {}, and start with an empty one",
+            "this directory contains a restored or standalone registry, which joining would \
+             overwrite. To keep this data, start exactly one server without --join and have the \
+             other servers join it. To join an existing Raft group instead, {}, and start with an \
+             empty directory",
             MoveAside("the directory")
         );
         return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));
@@ -469,7 +469,7 @@ async fn listen(socket: &std::net::TcpListener) -> TcpListener {
     loop {
         match socket.try_clone().and_then(TcpListener::from_std) {
             Ok(listener) => return listener,
-            Err(error) => warn!(%error, "a port for clients can't be used; trying again"),
+            Err(error) => warn!(%error, "failed to set up client listener; retrying"),
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }

@@ -68,66 +68,68 @@ pub(crate) fn routes() -> Routes {
     Routes { api, bulk: vec![comparisons], ..Routes::default() }
 }
 
-/// A block with its holders, temperature and metadata.
+/// A block, with the nodes that hold it, its temperature and its metadata.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct BlockView {
-    /// The block's id, as the application chose it.
+    /// The block ID, chosen by the application.
     #[schema(example = "films/1")]
     block_id: String,
-    /// The present nodes that have the block, nearest first.
+    /// The online nodes that hold the block, nearest first.
     holders: Vec<HolderView>,
-    /// The number of recent uses. A use loses half of its weight per hour.
+    /// How heavily the block has been used recently. This is a count of uses that decays with a
+    /// half-life of one hour.
     temperature: f64,
-    /// The metadata that nodes have reported.
+    /// The block's metadata, or `null` if no node has reported any.
     metadata: Option<MetadataView>,
 }
 
-/// A node that has a block.
+/// A node that holds a block.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct HolderView {
-    /// The node's id.
+    /// The node ID.
     node_id: String,
-    /// The node's name.
+    /// The node name.
     #[schema(example = "alice")]
     name: String,
-    /// The time since which the node has the block.
+    /// When the node started holding the block, in milliseconds since the Unix epoch.
     since: u64,
-    /// Whether the node has a control connection, so that nodes with the SDK can connect to it.
+    /// Whether the node has an open control connection. If it does, other nodes can connect to it
+    /// using the SDK.
     connected: bool,
-    /// The addresses that the node announces, as `host:port`.
+    /// The addresses announced by the node, in `host:port` format.
     addresses: Vec<String>,
-    /// The region that the node announces.
+    /// The region announced by the node.
     #[schema(example = "eu-west")]
     region: Option<String>,
 }
 
-/// The metadata that nodes have reported for a block. Times are milliseconds since 1970.
+/// Block metadata, as reported by nodes. Timestamps are in milliseconds since the Unix epoch.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct MetadataView {
-    /// The block's length in bytes.
+    /// The size of the block in bytes.
     size: Option<u64>,
-    /// `sha256:` and the hash of the block's content, in hexadecimal.
+    /// The hex-encoded SHA-256 hash of the block's content, prefixed with `sha256:`.
     checksum: Option<String>,
     /// When the block was created.
     created: Option<u64>,
-    /// When the directory forgets the block.
+    /// When the block expires and is removed from the block directory.
     expires: Option<u64>,
-    /// The block's owner, as the application names it.
+    /// The owner of the block, as defined by the application.
     owner: Option<String>,
-    /// The required number of holders.
+    /// The target number of nodes that should hold the block.
     redundancy: Option<u32>,
-    /// Fields that the application defines.
+    /// Custom fields defined by the application.
     #[schema(additional_properties, value_type = Object)]
     fields: BTreeMap<String, Value>,
 }
 
-/// The result of a batch of updates.
+/// The result of applying a batch of updates.
 #[derive(Serialize, ToSchema)]
 struct AcceptedView {
-    /// The batch was known already, and nothing has changed.
+    /// Whether the batch was a duplicate. A duplicate batch has no effect.
     repeated: bool,
     /// The number of accepted updates.
     accepted: usize,
@@ -138,9 +140,9 @@ struct AcceptedView {
 /// A rejected update.
 #[derive(Serialize, ToSchema)]
 struct RejectedView {
-    /// The update's index in the batch, from 0.
+    /// The zero-based index of the update in the batch.
     index: usize,
-    /// The reason for the rejection.
+    /// Why the update was rejected.
     reason: String,
 }
 
@@ -181,17 +183,20 @@ impl From<Found> for BlockView {
     }
 }
 
-/// The differences between a node's blocks and the directory's record of them, in a range of hashes.
+/// The differences between the blocks that a node holds and those that the block directory lists
+/// for it, within a hash range.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct SyncView {
-    /// The number of the node's blocks that the directory has in the range. If it is 0, the node has to report all.
+    /// The number of blocks in the range that the directory lists for the node. If this is 0, the
+    /// node must report all of its blocks.
     known: usize,
-    /// The estimated number of differences, if they exceed the sketch's capacity. Both lists are empty then.
+    /// The estimated number of differences, set only if there are too many to decode from the
+    /// sketch. In that case, `announce` and `withdraw` are empty.
     too_many: Option<usize>,
-    /// The hashes of the node's blocks that the directory lacks.
+    /// The hashes of blocks that the node holds but that the directory does not list for it.
     announce: Vec<String>,
-    /// The ids of blocks that the node no longer has.
+    /// The IDs of blocks that the directory lists for the node but that the node no longer holds.
     withdraw: Vec<String>,
 }
 
@@ -202,14 +207,18 @@ impl From<SyncResponse> for SyncView {
     }
 }
 
-/// Applies a node's batch of block updates.
+/// Submit a batch of block updates
 ///
-/// An invalid update is reported by its index, and the others are applied. A repeated batch is applied only once.
+/// Invalid updates are reported by index, and the remaining updates are still applied. The request
+/// is idempotent: a batch that is sent again is applied only once.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "report_blocks",
-    request_body(content = SignedBody, description = "The payload is `{\"cluster\", \"batchId\", \"timestamp\", \"updates\": [{\"type\", \"blockId\", \"data\"}]}`, with at most 1,000 updates. `data` is `{\"held\": true}` for the type `LOCATION`, `{\"amount\": 1}` for `TEMPERATURE`, and what `metadata` of a block has for `METADATA`"),
+    request_body(content = SignedBody, description = "A batch signed by the node. The payload has the form `{\"cluster\", \"batchId\", \
+        \"timestamp\", \"updates\": [{\"type\", \"blockId\", \"data\"}]}` and may contain up to 1,000 \
+        updates. The `data` field depends on `type`: `{\"held\": true}` for `LOCATION`, `{\"amount\": \
+        1}` for `TEMPERATURE`, and a block metadata object for `METADATA`."),
     responses(
-        (status = OK, body = AcceptedView, description = "Stored")
+        (status = OK, body = AcceptedView, description = "The batch was processed")
     )
 )]
 async fn report(
@@ -223,16 +232,21 @@ async fn report(
     Ok(Json(app.blocks().report(&cluster, node, now, batch).await?.into()))
 }
 
-/// Compares a node's blocks with the directory.
+/// Compare a node's blocks with the block directory
 ///
-/// A node that was away then reports only the differences. `Authorization` is as for a block, with the payload `POST /v1/clusters/...
-/// HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
+/// A node that has been offline uses this operation so that it only has to report what changed.
+///
+/// The node authenticates with an `Authorization: Node TEXT` header, as described for
+/// `GET /v1/clusters/{cluster}/blocks/{block}`. Here the signed payload is
+/// `POST /v1/clusters/... HASH`, where `HASH` is the hex-encoded SHA-256 hash of the request body.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/request", tag = "blocks", operation_id = "sync_blocks",
     request_body(content = String, content_type = "application/octet-stream",
-        description = "The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/reference/protocol.md has them. At most 256 KiB"),
+        description = "The first and last hash of a range, followed by a sketch (a compact summary) of the \
+            node's blocks in that range. The protocol specification in the Meetpoint manual defines \
+            the encoding. The maximum size is 256 KiB."),
     responses(
-        (status = OK, body = SyncView, description = "The differences, or how many there are")
+        (status = OK, body = SyncView, description = "The differences, or their estimated number if there are too many")
     )
 )]
 async fn sync(
@@ -242,18 +256,25 @@ async fn sync(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Json<SyncView>, Problem> {
-    let unsigned = || Problem::new(ProblemCode::BadSignature, "there is no signature of a node");
+    let unsigned =
+        || Problem::new(ProblemCode::BadSignature, "missing node signature in the `Authorization` header");
     let node = signer(signature(&headers).ok_or_else(unsigned)?, &with_body(&Method::POST, &uri, &body))?;
-    let invalid = || Problem::new(ProblemCode::Invalid, "the body is not a range and a sketch");
+    let invalid =
+        || Problem::new(ProblemCode::Invalid, "invalid request body: expected a hash range and a sketch");
     let question = Question::decode(&body).ok_or_else(invalid)?;
     Ok(Json(app.blocks().compare(&cluster, node, question).await?.into()))
 }
 
-/// Shows a block with its present holders, nearest first.
+/// Get a block and the online nodes that hold it
 ///
-/// A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body like that of a report, in base64url without padding, whose
-/// payload is `GET /v1/clusters/...` as in the request. A node that asks often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which
-/// is valid for all blocks for five minutes.
+/// Holders are sorted nearest first.
+///
+/// Instead of using an API token, a node can authenticate with the header
+/// `Authorization: Node TEXT`. `TEXT` is a `SignedBody` JSON object, encoded as unpadded base64url.
+/// Its payload is the method and path of the request, such as `GET /v1/clusters/default/blocks/b1`.
+///
+/// To avoid signing every request, a node can sign `GET /v1/clusters/{cluster}/blocks/*` once. That
+/// signature is valid for all blocks for five minutes.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks/{block}", tag = "blocks", operation_id = "get_block", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -268,7 +289,7 @@ async fn get(
     Ok(Json(find(&app, caller, &place).await?.into()))
 }
 
-/// Shows a block's metadata.
+/// Get the metadata of a block
 ///
 /// Fields that no node has reported are `null`.
 #[utoipa::path(
@@ -290,7 +311,7 @@ async fn find(app: &App, caller: Option<NodeId>, place: &BlockPath) -> Result<Fo
     let id: BlockId =
         place.block.parse().map_err(|error| Problem::new(ProblemCode::Invalid, format!("block: {error}")))?;
     let found = app.blocks().find(&place.cluster, &id, caller, UnixMs::now()).await?;
-    found.ok_or_else(|| Problem::new(ProblemCode::UnknownBlock, format!("no node has said anything of {id}")))
+    found.ok_or_else(|| Problem::new(ProblemCode::UnknownBlock, format!("block {id} not found")))
 }
 
 impl From<BlocksError> for Problem {
@@ -315,7 +336,7 @@ impl From<BlocksError> for Problem {
                     _ => ProblemCode::Storage,
                 };
                 if code == ProblemCode::Storage {
-                    tracing::error!(%error, "the directory of blocks fails");
+                    tracing::error!(%error, "block directory operation failed");
                 }
                 Self::new(code, error.to_string())
             }

@@ -50,7 +50,7 @@ pub(crate) enum BlocksError {
     Directory(#[from] DirectoryError),
     #[error(transparent)]
     Service(#[from] ServiceError),
-    #[error("{MAX_COMPARISONS} others are told now what differs")]
+    #[error("too many concurrent sync requests (limit {MAX_COMPARISONS}); try again later")]
     Busy,
     #[error(transparent)]
     Announcement(#[from] AnnouncementError),
@@ -58,11 +58,11 @@ pub(crate) enum BlocksError {
     Name(#[from] NameError),
     #[error("{}", why_not(*.0))]
     NotAnnounced(NotAnnounced),
-    #[error("the node is not registered: let it join, by `join` in its announcement")]
+    #[error("node is not registered; include `join` in its announcement to join the cluster")]
     Unregistered,
-    #[error("no access rule allows this node `blocks`")]
+    #[error("no access rule grants this node the `blocks` permission")]
     Denied,
-    #[error("the server stops")]
+    #[error("server is shutting down")]
     Gone,
 }
 
@@ -75,8 +75,8 @@ impl From<Gone> for BlocksError {
 const fn why_not(refused: NotAnnounced) -> &'static str {
     match refused {
         NotAnnounced::Refused(code) => code.hint(),
-        NotAnnounced::Stale => "timestamp: the node has signed a later message already",
-        NotAnnounced::Full => "too many nodes of the cluster have announced themselves",
+        NotAnnounced::Stale => "stale timestamp: a newer message from this node was already received",
+        NotAnnounced::Full => "too many announced nodes in this cluster",
     }
 }
 

@@ -67,7 +67,7 @@ pub(crate) fn routes() -> Routes {
     }
 }
 
-/// Lists the logs of a cluster, with their groups.
+/// List the logs of a cluster and their consumer groups
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs", tag = "logs", operation_id = "list_logs", security(("viewer" = []), ("admin" = [])),
     params(PageQuery),
@@ -91,7 +91,7 @@ async fn list(
     Ok(Json(LogPage { items: logs.into_iter().map(LogView::from).collect(), next }))
 }
 
-/// Shows a log's length, settings, and the lag of each group.
+/// Get a log's size, settings and consumer group lag
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "get_log", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = LogView, description = "The log"))
@@ -104,13 +104,14 @@ async fn get(
     Ok(Json(app.logs().describe(app.service.log_operator(&cluster)?.cluster, &log).await?.into()))
 }
 
-/// Creates a log, or replaces its settings.
+/// Create a log or replace its settings
 ///
-/// Omitted settings get their defaults. Whether a log is compacted can't change.
+/// Omitted settings are reset to their defaults. The `compacted` setting cannot be changed after
+/// the log is created.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "put_log", security(("admin" = [])),
     request_body = LogSettings,
-    responses((status = OK, body = LogView, description = "The log as it is now"))
+    responses((status = OK, body = LogView, description = "The created or updated log"))
 )]
 async fn put(
     Admin(actor): Admin,
@@ -122,10 +123,10 @@ async fn put(
     get(Reader, State(app), Path((cluster, log))).await
 }
 
-/// Deletes a log with its entries and groups.
+/// Delete a log, including its entries and consumer groups
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "delete_log", security(("admin" = [])),
-    responses((status = NO_CONTENT, description = "Deleted"))
+    responses((status = NO_CONTENT, description = "The log was deleted"))
 )]
 async fn delete(
     Admin(actor): Admin,

@@ -18,66 +18,83 @@ use rustls::pki_types::pem::PemObject as _;
 use crate::config::{ConfigError, Secret};
 pub(crate) use channels::{Channel, ChannelKind, Email, HttpFormat, SmtpSecurity};
 
-/// Notifications to the operator.
+/// Flags that configure notifications for the operator.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Notifications")]
 pub struct NotifyArgs {
-    /// URL to which notifications are posted as JSON.
+    /// Webhook URL that receives notifications as JSON POST requests.
     #[arg(long, env = "MEETPOINT_NOTIFY_WEBHOOK", value_name = "URL", hide_env_values = true)]
     notify_webhook: Option<Secret>,
-    /// Key that signs each request of --notify-webhook, as Standard Webhooks specifies: whsec_ and 24 to 64 bytes in base64.
+    /// Secret used to sign --notify-webhook requests.
+    ///
+    /// Requests are signed according to the Standard Webhooks specification. The secret consists of
+    /// the prefix `whsec_` followed by 24 to 64 base64-encoded bytes.
     #[arg(long, env = "MEETPOINT_NOTIFY_WEBHOOK_SECRET", value_name = "SECRET", hide_env_values = true)]
     #[arg(requires = "notify_webhook")]
     notify_webhook_secret: Option<Secret>,
-    /// URL of a topic of ntfy, as in `https://ntfy.example.org/TOPIC`.
+    /// URL of an ntfy topic, such as `https://ntfy.example.org/TOPIC`.
     #[arg(long, env = "MEETPOINT_NOTIFY_NTFY", value_name = "URL", hide_env_values = true)]
     notify_ntfy: Option<Secret>,
     /// Access token for --notify-ntfy.
     #[arg(long, env = "MEETPOINT_NOTIFY_NTFY_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     #[arg(requires = "notify_ntfy")]
     notify_ntfy_token: Option<Secret>,
-    /// URL of an incoming webhook of Slack or Discord, or of a service that takes Slack's format.
+    /// Incoming webhook URL for Slack, Discord or a Slack-compatible service.
     #[arg(long, env = "MEETPOINT_NOTIFY_SLACK", value_name = "URL", hide_env_values = true)]
     notify_slack: Option<Secret>,
-    /// URL of a Matrix homeserver, as in `https://matrix.example.org`.
+    /// URL of a Matrix homeserver, such as `https://matrix.example.org`.
     #[arg(long, env = "MEETPOINT_NOTIFY_MATRIX", value_name = "URL", hide_env_values = true)]
     #[arg(requires_all = ["notify_matrix_room", "notify_matrix_token"])]
     notify_matrix: Option<Secret>,
-    /// Id of a room without encryption that the user of --notify-matrix-token has joined. It begins with an exclamation mark.
+    /// ID of the Matrix room to send notifications to.
+    ///
+    /// Room IDs start with an exclamation mark. The room must be unencrypted, and the user that
+    /// --notify-matrix-token belongs to must already have joined it.
     #[arg(long, env = "MEETPOINT_NOTIFY_MATRIX_ROOM", value_name = "ID", requires = "notify_matrix")]
     notify_matrix_room: Option<String>,
-    /// Access token of the Matrix user that sends.
+    /// Access token of the Matrix user that sends the notifications.
     #[arg(long, env = "MEETPOINT_NOTIFY_MATRIX_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     #[arg(requires = "notify_matrix")]
     notify_matrix_token: Option<Secret>,
-    /// Recipients of notifications by e-mail.
+    /// Email addresses to send notifications to.
     #[arg(long, env = "MEETPOINT_NOTIFY_EMAIL", value_name = "ADDRESS", value_delimiter = ',')]
     #[arg(requires = "notify_smtp")]
     notify_email: Vec<String>,
-    /// Sender of the e-mails. Default: --notify-smtp-user if that is an address, else the first recipient.
+    /// Sender address for notification emails.
+    ///
+    /// Defaults to --notify-smtp-user if that is an email address, and to the first recipient
+    /// otherwise.
     #[arg(long, env = "MEETPOINT_NOTIFY_EMAIL_FROM", value_name = "ADDRESS", requires = "notify_email")]
     notify_email_from: Option<String>,
-    /// Mail server: `smtp://HOST` for STARTTLS at port 587, `smtps://HOST` for TLS at port 465, or `smtp+insecure://HOST` for neither
-    /// at port 25. Another port may follow the host.
+    /// URL of the SMTP server used to send email.
+    ///
+    /// Use `smtp://HOST` for STARTTLS on port 587, `smtps://HOST` for implicit TLS on port 465, or
+    /// `smtp+insecure://HOST` for an unencrypted connection on port 25. Append `:PORT` to use a
+    /// different port.
     #[arg(long, env = "MEETPOINT_NOTIFY_SMTP", value_name = "URL", hide_env_values = true)]
     #[arg(requires = "notify_email")]
     notify_smtp: Option<Secret>,
-    /// User that logs in at the mail server.
+    /// Username for SMTP authentication.
     #[arg(long, env = "MEETPOINT_NOTIFY_SMTP_USER", value_name = "USER")]
     #[arg(requires_all = ["notify_smtp", "notify_smtp_password"])]
     notify_smtp_user: Option<String>,
-    /// Password of --notify-smtp-user.
+    /// Password for SMTP authentication.
     #[arg(long, env = "MEETPOINT_NOTIFY_SMTP_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
     #[arg(requires = "notify_smtp_user")]
     notify_smtp_password: Option<Secret>,
-    /// Program that is run for each notification, without a shell and without arguments, for at most 15 seconds. Its standard input is
-    /// the notification as JSON.
+    /// Executable to run for each notification.
+    ///
+    /// It is run without a shell or arguments, and receives the notification as JSON on standard
+    /// input. It is killed if it runs for more than 15 seconds.
     #[arg(long, env = "MEETPOINT_NOTIFY_COMMAND", value_name = "FILE")]
     notify_command: Option<PathBuf>,
-    /// Certificates in PEM that are trusted besides this machine's authorities: of an authority of your own, or of a receiver itself.
+    /// PEM file with additional certificates to trust when sending notifications.
+    ///
+    /// These certificates are trusted in addition to the system's root certificates. Use this flag
+    /// for a private CA or for a receiver with a self-signed certificate.
     #[arg(long, env = "MEETPOINT_NOTIFY_CA", value_name = "FILE")]
     notify_ca: Option<PathBuf>,
-    /// Kinds of notifications to send. Default: all.
+    /// Kinds of notifications to send (default: all).
     #[arg(
         long,
         env = "MEETPOINT_NOTIFY_KINDS",
@@ -86,13 +103,18 @@ pub struct NotifyArgs {
         ignore_case = true
     )]
     notify_kinds: Vec<NotifyKind>,
-    /// Time after which a node that is not connected counts as offline.
+    /// How long a node must be disconnected before it is reported as offline.
     #[arg(long, env = "MEETPOINT_NOTIFY_OFFLINE_AFTER", value_name = "TIME", default_value = "10m", value_parser = crate::types::limits::time)]
     notify_offline_after: Duration,
-    /// Names of nodes that may be offline without a notification, such as laptops. A star stands for any characters.
+    /// Nodes that are never reported as offline, such as laptops.
+    ///
+    /// Specify nodes by name. The wildcard `*` matches any sequence of characters.
     #[arg(long, env = "MEETPOINT_NOTIFY_IGNORE", value_name = "NAME", value_delimiter = ',')]
     notify_ignore: Vec<NamePattern>,
-    /// Free bytes on the disk of --data below which it counts as running out, with the suffix k, M or G.
+    /// Notify when free disk space drops below this size.
+    ///
+    /// This applies to the disk that contains the data directory (--data). The size is in bytes and
+    /// accepts the suffixes k, M and G.
     #[arg(long, env = "MEETPOINT_NOTIFY_DISK_BELOW", value_name = "BYTES", default_value = "500M", value_parser = size)]
     notify_disk_below: NonZeroU64,
 }
@@ -151,7 +173,7 @@ fn roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
         return Err(ConfigError::Notify {
             flag,
             value: path.display().to_string(),
-            reason: "the file has no certificate in PEM",
+            reason: "no PEM certificates found in the file",
         });
     }
     Ok(roots)

@@ -25,69 +25,73 @@ pub(crate) fn routes() -> Routes {
     Routes { api, slow, ..Routes::default() }
 }
 
-/// The channels, and their deliveries.
+/// The notification channels and their recent deliveries.
 #[derive(Serialize, ToSchema)]
 struct NotificationsView {
     /// The configured channels.
     channels: Vec<ChannelView>,
-    /// The deliveries that wait, and the last 100 that have ended. Newest first.
+    /// All pending deliveries and the 100 most recently finished ones, newest first.
     deliveries: Vec<DeliveryView>,
 }
 
-/// A channel of notifications.
+/// A notification channel.
 #[derive(Serialize, ToSchema)]
 struct ChannelView {
-    /// The kind of channel.
+    /// The channel type.
     channel: ChannelKind,
-    /// The origin of the URL, the recipients of the e-mails, or the program.
+    /// Where notifications are sent. Depending on the channel, this is the origin of the URL, the
+    /// email recipients, or the path of the executable.
     receiver: String,
 }
 
-/// One notification on one channel.
+/// The delivery of one notification over one channel.
 #[derive(Serialize, ToSchema)]
 struct DeliveryView {
-    /// The notification's id, which is the same on all channels.
+    /// The notification ID, which is the same for all channels.
     id: String,
-    /// The notification's type, such as `node.offline`.
+    /// The notification type, such as `node.offline`.
     #[serde(rename = "type")]
     kind: String,
-    /// The notification's title.
+    /// The notification title.
     title: String,
-    /// The kind of channel.
+    /// The channel type.
     channel: ChannelKind,
-    /// `unconfirmed` means that the receiver may have got it, so it is not sent again.
+    /// The delivery state. `unconfirmed` means that the notification was sent but not acknowledged.
+    /// It may have arrived, so it is not sent again.
     state: DeliveryState,
-    /// The attempts that have ended.
+    /// The number of completed delivery attempts.
     attempts: u32,
-    /// When the notification was made.
+    /// When the notification was created, in milliseconds since the Unix epoch.
     created_unix_ms: i64,
-    /// When the next attempt is due, if the delivery waits. Earlier deliveries of the channel go first.
+    /// When the next attempt is due, in milliseconds since the Unix epoch. It is `null` unless the
+    /// state is `waiting`. Earlier deliveries on the same channel are sent first.
     due_unix_ms: Option<i64>,
-    /// Why the last attempt has failed.
+    /// The error from the most recent attempt, if it failed.
     error: Option<String>,
 }
 
-/// The outcome of a test.
+/// The results of sending a test notification.
 #[derive(Serialize, ToSchema)]
 struct ChannelTestList {
-    /// One for each configured channel.
+    /// One result for each configured channel.
     items: Vec<ChannelTest>,
 }
 
-/// The outcome of a test on one channel.
+/// The result of sending a test notification over one channel.
 #[derive(Serialize, ToSchema)]
 struct ChannelTest {
-    /// The kind of channel.
+    /// The channel type.
     channel: ChannelKind,
-    /// The origin of the URL, the recipients of the e-mails, or the program.
+    /// Where notifications are sent. Depending on the channel, this is the origin of the URL, the
+    /// email recipients, or the path of the executable.
     receiver: String,
-    /// Why the attempt has failed; null if the receiver has confirmed it.
+    /// The error message, or `null` if the notification was delivered.
     error: Option<String>,
 }
 
-/// Lists the notification channels and the latest deliveries.
+/// List notification channels and recent deliveries
 ///
-/// A failed delivery has its reason.
+/// Failed deliveries include an error message.
 #[utoipa::path(
     get, path = "/v1/notifications", tag = "status", operation_id = "list_notifications", security(("admin" = [])),
     responses((status = OK, body = NotificationsView, description = "The channels and deliveries"))
@@ -100,12 +104,12 @@ async fn list(_: Admin, State(app): State<App>) -> Json<NotificationsView> {
     })
 }
 
-/// Sends a test notification on each channel.
+/// Send a test notification over every channel
 ///
-/// The server tries once, and waits up to 25 seconds for the receivers.
+/// The server makes one attempt per channel and waits up to 25 seconds for the results.
 #[utoipa::path(
     post, path = "/v1/notifications/test", tag = "status", operation_id = "test_notifications", security(("admin" = [])),
-    responses((status = OK, body = ChannelTestList, description = "The outcome on each channel"))
+    responses((status = OK, body = ChannelTestList, description = "The result for each channel"))
 )]
 async fn test(Admin(actor): Admin, State(app): State<App>) -> Result<Json<ChannelTestList>, Problem> {
     let now = UnixMs::now();

@@ -122,7 +122,7 @@ impl Notifier {
             }
             let outcome = outcome.and(self.ledger.save().await.map_err(ServiceError::from));
             if let (Err(error), false) = (&outcome, is_failing) {
-                warn!(%error, "notifications may be late or repeated");
+                warn!(%error, "failed to update notification state; notifications may be delayed or repeated");
             }
             is_failing = outcome.is_err();
             let interval = (settings.rules.offline_after / SURVEYS_PER_OFFLINE_TIME).min(MAX_SURVEY_INTERVAL);
@@ -150,7 +150,7 @@ impl Notifier {
                     id = notification.id,
                     kind = notification.kind,
                     title = notification.title,
-                    "notification"
+                    "notification queued"
                 );
                 for channel in &settings.channels {
                     machines.outbox.push(now, channel.kind(), notification.clone());
@@ -188,7 +188,7 @@ impl Notifier {
                     let state = self.ledger.lock().outbox.finish(UnixMs::now(), number, &outcome);
                     if let (Err(Failure { reason, .. }), Some(state)) = (&outcome, state) {
                         let is_retried = state == DeliveryState::Waiting;
-                        warn!(channel = %kind, id = notification.id, reason, is_retried, "a notification was not delivered: see `meetpoint notifications`");
+                        warn!(channel = %kind, id = notification.id, reason, is_retried, "failed to deliver notification; run `meetpoint notifications` for details");
                     }
                     // After an error the next survey saves again, and logs it.
                     let _ = self.ledger.save().await;

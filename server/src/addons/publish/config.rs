@@ -15,49 +15,69 @@ const DEFAULT_HTTP_PORT: u16 = 80;
 /// Each public port is a listening socket from the start.
 const MAX_PUBLIC_PORTS: u16 = 256;
 
-/// Public addresses for the offers of nodes.
+/// Flags for publishing the services that nodes offer.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Public addresses")]
 pub struct PublicArgs {
-    /// Domain below which machines publish offers, if `meetpoint publish allow` lets them. *.DOMAIN has to lead to this server.
+    /// Domain under which nodes can publish services.
+    ///
+    /// A wildcard DNS record for `*.DOMAIN` must point to this server. Use
+    /// `meetpoint publish allow` to permit a node to publish.
     #[arg(long, env = "MEETPOINT_PUBLIC_DOMAIN", value_name = "DOMAIN", value_parser = domain)]
     pub public_domain: Option<HostName>,
-    /// Address at which visitors reach published names. Default with --public-domain: port 443 on all addresses. Without
-    /// --public-domain, machines can publish only names of their own.
+    /// Address to listen on for HTTPS traffic to published services.
+    ///
+    /// If --public-domain is set, this defaults to port 443 on all interfaces. Without
+    /// --public-domain, nodes can publish only under their own custom domain names.
     #[arg(long, env = "MEETPOINT_PUBLIC_HTTPS", value_name = "IP:PORT", value_parser = socket)]
     pub public_https: Option<SocketAddr>,
-    /// Address that redirects visitors from plain HTTP to HTTPS, or `off`. Default: port 80 on the address of --public-https.
+    /// Address to listen on for HTTP-to-HTTPS redirects, or `off`.
+    ///
+    /// Defaults to port 80 on the same IP address as --public-https.
     #[arg(long, env = "MEETPOINT_PUBLIC_HTTP", value_name = "IP:PORT|off")]
     pub public_http: Option<StreamAddr>,
-    /// How a proxy that has port 443 passes visitors on. With this flag, URLs name no port.
+    /// How a reverse proxy on port 443 forwards traffic to this server.
+    ///
+    /// When this flag is set, public URLs do not include a port number.
     #[arg(long, env = "MEETPOINT_PUBLIC_PROXY", value_name = "KIND")]
     pub public_proxy: Option<PublicProxy>,
-    /// TCP ports that machines can publish offers at, at most 256, on the address of --public-https or else on all.
+    /// Range of TCP ports on which nodes can publish services.
+    ///
+    /// The range can contain up to 256 ports. The server listens on the IP address of
+    /// --public-https, or on all interfaces if that flag is not set.
     #[arg(long, env = "MEETPOINT_PUBLIC_PORTS", value_name = "MIN-MAX", value_parser = public_ports)]
     pub public_ports: Option<PortRange>,
-    /// Certificate chain in PEM for published names, such as one for *.DOMAIN. Names that it covers get none by ACME. A renewed one is
-    /// used within 30 seconds.
+    /// PEM certificate chain for published host names.
+    ///
+    /// For example, use a wildcard certificate for `*.DOMAIN`. The server does not request ACME
+    /// certificates for names that this certificate covers. A renewed certificate is picked up
+    /// within 30 seconds.
     #[arg(long, env = "MEETPOINT_PUBLIC_CERT", value_name = "FILE", requires = "public_key")]
     pub public_cert: Option<PathBuf>,
-    /// Private key of --public-cert in PEM.
+    /// PEM private key for --public-cert.
     #[arg(long, env = "MEETPOINT_PUBLIC_KEY", value_name = "FILE", requires = "public_cert")]
     pub public_key: Option<PathBuf>,
-    /// Requests and connections that one address of visitors may have open at a time.
+    /// Maximum concurrent requests and connections per visitor IP address.
     #[arg(long, env = "MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE", value_name = "N", default_value = "256", value_parser = count)]
     pub public_requests_per_source: NonZeroU32,
-    /// ACME directory of the authority that issues certificates for published names, or `off`. Using it accepts its terms of service.
+    /// ACME directory URL for obtaining certificates, or `off`.
+    ///
+    /// The server requests certificates for published host names from this certificate authority.
+    /// By using it, you accept its terms of service.
     #[arg(long, env = "MEETPOINT_ACME_DIRECTORY", value_name = "URL|off", default_value = LETS_ENCRYPT)]
     pub acme_directory: AcmeDirectory,
 }
 
-/// How a proxy passes visitors on.
+/// How a reverse proxy forwards traffic to the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PublicProxy {
-    /// Unchanged to --public-https, as a forwarded port does.
+    /// Forward TCP connections unchanged to --public-https, like a port forward.
     Tcp,
-    /// To --public-https, with a header of the PROXY protocol. The proxy has to be a --trusted-proxy.
+    /// Forward to --public-https with a PROXY protocol header. The proxy must be listed in
+    /// --trusted-proxy.
     ProxyProtocol,
-    /// To --public-http, after ending TLS with its own certificates. The proxy has to be a --trusted-proxy.
+    /// Terminate TLS at the proxy and forward to --public-http. The proxy must be listed in
+    /// --trusted-proxy.
     Http,
 }
 
@@ -122,7 +142,7 @@ fn domain(text: &str) -> Result<HostName, String> {
 fn public_ports(text: &str) -> Result<PortRange, String> {
     let range = ports(text).or_else(|error| ports(&format!("{text}-{text}")).map_err(|_| error))?;
     if range.last - range.first >= MAX_PUBLIC_PORTS {
-        return Err(format!("expected at most {MAX_PUBLIC_PORTS} ports"));
+        return Err(format!("port range is too large: expected at most {MAX_PUBLIC_PORTS} ports"));
     }
     Ok(range)
 }

@@ -35,88 +35,99 @@ pub(crate) fn routes() -> Routes {
     Routes { api, upgrades, ..Routes::default() }
 }
 
-/// The addresses that a machine may publish, and its limits.
+/// A publishing grant: the addresses that a node may publish, and the limits that apply to it.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewPublisher {
-    /// Labels below the public domain, full names and ports. The first label may have one `*`. `OFFER-MACHINE` is always allowed. If absent
-    /// or empty: any free label below the public domain, and any free public port.
+    /// The allowed addresses. Each is a subdomain of the public domain (given as a single label), a
+    /// full host name, or a port. The first label may contain one `*` wildcard. The default
+    /// subdomain, `OFFER-MACHINE`, is always allowed. If the list is omitted or empty, the node may
+    /// use any available subdomain or public port.
     #[serde(default)]
     #[schema(max_items = 24)]
     addresses: Vec<String>,
-    /// The addresses that each machine may have. Default: 10.
+    /// The maximum number of addresses per node. Defaults to 10.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 64)]
     max_addresses: Option<u64>,
-    /// The requests and connections that the visitors of each machine may have open at a time. Default: 4096.
+    /// The maximum number of concurrent visitor requests and connections per node. Defaults to
+    /// 4096.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 16_384)]
     max_connections: Option<u64>,
 }
 
-/// A machine that may publish, or a join token whose machines may.
+/// A node that is allowed to publish, or a join token that grants this permission to the nodes that
+/// joined with it.
 #[derive(Serialize, ToSchema)]
 struct PublisherView {
-    /// The machine's id, or `token:` and the token's id.
+    /// The node ID, or `token:` followed by the ID of the join token.
     publisher: String,
-    /// The machine's name, or the token's label.
+    /// The node name, or the label of the join token.
     name: Option<String>,
-    /// The allowed addresses; empty for any free label below the public domain, and any free public port.
+    /// The allowed addresses. An empty list allows any available subdomain of the public domain and
+    /// any available public port.
     addresses: Vec<String>,
-    /// The addresses that each machine may have.
+    /// The maximum number of addresses per node.
     max_addresses: u32,
-    /// The requests and connections that the visitors of each machine may have open at a time.
+    /// The maximum number of concurrent visitor requests and connections per node.
     max_connections: u32,
 }
 
-/// All who may publish.
+/// The nodes and join tokens that are allowed to publish.
 #[derive(Serialize, ToSchema)]
 struct PublisherList {
-    /// By name.
+    /// The publishers, sorted by name.
     items: Vec<PublisherView>,
 }
 
-/// A published offer.
+/// A service (offer) that a node has published at a public address.
 #[derive(Serialize, ToSchema)]
 struct PublicationView {
-    /// A host name, or a port of the server.
+    /// The public address, which is either a host name or a port on the server.
     address: String,
-    /// The URL for visitors; null for a port.
+    /// The public URL, or `null` if the address is a port.
     url: Option<String>,
-    /// The machine's id.
+    /// The ID of the publishing node.
     node: String,
-    /// The machine's name.
+    /// The name of the publishing node.
     name: String,
-    /// The offer's name.
+    /// The name of the published offer.
     offer: String,
-    /// Where TLS ends: `https` (at the server), `sealed` (at the machine), `passthrough` (at the service), or `tcp` for a port.
+    /// How traffic is handled. TLS is terminated by the server in `https` mode, by the node in
+    /// `sealed` mode, and by the service itself in `passthrough` mode. Published ports use `tcp`
+    /// mode.
     mode: &'static str,
-    /// Whether the server asks visitors for a password. It does not know that of a sealed offer, or while the machine is away.
+    /// Whether the server requires visitors to enter a password. This is always false in `sealed`
+    /// mode and while the node is offline, because the server then has no information about the
+    /// password.
     password: bool,
-    /// Whether the server admits visitors by links.
+    /// Whether visitors can get access using an access link.
     links: bool,
-    /// Whether the machine has a tunnel.
+    /// Whether the node's tunnel to the server is connected.
     online: bool,
-    /// Since when the machine has none.
+    /// When the tunnel disconnected, in milliseconds since the Unix epoch. It is `null` while the
+    /// node is online.
     away_since_unix_ms: Option<i64>,
-    /// The requests and connections of visitors that are open.
+    /// The number of visitor requests and connections that are currently open.
     connections: u32,
-    /// When the certificate that the server has ordered expires.
+    /// When the certificate that the server obtained for this address expires, in milliseconds
+    /// since the Unix epoch.
     certificate_expires_unix_ms: Option<u64>,
-    /// Why the last order of a certificate has failed.
+    /// The error from the most recent attempt to obtain a certificate, if it failed.
     certificate_error: Option<String>,
 }
 
 /// The public addresses of a cluster.
 #[derive(Serialize, ToSchema)]
 struct PublicationList {
-    /// The server's --public-domain.
+    /// The server's public domain (`--public-domain`).
     domain: Option<String>,
-    /// Whether the server takes visitors by HTTPS.
+    /// Whether the server accepts HTTPS traffic for published services.
     https: bool,
-    /// The server's --public-ports, as `MIN-MAX`.
+    /// The server's public port range (`--public-ports`), in `MIN-MAX` format.
     ports: Option<String>,
-    /// By address.
+    /// The published services, sorted by address.
     items: Vec<PublicationView>,
 }
 
@@ -157,10 +168,13 @@ impl TryFrom<NewPublisher> for Grant {
         let limit = |name: &str, given: Option<u64>, default: u32, max: usize| match given {
             None => Ok(default),
             Some(number) if (1..=max as u64).contains(&number) => Ok(number as u32),
-            Some(_) => Err(invalid(format!("{name}: expected 1 to {max}"))),
+            Some(number) => Err(invalid(format!("invalid {name} {number}: must be between 1 and {max}"))),
         };
         if body.addresses.len() > MAX_PATTERNS {
-            return Err(invalid(format!("addresses: at most {MAX_PATTERNS}; `*` in a name stands for many")));
+            return Err(invalid(format!(
+                "too many addresses: {} (limit {MAX_PATTERNS}); use a `*` wildcard to match several names",
+                body.addresses.len()
+            )));
         }
         let addresses = body.addresses.iter().map(|text| text.parse()).collect::<Result<_, _>>();
         Ok(Self {
@@ -181,10 +195,10 @@ impl TryFrom<NewPublisher> for Grant {
     }
 }
 
-/// Lists the machines and join tokens that may publish.
+/// List the nodes and join tokens that are allowed to publish
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/publishers", tag = "publishing", operation_id = "list_publishers", security(("viewer" = []), ("admin" = [])),
-    responses((status = OK, body = PublisherList, description = "All who may publish"))
+    responses((status = OK, body = PublisherList, description = "The list of publishers"))
 )]
 async fn publishers(
     _: Reader,
@@ -196,15 +210,18 @@ async fn publishers(
     Ok(Json(PublisherList { items: rows.map(PublisherView::from).collect() }))
 }
 
-/// Lets a machine publish, or all machines of a join token.
+/// Allow a node or join token to publish services
 ///
-/// This replaces an earlier grant; addresses that the new one does not cover are withdrawn at once. A machine's own grant replaces that
-/// of its token.
+/// A grant for a join token applies to all nodes that joined with that token. A grant for an
+/// individual node takes precedence over the grant for its token.
+///
+/// This operation replaces any existing grant. Published addresses that the new grant does not
+/// cover are withdrawn immediately.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/publishers/{publisher}", tag = "publishing", operation_id = "put_publisher", security(("admin" = [])),
-    params(("publisher" = String, Path, description = "The machine's name or id, or `token:` and a join token's id", example = "alice")),
+    params(("publisher" = String, Path, description = "A node name or ID, or `token:` followed by the ID of a join token", example = "alice")),
     request_body = NewPublisher,
-    responses((status = OK, body = PublisherView, description = "The grant"))
+    responses((status = OK, body = PublisherView, description = "The created or updated grant"))
 )]
 async fn allow(
     Admin(actor): Admin,
@@ -218,13 +235,13 @@ async fn allow(
     Ok(Json(put_in_force(&app, change).await?.into()))
 }
 
-/// Takes a grant back.
+/// Revoke permission to publish
 ///
-/// Its addresses are withdrawn, and their visitors are cut off.
+/// The addresses published under this grant are withdrawn, and their visitors are disconnected.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/publishers/{publisher}", tag = "publishing", operation_id = "remove_publisher", security(("admin" = [])),
-    params(("publisher" = String, Path, description = "The machine's name or id, or `token:` and a join token's id", example = "alice")),
-    responses((status = NO_CONTENT, description = "Taken back"))
+    params(("publisher" = String, Path, description = "A node name or ID, or `token:` followed by the ID of a join token", example = "alice")),
+    responses((status = NO_CONTENT, description = "The grant was revoked"))
 )]
 async fn deny(
     Admin(actor): Admin,
@@ -256,9 +273,9 @@ async fn put_in_force<T: Send + 'static>(
     .await
 }
 
-/// Lists the published offers.
+/// List published services
 ///
-/// Those of machines that are away are included.
+/// The list includes the services of offline nodes.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/publications", tag = "publishing", operation_id = "list_publications", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = PublicationList, description = "The public addresses"))
@@ -282,13 +299,13 @@ async fn publications(
     }))
 }
 
-/// Frees the address of a machine that is away.
+/// Release a public address held by an offline node
 ///
-/// Another machine can then have it.
+/// The address becomes available to other nodes.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/publications/{address}", tag = "publishing", operation_id = "release_publication", security(("admin" = [])),
-    params(("address" = String, Path, description = "The host name, its label below the public domain, or the port", example = "photos")),
-    responses((status = NO_CONTENT, description = "Freed"))
+    params(("address" = String, Path, description = "A full host name, a subdomain of the public domain (as a single label), or a port", example = "photos")),
+    responses((status = NO_CONTENT, description = "The address was released"))
 )]
 async fn release(
     Admin(actor): Admin,

@@ -138,7 +138,7 @@ impl Publishing {
                 () = sleep(SETTLE_INTERVAL) => {}
             }
             if let Some(Err(error)) = self.parts.given.as_deref().map(Identity::reload_if_outdated) {
-                warn!(%error, "the files of --public-cert can't be used; the former certificate stays");
+                warn!(%error, "failed to reload --public-cert; keeping the previous certificate");
             }
             self.settle().await;
             sleep(SETTLE_PAUSE).await;
@@ -170,7 +170,7 @@ impl Publishing {
                 }
             };
             if let Some(Err(error)) = publishing.parts.visitors.abort().run_until_cancelled(served).await {
-                debug!(node = %id, %error, "the connection of a tunnel has ended");
+                debug!(node = %id, %error, "tunnel connection closed");
             }
         });
     }
@@ -235,7 +235,7 @@ impl Publishing {
     pub(crate) async fn settle(&self) {
         let _settling = self.settling.lock().await;
         if let Err(error) = self.try_settle(UnixMs::now()).await {
-            warn!(%error, "the registry is not up to date on public addresses");
+            warn!(%error, "failed to update public addresses in the registry");
         }
     }
 
@@ -268,8 +268,8 @@ impl Publishing {
             );
         }
         for row in rows.values().filter(|row| !former.contains(row)) {
-            let state = if row.away_since_ms.is_some() { "away" } else { "online" };
-            info!(address = %row.address, node = %row.machine.name, offer = row.offer, state, "published");
+            let state = if row.away_since_ms.is_some() { "offline" } else { "online" };
+            info!(address = %row.address, node = %row.machine.name, offer = row.offer, state, "public address updated");
         }
         let changed: Vec<_> = rows.values().filter(|row| !stored.contains(row)).cloned().collect();
         let freed: Vec<_> = stored.into_iter().filter(|row| !rows.contains_key(&row.address)).collect();

@@ -33,7 +33,7 @@ pub(super) async fn clients<F: Future<Output = ()> + Send + 'static>(
         tasks.spawn("connection", async move {
             match gate.identify(&mut stream, peer, &mut permit).await {
                 Ok(client) => serve(stream, client, permit).await,
-                Err(error) => trace!(%peer, %error, "a connection closed before its first request"),
+                Err(error) => trace!(%peer, %error, "connection closed before the first request"),
             }
         });
     }
@@ -49,7 +49,7 @@ pub(super) fn spawn_for_servers(
 ) {
     let gate = Gate::new(MAX_UNPROVEN, MAX_UNPROVEN_PER_SOURCE, &[]);
     let stop = tasks.stop();
-    tasks.spawn_essential("port for other servers", async move {
+    tasks.spawn_essential("Raft listener", async move {
         while let Some((stream, peer, permit)) = stop.run_until_cancelled(gate.accept(&listener)).await {
             consensus.accept(stream, peer, tls.clone(), Arc::clone(&handler), permit);
         }

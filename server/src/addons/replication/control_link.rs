@@ -80,7 +80,7 @@ impl ControlLinker {
                 }
                 Err(error) => error,
             };
-        debug!(%error, "the control connections here have no link to the leading server");
+        debug!(%error, "control link to the leader is down; retrying");
         sleep(RETRY_INTERVAL).await;
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn watch(data: PathBuf, stop: CancellationToken) -> io::Result<Arc<Tr
         while !stop.is_cancelled() {
             *found.probing_since.lock() = Some(Instant::now());
             // A disk that refuses the write does not hang.
-            probe(&data).unwrap_or_else(|error| debug!(%error, "the probe of the disk failed"));
+            probe(&data).unwrap_or_else(|error| debug!(%error, "disk probe failed"));
             let copies = diverged_copies(&data);
             *found.diverged.lock() = copies;
             *found.probing_since.lock() = None;
@@ -117,7 +117,7 @@ impl RaftServer {
             let has_working_majority = self.survey().await;
             let leads = self.consensus.servers().iter().any(|server| server.role == "leader");
             if leads && was_hung && has_working_majority && self.troubles().is_disk_hung() {
-                warn!("another server is asked to lead, because {}", Trouble::DiskHung);
+                warn!("transferring leadership: {}", Trouble::DiskHung);
                 self.consensus.hand_over().await;
             }
         }

@@ -38,7 +38,7 @@ impl Handler for PeerHandler {
         let via = Via { server: via, site: Arc::new(site_of(site)) };
         let serve = move |stream| {
             self.tasks.spawn(
-                "client of another server",
+                "forwarded client",
                 receive_client(
                     stream,
                     via.clone(),

@@ -32,11 +32,11 @@ impl RaftServer {
             Ok(server) => server,
             Err(error) if error.exit_code() == 2 => return Err(error),
             Err(error) => {
-                warn!(%error, "this server could not lead yet; trying again");
+                warn!(%error, "failed to start as leader; retrying");
                 return Ok(());
             }
         };
-        info!(http = %self.config.http, "this server leads");
+        info!(http = %self.config.http, "became the leader");
         let keys = server.service().cache().relay_keys();
         // The upgrade uses the registry until this server leads no longer.
         let upgrade = upgrade::complete(server.store().clone(), &self.consensus);
@@ -64,7 +64,7 @@ impl RaftServer {
             () = end => stop.cancel(),
         }
         if let Err(error) = running.await {
-            warn!(%error, "the leading part did not end cleanly");
+            warn!(%error, "leader service did not shut down cleanly");
         }
         Ok(())
     }
@@ -92,7 +92,9 @@ impl RaftServer {
         loop {
             self.replicas.full().await;
             if self.consensus.hand_over().await {
-                return warn!("the disk is full: another server leads. Free space here, or this one ends");
+                return warn!(
+                    "disk is full, so leadership was transferred; free up space or this server will exit"
+                );
             }
         }
     }

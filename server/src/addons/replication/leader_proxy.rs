@@ -136,7 +136,7 @@ impl LeaderProxy {
         let proxy = self.clone();
         let serve = move |stream, client, permit| async move {
             if let Err(error) = proxy.pass_on(stream, client, permit).await {
-                debug!(%client, %error, "a connection to the leading server ended");
+                debug!(%client, %error, "forwarded client connection closed");
             }
         };
         accept::clients(listener, &self.front.gate, &self.tasks, serve).await;
@@ -236,7 +236,7 @@ impl LeaderProxy {
             match self.consensus.connect_clients(to, address, addresses_of(&self.turn.site())).await {
                 Ok(connected) => connected,
                 Err(error) => {
-                    debug!(%error, "the leading server does not answer; trying again");
+                    debug!(%error, "failed to connect to the leader; retrying");
                     sleep(RETRY_INTERVAL).await;
                     return None;
                 }
@@ -248,7 +248,7 @@ impl LeaderProxy {
             over: CancellationToken::new(),
         };
         let (proxy, over) = (self.clone(), new.over.clone());
-        self.tasks.spawn("watch over the connection to the leader", async move {
+        self.tasks.spawn("leader connection monitor", async move {
             let _over = over.drop_guard();
             // The leader has got this server's addresses with the connection, so a change of them needs a new one.
             tokio::select! {

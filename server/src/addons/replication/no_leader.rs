@@ -38,13 +38,13 @@ impl RaftServer {
             RaftGroup { leaderless_since: Some(since), ..self.leader_context.raft_group.clone() };
         let leader_context = LeaderContext { replicas: None, raft_group, ..self.leader_context.clone() };
         let server = Server::bind_leading(config, leader_context).await?;
-        warn!("no server leads: this one serves the members that it knows, and changes nothing");
+        warn!("no leader available; serving known nodes in read-only mode");
         let end = async {
             shutdown.run_until_cancelled(self.consensus.leader_found()).await;
         };
         Self::serve_until(server, end).await?;
         if !shutdown.is_cancelled() {
-            info!("a server leads again");
+            info!("leader available again; leaving read-only mode");
         }
         std::fs::remove_dir_all(data)?;
         Ok(())

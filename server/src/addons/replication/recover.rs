@@ -20,13 +20,13 @@ use crate::util::clock::UnixMs;
 #[non_exhaustive]
 pub enum RecoverError {
     /// The directory is not that of one of several servers.
-    #[error("--data {}: not the directory of one of several servers", .0.display())]
+    #[error("--data {}: not the data directory of a replicated server", .0.display())]
     Alone(PathBuf),
     /// A server uses the directory, or it can't be used.
     #[error(transparent)]
     Data(#[from] DataError),
     /// The server had not joined the others yet.
-    #[error("--data {}: this server had not joined the others; take another one", .0.display())]
+    #[error("--data {}: this server never joined the Raft group; run the recovery on a different server", .0.display())]
     Stranger(PathBuf),
     /// A file can't be read or written.
     #[error("--data {}: {source}", path.display())]

@@ -69,7 +69,7 @@ impl RegistryFile {
             while let Err(error) = self.flush().await {
                 // The next changeset is applied at once, so the consensus gets the error too.
                 self.0.may_defer.store(false, Ordering::Relaxed);
-                warn!(%error, "the newest joins are not in the registry here yet; trying again");
+                warn!(%error, "failed to write recent joins to the local registry; retrying");
                 sleep(RETRY_DELAY).await;
             }
         }
@@ -116,7 +116,8 @@ impl Registry for RegistryFile {
             let is_older = schema < replica::ENFORCING_SCHEMA;
             if is_older && replica::has_restrictions(&self.path()).await.map_err(io::Error::other)? {
                 return Err(io::Error::other(
-                    "the service has access rules, issuers, lock-outs or relay limits, which the joining server's release ignores: upgrade it first",
+                    "the joining server runs an older Meetpoint version that would ignore the \
+                     configured access rules, issuers, lockouts or relay limits; upgrade it first",
                 ));
             }
             Ok(())

@@ -55,7 +55,7 @@ impl Relay {
         tasks.spawn_essential("STUN server", async move {
             let part = relay::run(Some(turn), TaskTracker::new(), stop.clone(), stop.clone()).await;
             if !stop.is_cancelled() {
-                error!(part, "a part of the server has ended");
+                error!(part, "server component exited unexpectedly");
             }
         });
         let registry = config.data.join(files::REGISTRY);
@@ -66,7 +66,7 @@ impl Relay {
     pub(super) async fn follow(&self, registry: &RegistryFile) {
         loop {
             if let Err(error) = self.read_keys().await {
-                warn!(%error, "the relay's credentials stay as they were");
+                warn!(%error, "failed to reload relay credentials; keeping the previous ones");
             }
             // Another server may have given this one its certificate.
             self.renew_certificate();
@@ -101,7 +101,7 @@ impl Relay {
 
     pub(super) fn renew_certificate(&self) {
         if let Err(error) = self.identity.reload() {
-            warn!(%error, "this server goes on with the certificate that it has");
+            warn!(%error, "failed to reload certificate; keeping the previous one");
         }
     }
 }

@@ -116,7 +116,7 @@ impl StunRouter {
             .follow_leader(
                 RETRY_INTERVAL,
                 async |leader| self.link(consensus, leader).await,
-                |error| debug!(%error, "the STUN server here is not connected to the leading server"),
+                |error| debug!(%error, "STUN link to the leader is down; retrying"),
             )
             .await;
     }

@@ -23,11 +23,14 @@ pub(super) async fn complete(store: Store, consensus: &Consensus) {
     loop {
         let older = older_servers(consensus);
         if older != warned && !older.is_empty() {
-            warn!(servers = ?older, "these servers are of an older release and do not keep all that is stored: upgrade them too");
+            warn!(
+                servers = older.join(", "),
+                "some servers run an older Meetpoint version and cannot store all data; upgrade them"
+            );
         }
         warned = older;
         if let Err(error) = resend_missing(&store, consensus).await {
-            warn!(%error, "servers that were upgraded may lack what only newer ones can keep; trying again");
+            warn!(%error, "failed to backfill data on upgraded servers; retrying");
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -52,7 +55,8 @@ async fn resend_missing(store: &Store, consensus: &Consensus) -> io::Result<()> 
         info!(
             from = kept,
             to = by_all,
-            "all servers know the newer schema: telling them what some could not keep"
+            "all servers support the newer schema; backfilling data that older versions could not \
+             store"
         );
         let before = OlderSchema::new(kept).await.map_err(io::Error::other)?;
         let now = OlderSchema::new(by_all).await.map_err(io::Error::other)?;

@@ -44,7 +44,7 @@ pub(super) async fn pass_on(
         let proxy = proxy.clone();
         tasks.spawn("visitor", async move {
             if let Err(error) = pass_on_one(&proxy, entrypoint, tcp, ends).await {
-                debug!(visitor = %ends.visitor, %error, "a visitor's connection to the leading server ended");
+                debug!(visitor = %ends.visitor, %error, "forwarded visitor connection closed");
             }
             drop(permit);
         });

@@ -18,100 +18,108 @@ use crate::http::middleware::extract::Path;
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::util::clock::UnixMs;
 
-/// The state of a program's copy of the metadata: a version up to which it is complete, or digests of ranges.
+/// The state of the client's local copy of the block metadata. Send either a cursor, to fetch newer
+/// changes, or digests of hash ranges, to find differences.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct MetadataSyncBody {
-    /// `next` of the last answer. Leave it out if you have nothing yet.
+    /// The `next` cursor from the previous response. Omit it on the first request.
     #[schema(pattern = "^[0-9a-f]{16}$")]
     after: Option<String>,
-    /// The ranges to compare, after an answer with `stale`. At most 1,000, and none inside another one.
+    /// The hash ranges to compare after a response in which `stale` was true. You can send up to
+    /// 1,000 ranges, and they must not overlap.
     #[serde(default)]
     #[schema(max_items = 1000)]
     ranges: Vec<RangeView>,
 }
 
-/// The digest of a program's copy in a range of hashes.
+/// A digest of the client's local copy for one hash range.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RangeView {
-    /// The common prefix of the hashes. The empty prefix matches all.
+    /// The hex prefix shared by all block hashes in the range. An empty prefix matches every block.
     #[schema(pattern = "^[0-9a-f]{0,16}$")]
     range: String,
-    /// The first 16 hexadecimal digits of the SHA-256 of the concatenated versions of the range's blocks, in the order of their hashes.
+    /// The digest of the range. To compute it, sort the blocks in the range by hash, concatenate
+    /// their versions, and take the first 16 hex digits of the SHA-256 hash of the result.
     digest: String,
 }
 
-/// The changes of the metadata.
+/// A page of metadata changes.
 #[derive(Serialize, ToSchema)]
 pub(super) struct MetadataSyncView {
-    /// Metadata that is new, has changed or is forgotten.
+    /// The metadata that was added, changed or deleted.
     items: Vec<VersionedMetadataView>,
-    /// Give it as `after` the next time.
+    /// The cursor to use as `after` in the next request.
     next: String,
-    /// Whether more changes are available now.
+    /// Whether more changes can be fetched immediately.
     more: bool,
-    /// Whether the changes after `after` are no longer known. If so, compare ranges, beginning with the range of all hashes, and then
-    /// continue with this `next`.
+    /// Whether the `after` cursor is too old, so that the server no longer has the changes that
+    /// follow it. If so, resynchronize by comparing ranges, starting with the full hash range, and
+    /// then continue from the `next` cursor in this response.
     stale: bool,
-    /// Differing ranges whose blocks are all in `items`. Delete any other block that you have in them.
+    /// Ranges that differ and are returned in full in `items`. Delete any other blocks in these
+    /// ranges from your copy.
     whole: Vec<String>,
-    /// Differing ranges with too many blocks. Ask for the 16 subranges of each.
+    /// Ranges that differ but contain too many blocks to return. Split each one into its 16
+    /// subranges and compare those.
     split: Vec<String>,
 }
 
-/// The metadata of a block.
+/// The metadata of a block, with its version.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct VersionedMetadataView {
-    /// The hash of the block, by which ranges are compared.
+    /// The block hash, which determines the range that the block belongs to.
     hash: String,
-    /// A version that changes whenever the metadata does.
+    /// A version identifier that changes whenever the metadata changes.
     version: String,
-    /// The block's id; `null` if it is forgotten.
+    /// The block ID, or `null` if the block was deleted.
     #[schema(example = "films/1")]
     block_id: Option<String>,
-    /// The block's metadata; `null` if the block is forgotten.
+    /// The block metadata, or `null` if the block was deleted.
     metadata: Option<MetadataView>,
 }
 
-/// The state of a program's copy of the temperatures.
+/// The state of the client's local copy of the block temperatures.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TemperatureSyncBody {
-    /// `next` of the last answer.
+    /// The `next` cursor from the previous response.
     #[schema(pattern = "^[0-9a-f]{40}$")]
     after: Option<String>,
-    /// Without `after`: only blocks that were used since then, in milliseconds since 1970.
+    /// Return only blocks that were used since this time, in milliseconds since the Unix epoch.
+    /// This applies only if `after` is omitted.
     #[serde(default, deserialize_with = "crate::http::middleware::extract::whole")]
     #[schema(minimum = 0)]
     since: Option<i64>,
 }
 
-/// The blocks that were used. All other blocks have only cooled down.
+/// A page of recently used blocks. Blocks that are never returned have not been used, so their
+/// temperatures have simply decayed.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TemperatureSyncView {
-    /// The blocks that were used.
+    /// The blocks that were used, with their temperatures.
     items: Vec<BlockHeatView>,
-    /// Give it as `after` the next time.
+    /// The cursor to use as `after` in the next request.
     next: String,
-    /// Whether more blocks are available now.
+    /// Whether more blocks can be fetched immediately.
     more: bool,
-    /// The time in which an unused block's temperature halves, in milliseconds.
+    /// The half-life of the temperature of an unused block, in milliseconds.
     half_life_ms: u64,
 }
 
-/// A block's temperature at its last use.
+/// The temperature of a block at the time it was last used.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BlockHeatView {
-    /// The block's id.
+    /// The block ID.
     #[schema(example = "films/1")]
     block_id: String,
-    /// The temperature at the time `at`.
+    /// The temperature at the time given by `at`.
     temperature: f64,
-    /// The time of the last use, in milliseconds since 1970.
+    /// When the block was last used, in milliseconds since the Unix epoch.
     at: u64,
 }
 
@@ -168,13 +176,14 @@ impl From<TemperatureAnswer> for TemperatureSyncView {
     }
 }
 
-/// Lists the changes of metadata.
+/// List changes to block metadata
 ///
-/// This is for a program that keeps a copy. A node signs the request as for `sync/request`.
+/// Use this operation to keep a local copy of the metadata up to date. A node can authenticate by
+/// signing the request, as described for `POST /v1/clusters/{cluster}/sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/metadata", tag = "blocks", operation_id = "sync_metadata", security(("viewer" = []), ("admin" = [])),
     request_body = MetadataSyncBody,
-    responses((status = OK, body = MetadataSyncView, description = "The changes: 1,000 blocks and about 1 MiB at most"))
+    responses((status = OK, body = MetadataSyncView, description = "A page of changes, limited to 1,000 blocks and about 1 MiB"))
 )]
 pub(super) async fn metadata(
     State(app): State<App>,
@@ -184,13 +193,14 @@ pub(super) async fn metadata(
     Ok(Json(app.blocks().changed_metadata(&place.cluster, caller, body.try_into()?).await?.into()))
 }
 
-/// Lists the blocks that were used.
+/// List changes to block temperatures
 ///
-/// This is for a program that keeps a copy of the temperatures. A node signs the request as for `sync/request`.
+/// Use this operation to keep a local copy of the temperatures up to date. A node can authenticate
+/// by signing the request, as described for `POST /v1/clusters/{cluster}/sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/temperature", tag = "blocks", operation_id = "sync_temperatures", security(("viewer" = []), ("admin" = [])),
     request_body = TemperatureSyncBody,
-    responses((status = OK, body = TemperatureSyncView, description = "The blocks that were used: 1,000 at most"))
+    responses((status = OK, body = TemperatureSyncView, description = "A page of up to 1,000 recently used blocks"))
 )]
 pub(super) async fn temperature(
     State(app): State<App>,

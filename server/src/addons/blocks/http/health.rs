@@ -16,55 +16,58 @@ use crate::http::middleware::extract::{PageQuery, Path, Query};
 use crate::http::middleware::problem::Problem;
 use crate::util::page::Page;
 
-/// The distribution of a cluster's blocks, and a page of the rare ones, which have too few present holders.
+/// Replication statistics for a cluster, and a page of its under-replicated blocks.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RareBlockPage {
-    /// Nodes that are present, with blocks or without.
+    /// The number of online nodes, including those that hold no blocks.
     active_nodes: usize,
-    /// Present nodes per announced region, or else per data center. Limited to the 100 regions with the most nodes.
+    /// The number of online nodes in each region. A node that has not announced a region is counted
+    /// under its data center. Only the 100 largest regions are included.
     #[schema(example = json!({"eu-west": 2}))]
     region_distribution: BTreeMap<String, usize>,
-    /// Blocks that at least one node has, present or not.
+    /// The number of blocks held by at least one node, whether online or offline.
     total_blocks: u64,
-    /// The average number of present holders per block.
+    /// The average number of online nodes that hold each block.
     average_redundancy: f64,
-    /// The present nodes that have reported blocks, those with the most blocks first. At most 500; empty if the caller is a node.
+    /// Up to 500 online nodes that have reported blocks, sorted by block count in descending order.
+    /// The list is empty if the caller is a node.
     nodes: Vec<HoldingView>,
-    /// The rare blocks, in the server's own order.
+    /// The under-replicated blocks, in an order chosen by the server.
     items: Vec<RareBlockView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// The cursor to use as `after` to fetch the next page, or `null` on the last page.
     next: Option<String>,
 }
 
-/// A node with its number of blocks, its region and its metrics.
+/// The block count, region and metrics of a node.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct HoldingView {
-    /// The node's id.
+    /// The node ID.
     node_id: String,
-    /// The node's name.
+    /// The node name.
     #[schema(example = "alice")]
     name: String,
-    /// The number of blocks that the node has.
+    /// The number of blocks that the node holds.
     blocks: u64,
-    /// The region that the node announces.
+    /// The region announced by the node.
     #[schema(example = "eu-west")]
     region: Option<String>,
-    /// The counters that the node reports, since its start.
+    /// The metrics reported by the node, counted since it started.
     metrics: Option<MetricsView>,
 }
 
-/// A block with too few present holders.
+/// An under-replicated block: one that is held by too few online nodes.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RareBlockView {
-    /// The block's id.
+    /// The block ID.
     #[schema(example = "films/1")]
     block_id: String,
-    /// The number of present holders.
+    /// The number of online nodes that hold the block.
     active_holders: usize,
-    /// The required number of holders: `redundancy` of the block's metadata, else 3.
+    /// The target number of holders. This is the `redundancy` field of the block's metadata, or 3
+    /// if that is not set.
     redundancy: u32,
 }
 
@@ -87,14 +90,18 @@ impl From<Rare> for RareBlockView {
     }
 }
 
-/// Lists the blocks with too few present holders.
+/// List under-replicated blocks
 ///
-/// The answer also shows the distribution of all blocks. An answer may be some seconds old. A node authenticates as for a single block.
+/// Returns the blocks that are held by too few online nodes, along with replication statistics for
+/// the whole cluster. Results are cached and may be several seconds old.
+///
+/// A node can authenticate by signing the request, as described for
+/// `GET /v1/clusters/{cluster}/blocks/{block}`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "list_rare_blocks", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<BlockId>),
     responses(
-        (status = OK, body = RareBlockPage, description = "A page of rare blocks")
+        (status = OK, body = RareBlockPage, description = "A page of under-replicated blocks")
     )
 )]
 pub(super) async fn list(

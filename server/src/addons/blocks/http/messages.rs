@@ -84,15 +84,18 @@ impl FromRequestParts<App> for WebSocketCaller {
     }
 }
 
-/// Opens a WebSocket to the directory.
+/// Open a WebSocket to the block directory
 ///
-/// On it nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
-/// `Authorization` as for a block.
+/// Nodes use this connection to report their blocks and to subscribe to node and block events. The
+/// messages are documented in `/asyncapi.yaml`.
+///
+/// A node can authenticate by signing the request, as described for
+/// `GET /v1/clusters/{cluster}/blocks/{block}`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/messages", tag = "blocks", operation_id = "open_messages", security(("viewer" = []), ("admin" = [])),
     params(SubscriptionQuery),
     responses(
-        (status = SWITCHING_PROTOCOLS, description = "A WebSocket")
+        (status = SWITCHING_PROTOCOLS, description = "The connection was upgraded to a WebSocket")
     )
 )]
 pub(super) async fn open(
@@ -112,18 +115,19 @@ pub(super) async fn open(
     let node = if let Right::Node(node) = &right { Some(node.id) } else { None };
     let watches_nodes = [NODE_ANNOUNCE, NODE_LEAVE, NODE_STATUS].iter().any(|word| types.contains(word));
     if app.blocks().access(cluster.as_str(), node).await?.is_some() && watches_nodes {
-        let detail = "under access rules a node can't subscribe to all nodes: list its peers instead";
+        let detail =
+            "nodes cannot subscribe to node events in a cluster with access rules; list peers instead";
         return Err(Problem::new(ProblemCode::AccessDenied, detail));
     }
     if app.raft_group.leaderless_since.is_some() {
-        return Err(Problem::new(ProblemCode::NotLeading, "no server leads now"));
+        return Err(Problem::new(ProblemCode::NotLeading, "no leader is currently available"));
     }
     let upgrade = match upgrade {
         Ok(upgrade) => upgrade,
         Err(error) => return Ok(NoUpgrade(error.body_text()).into_response()),
     };
     let permit = if types.is_empty() {
-        let full = |_| Problem::new(ProblemCode::Overloaded, "there are as many connections as there may be");
+        let full = |_| Problem::new(ProblemCode::Overloaded, "too many open WebSocket connections");
         Arc::clone(&app.addons.blocks.unsubscribed.0).try_acquire_owned().map_err(full)?
     } else {
         app.access.streams.permit()?
@@ -208,9 +212,11 @@ fn text_of(message: Option<Result<Frame, axum::Error>>) -> Result<Option<Utf8Byt
         Some(Ok(Frame::Text(text))) => Ok(Some(text)),
         // Answered by the library.
         Some(Ok(Frame::Ping(_) | Frame::Pong(_))) => Ok(None),
-        Some(Ok(Frame::Binary(_))) => Err(End::Close(close_code::UNSUPPORTED, "messages are text")),
+        Some(Ok(Frame::Binary(_))) => {
+            Err(End::Close(close_code::UNSUPPORTED, "binary messages are not supported"))
+        }
         Some(Err(error)) if is_too_long(&error) => {
-            Err(End::Close(close_code::SIZE, "a message has at most 64 KiB"))
+            Err(End::Close(close_code::SIZE, "message is too large (limit 64 KiB)"))
         }
         Some(Ok(Frame::Close(_)) | Err(_)) | None => Err(End::Gone),
     }

@@ -17,50 +17,52 @@ use crate::util::clock::UnixMs;
 /// The capabilities of every server. Others depend on its configuration.
 const CAPABILITIES: [&str; 3] = ["blocks", "registry", "stun"];
 
-/// A node, as it describes itself.
+/// Information about the server and the node that it runs in.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct NodeInfo {
-    /// The id of the member in which the server runs, else the server's `seed_key`.
+    /// The ID of the node in which the server is embedded. For a standalone server, this is the
+    /// server's `seed_key`.
     node_id: String,
-    /// The member's name. `null` for a standalone server.
+    /// The name of the node in which the server is embedded, or `null` for a standalone server.
     #[schema(example = "alice")]
     name: Option<String>,
-    /// The software version.
+    /// The Meetpoint version.
     #[schema(example = "0.1.0")]
     version: String,
-    /// The services that the server offers: `blocks`, `registry`, `relay`, `stun`.
+    /// The services that the server provides. Possible values are `blocks`, `registry`, `relay` and
+    /// `stun`.
     capabilities: Vec<&'static str>,
-    /// The time since the server's start.
+    /// The server's uptime in milliseconds.
     uptime_ms: u64,
-    /// The ports on which the server listens.
+    /// The ports that the server listens on.
     ports: Ports,
 }
 
-/// The ports of a server.
+/// The ports that a server listens on.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Ports {
-    /// The port of this interface, with and without TLS.
+    /// The port of the HTTP API, which accepts both plain HTTP and TLS.
     #[schema(example = 8080)]
     http: u16,
-    /// The ports of STUN, and of TURN if the server relays.
+    /// The STUN ports. If the relay is enabled, they also serve TURN.
     stun: StunPorts,
 }
 
-/// A node's status.
+/// The current status of the server.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct NodeStatus {
-    /// The node's id, as in `/node/info`.
+    /// The same node ID that `GET /node/info` returns.
     node_id: String,
-    /// `running`, or `draining` if the server is about to shut down.
+    /// Either `running`, or `draining` if the server is preparing to shut down.
     #[schema(example = "running")]
     status: &'static str,
-    /// The time since the server's start.
+    /// The server's uptime in milliseconds.
     uptime_ms: u64,
-    /// The server's clock, in milliseconds since 1970.
+    /// The current server time, in milliseconds since the Unix epoch.
     now: i64,
-    /// Nodes of the cluster `default` that are present here.
+    /// The number of nodes in the `default` cluster that are online on this server.
     active_nodes: usize,
 }
 
@@ -74,12 +76,15 @@ async fn identity(app: &App, caller: Option<NodeId>) -> Result<(String, Option<S
     })
 }
 
-/// Describes this server.
+/// Get information about this server
 ///
-/// A server that runs inside a member describes that member. A node of the cluster `default` authenticates as for a block.
+/// If the server is embedded in a node, the response contains that node's ID and name.
+///
+/// A node in the `default` cluster can authenticate by signing the request, as described for
+/// `GET /v1/clusters/{cluster}/blocks/{block}`.
 #[utoipa::path(
     get, path = "/node/info", tag = "blocks", operation_id = "get_node_info", security(("viewer" = []), ("admin" = [])),
-    responses((status = OK, body = NodeInfo, description = "The description"))
+    responses((status = OK, body = NodeInfo, description = "The server information"))
 )]
 pub(super) async fn info(
     Caller(caller): Caller,
@@ -100,12 +105,13 @@ pub(super) async fn info(
     }))
 }
 
-/// Shows this server's status and the number of present nodes.
+/// Get the server status and the number of online nodes
 ///
-/// A node of the cluster `default` authenticates as for a block.
+/// A node in the `default` cluster can authenticate by signing the request, as described for
+/// `GET /v1/clusters/{cluster}/blocks/{block}`.
 #[utoipa::path(
     get, path = "/node/status", tag = "blocks", operation_id = "get_node_status", security(("viewer" = []), ("admin" = [])),
-    responses((status = OK, body = NodeStatus, description = "The status"))
+    responses((status = OK, body = NodeStatus, description = "The server status"))
 )]
 pub(super) async fn status(
     Caller(caller): Caller,

@@ -15,7 +15,7 @@ use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::Actor;
 use crate::util::clock::UnixMs;
 
-/// A message of a node, which signs it, or of an operator, who names the node.
+/// A message that is either signed by a node or sent by an operator on a node's behalf.
 #[derive(ToSchema)]
 #[serde(untagged)]
 pub(super) enum NodeMessage {
@@ -23,13 +23,13 @@ pub(super) enum NodeMessage {
     Named(NamedMessage),
 }
 
-/// A message in the name of a node. Needs the admin token.
+/// A message sent on behalf of a node. Requires the admin token.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct NamedMessage {
-    /// The node's id.
+    /// The ID of the node that the message applies to.
     node_id: String,
-    /// The `data` that the node itself would have in its payload.
+    /// The message data, in the same format as the `data` field of a signed payload.
     #[serde(default)]
     #[schema(value_type = Object)]
     data: Map<String, Value>,
@@ -89,11 +89,12 @@ impl NodeMessage {
                 let (node, signed) = body.verify(now).map_err(IntoResponse::into_response)?;
                 let message: Value = read(&signed.payload).map_err(IntoResponse::into_response)?;
                 if let Some((name, value)) = about.iter().find(|(name, value)| message[*name] != *value) {
-                    let detail = format!("payload: expected {value:?} as {name}");
+                    let detail = format!("payload: expected `{name}` to be {value:?}");
                     return Err(Problem::new(ProblemCode::Invalid, detail).into_response());
                 }
                 if message.get("cluster").is_some_and(|named| named != cluster) {
-                    let detail = format!("payload: it is for another cluster than {cluster:?}");
+                    let detail =
+                        format!("payload: `cluster` does not match the request; expected {cluster:?}");
                     return Err(Problem::new(ProblemCode::Invalid, detail).into_response());
                 }
                 let id = batch_id(&signed.signature);

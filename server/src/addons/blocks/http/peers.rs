@@ -27,8 +27,8 @@ use crate::util::page::Page;
 /// The result of an announcement.
 #[derive(Serialize, ToSchema)]
 pub(super) struct AnnouncedView {
-    /// The time until which the node counts as present, in milliseconds since 1970. Announce it again before then; every 30 seconds is
-    /// enough.
+    /// When the announcement expires and the node is considered offline, in milliseconds since the
+    /// Unix epoch. Repeat the announcement before then. An interval of 30 seconds is sufficient.
     until: i64,
 }
 
@@ -36,57 +36,58 @@ pub(super) struct AnnouncedView {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PeerView {
-    /// The node's id.
+    /// The node ID.
     node_id: String,
-    /// The node's name.
+    /// The node name.
     #[schema(example = "alice")]
     name: String,
-    /// `present` or `absent`.
+    /// Either `present` (online) or `absent` (offline).
     #[schema(example = "present")]
     status: &'static str,
-    /// Whether the node has a control connection, so that nodes with the SDK can connect to it.
+    /// Whether the node has an open control connection. If it does, other nodes can connect to it
+    /// using the SDK.
     connected: bool,
-    /// When the node was last heard from, in milliseconds since 1970.
+    /// When the node was last seen, in milliseconds since the Unix epoch.
     last_seen: i64,
-    /// The addresses that the node announces, as `host:port`.
+    /// The addresses announced by the node, in `host:port` format.
     addresses: Vec<String>,
-    /// The region that the node announces.
+    /// The region announced by the node.
     #[schema(example = "eu-west")]
     region: Option<String>,
     /// The node's software version.
     version: String,
-    /// The capabilities that the node announces.
+    /// The capabilities announced by the node.
     capabilities: Vec<String>,
-    /// The number of the node's blocks in the directory.
+    /// The number of blocks that the block directory lists for the node.
     blocks: u64,
-    /// The counters that the node reports.
+    /// The metrics reported by the node.
     metrics: Option<MetricsView>,
 }
 
-/// A node's counters since its start.
+/// Metrics reported by a node, counted since it started.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct MetricsView {
-    /// The time since the node's start.
+    /// The node's uptime in milliseconds.
     uptime_ms: u64,
-    /// Nodes to which the node is connected.
+    /// The number of peers that the node is connected to.
     peers: u64,
-    /// Bytes of blocks that the node has received.
+    /// The amount of block data received, in bytes.
     bytes_in: u64,
-    /// Bytes of blocks that the node has sent.
+    /// The amount of block data sent, in bytes.
     bytes_out: u64,
-    /// Storage operations that the node has done.
+    /// The number of completed storage operations.
     operations_done: u64,
-    /// Storage operations that have failed.
+    /// The number of failed storage operations.
     operations_failed: u64,
 }
 
 /// A page of nodes.
 #[derive(Serialize, ToSchema)]
 pub(super) struct PeerPage {
-    /// Ordered by id.
+    /// The nodes, sorted by ID.
     items: Vec<PeerView>,
-    /// Give it as `after` for the next page. Absent on the last one.
+    /// The cursor to use as `after` to fetch the next page, or `null` on the last page.
     next: Option<String>,
 }
 
@@ -124,15 +125,22 @@ impl VerifiedMessage {
     }
 }
 
-/// Announces a node.
+/// Announce that a node is online
 ///
-/// This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
-/// unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/reference/protocol.md
-/// describes. With the admin token no voucher is needed.
+/// This operation is for nodes that have no control connection. The node is considered online for
+/// the next 90 seconds, and is listed as a holder of its blocks during that time.
+///
+/// An unregistered node can join the cluster by including a `join` object in `data`. The object
+/// contains the requested node name and a voucher, which is defined by the protocol specification
+/// in the Meetpoint manual. No voucher is required if the request uses the admin token.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/announce", tag = "blocks", operation_id = "announce_peer", security((), ("admin" = [])),
-    request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:announce\", \"data\": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"addresses": ["203.0.113.7:9000"], "region": "eu-west", "join": {"name": "store-1"}}})),
-    responses((status = OK, body = AnnouncedView, description = "The node is present"))
+    request_body(content = NodeMessage, description = "A message signed by the node, with the payload `{\"type\": \"node:announce\", \"data\": \
+        {...}}`. With the admin token, send an unsigned `nodeId` and `data` instead. All fields of \
+        `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, \
+        `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and \
+        `join`.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"addresses": ["203.0.113.7:9000"], "region": "eu-west", "join": {"name": "store-1"}}})),
+    responses((status = OK, body = AnnouncedView, description = "The node is marked as online"))
 )]
 pub(super) async fn announce(
     admin: Result<Admin, Denied>,
@@ -154,13 +162,15 @@ pub(super) async fn announce(
     Ok(Json(AnnouncedView { until: until.0 }))
 }
 
-/// Ends the presence of a node that has announced itself.
+/// Mark an announced node as offline
 ///
-/// The node is at once no longer listed as a holder of its blocks. A control connection stays open.
+/// The node immediately stops being listed as a holder of its blocks. If the node has a control
+/// connection, that connection stays open.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/disconnect", tag = "blocks", operation_id = "disconnect_peer", security((), ("admin" = [])),
-    request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:leave\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa"})),
-    responses((status = NO_CONTENT, description = "The node has left"))
+    request_body(content = NodeMessage, description = "A message signed by the node, with the payload `{\"type\": \"node:leave\"}`. With the admin \
+        token, send an unsigned `nodeId` instead.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa"})),
+    responses((status = NO_CONTENT, description = "The node's announcement was withdrawn"))
 )]
 pub(super) async fn disconnect(
     admin: Result<Admin, Denied>,
@@ -175,9 +185,13 @@ pub(super) async fn disconnect(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lists the nodes of a cluster, present or not.
+/// List the online and offline nodes of a cluster
 ///
-/// A server that is not the cluster's home lists those that are connected to it. A node authenticates as for a block.
+/// If this server is not the cluster's home server, it lists only the nodes that are connected to
+/// it.
+///
+/// A node can authenticate by signing the request, as described for
+/// `GET /v1/clusters/{cluster}/blocks/{block}`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/peers", tag = "blocks", operation_id = "list_peers", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),

@@ -28,18 +28,21 @@ const MAX_CACHED_SIGNATURES: usize = 8_192;
 /// The longest `Authorization` value that is cached. Most have 350 bytes.
 const MAX_CACHED_LEN: usize = 1_024;
 
-/// A text that a node has signed.
+/// A payload signed by a node.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct SignedBody {
-    /// JSON, as text. The description of the body says which.
+    /// The payload, as a JSON-encoded string. Each operation documents the payload that it expects.
     payload: String,
-    /// When the payload was signed, in milliseconds since 1970; at most five minutes from this server's time.
+    /// When the payload was signed, in milliseconds since the Unix epoch. It must be within five
+    /// minutes of the server's clock.
     #[serde(deserialize_with = "number::required")]
     timestamp: u64,
-    /// The id of the signing node.
+    /// The ID of the node that signed the payload.
     node_id: String,
-    /// Ed25519, in base64url without padding, over `meetpoint/v1/signed`, `timestamp`, `nodeId` and `payload`, with a line feed between each two.
+    /// The Ed25519 signature, encoded as unpadded base64url. The signed text consists of the string
+    /// `meetpoint/v1/signed` and the values of `timestamp`, `nodeId` and `payload`, joined by line
+    /// feeds.
     signature: String,
 }
 

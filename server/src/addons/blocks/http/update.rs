@@ -15,11 +15,15 @@ use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::Action;
 use crate::util::clock::UnixMs;
 
-/// Reports uses of a block.
+/// Report that a block was used
+///
+/// Each reported use raises the block's temperature.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks/{block}/temperature", tag = "blocks", operation_id = "heat_block", security((), ("admin" = [])),
-    request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"TEMPERATURE\", \"blockId\": \"films/1\", \"data\": {\"amount\": 1}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"amount": 1}})),
-    responses((status = NO_CONTENT, description = "Stored"))
+    request_body(content = NodeMessage, description = "A message signed by the node, with a payload such as `{\"type\": \"TEMPERATURE\", \
+        \"blockId\": \"films/1\", \"data\": {\"amount\": 1}, \"cluster\": \"default\"}`. With the \
+        admin token, send an unsigned `nodeId` and `data` instead.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"amount": 1}})),
+    responses((status = NO_CONTENT, description = "The update was stored"))
 )]
 pub(super) async fn heat(
     admin: Result<Admin, Denied>,
@@ -31,11 +35,13 @@ pub(super) async fn heat(
     store(app, place, sent).await.map_err(IntoResponse::into_response)
 }
 
-/// Reports that a node has a block, or no longer has it.
+/// Report whether a node holds a block
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks/{block}/location", tag = "blocks", operation_id = "locate_block", security((), ("admin" = [])),
-    request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"LOCATION\", \"blockId\": \"films/1\", \"data\": {\"held\": true}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"held": true}})),
-    responses((status = NO_CONTENT, description = "Stored"))
+    request_body(content = NodeMessage, description = "A message signed by the node, with a payload such as `{\"type\": \"LOCATION\", \"blockId\": \
+        \"films/1\", \"data\": {\"held\": true}, \"cluster\": \"default\"}`. With the admin token, \
+        send an unsigned `nodeId` and `data` instead.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"held": true}})),
+    responses((status = NO_CONTENT, description = "The update was stored"))
 )]
 pub(super) async fn locate(
     admin: Result<Admin, Denied>,

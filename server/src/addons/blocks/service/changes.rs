@@ -146,7 +146,7 @@ impl Blocks {
         while stop.run_until_cancelled(tick.tick()).await.is_some() {
             for (cluster, listeners, collected) in self.changes.take() {
                 if let Err(error) = self.tell(&cluster, &listeners, collected).await {
-                    warn!(%error, %cluster, "who listens to changes of blocks misses some");
+                    warn!(%error, %cluster, "failed to send block changes to subscribers");
                     // The last subscriber may be gone.
                     let _ = listeners.send(Arc::new(BlockChange::Missed));
                 }

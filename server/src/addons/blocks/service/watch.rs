@@ -46,7 +46,7 @@ impl RareWatch {
             while let Some(id) = self.well.pop_front() {
                 match self.blocks.spread(&self.cluster, id).await {
                     Ok(block) => return block,
-                    Err(error) => debug!(%error, "a block is not told of that is no longer rare"),
+                    Err(error) => debug!(%error, "failed to look up recovered block; skipping event"),
                 }
             }
             sleep_until(self.next_poll).await;
@@ -59,7 +59,7 @@ impl RareWatch {
                         changes(&self.told, &rare, rare.len() == health.rare.len());
                     (self.rare, self.well, self.told) = (new.into(), well.into(), rare);
                 }
-                Err(error) => debug!(%error, "rare blocks are looked for again later"),
+                Err(error) => debug!(%error, "failed to scan for under-replicated blocks; will retry"),
             }
         }
     }

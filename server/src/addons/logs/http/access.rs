@@ -113,7 +113,7 @@ pub(super) async fn refuse_denied(
                     receivers.insert(member.to_owned());
                     Ok(())
                 } else {
-                    Err(denied(&format!("{MESSAGES} at a member of that name")))
+                    Err(denied(&format!("{MESSAGES} on the recipient")))
                 }
             }
         };
@@ -151,5 +151,5 @@ async fn may_send(app: &App, access: &Access, member: &str) -> Result<bool, Prob
 
 /// A denial has no variant of its own, because released clients could not decode that.
 fn denied(action: &str) -> Refusal {
-    Refusal::Invalid(format!("no access rule allows this node {action}: ask the operator for one"))
+    Refusal::Invalid(format!("no access rule grants this node {action}; ask the operator to add one"))
 }

@@ -23,14 +23,15 @@ const DEFAULT_LIMIT: u32 = 100;
 /// How long a request with `wait` waits for an entry: less than any request may take.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Appends an entry.
+/// Append an entry to a log
 ///
-/// The answer comes when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the request
-/// can be repeated safely.
+/// The server responds once a majority of the servers have written the entry to disk. If the log
+/// does not exist, it is created with the default settings. Set `id` to make the request safe to
+/// retry.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "append_entry", security(("admin" = [])),
     request_body = NewEntry,
-    responses((status = OK, body = AppendedView, description = "The entry is stored"))
+    responses((status = OK, body = AppendedView, description = "The entry was stored"))
 )]
 pub(super) async fn append(
     _: Admin,
@@ -55,22 +56,26 @@ pub(super) async fn create(logs: &Logs, caller: &Caller, log: String) -> Result<
     logs.change(caller, Change::Create { log, settings: Settings::default() }).await.map(drop)
 }
 
-/// Consecutive entries of a log.
+/// A page of consecutive log entries.
 #[derive(Serialize, ToSchema)]
 pub(super) struct EntryPage {
-    /// Ordered by number. Empty at the end of the log.
+    /// The entries, sorted by entry number. The list is empty at the end of the log.
     items: Vec<EntryView>,
-    /// Give it as `from` for the next page.
+    /// The value to use as `from` to fetch the next page.
     next: u64,
-    /// A missing entry with a lower number was removed by retention. Others were replaced by a newer entry of their key.
+    /// Explains gaps in the entry numbers. Missing entries below this number were removed by
+    /// retention. Any other missing entries were replaced by a newer entry with the same key.
     missed_below: u64,
-    /// As `age_ms` of the log.
+    /// How stale this page may be: the number of milliseconds since this server last received a
+    /// change. It is `null` if a majority of the servers confirmed that the page is up to date.
     age_ms: Option<u64>,
 }
 
-/// Reads entries.
+/// Read entries from a log
 ///
-/// The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
+/// Within the range that it covers, the page includes every entry that was acknowledged before the
+/// request. If the server cannot confirm this, it sets `age_ms` to indicate that the page may be
+/// stale.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "read_entries", security(("admin" = [])),
     params(EntriesQuery),
@@ -86,7 +91,7 @@ pub(super) async fn read(
     if !(1..=MAX_PAGE_ENTRIES).contains(&(max as usize)) {
         return Err(Problem::new(
             ProblemCode::BadLimit,
-            format!("limit is {max}, and can be 1 to {MAX_PAGE_ENTRIES}"),
+            format!("invalid limit {max}: must be between 1 and {MAX_PAGE_ENTRIES}"),
         ));
     }
     let read =
@@ -102,9 +107,10 @@ pub(super) async fn read(
     Ok(Json(EntryPage { items, next: page.next, missed_below: page.missed_below, age_ms: page.age_ms }))
 }
 
-/// Removes the oldest entries.
+/// Remove the oldest entries from a log
 ///
-/// If they are many, that goes on after the answer.
+/// If there are many entries to remove, removal continues in the background after the response is
+/// sent.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "trim_log", security(("admin" = [])),
     params(TrimQuery),

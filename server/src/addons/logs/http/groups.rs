@@ -16,12 +16,12 @@ use crate::http::middleware::extract::{Admin, PageQuery, Path, Query};
 use crate::http::middleware::problem::Problem;
 use crate::http::web::path_item::operations;
 
-/// Deletes a group.
+/// Delete a consumer group
 ///
-/// Its readers get an error, and the next one that joins creates it anew.
+/// Connected readers receive an error. The group is created again when the next reader joins it.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}", tag = "logs", operation_id = "delete_group", security(("admin" = [])),
-    responses((status = NO_CONTENT, description = "Deleted"))
+    responses((status = NO_CONTENT, description = "The group was deleted"))
 )]
 pub(super) async fn delete(
     Admin(actor): Admin,
@@ -31,31 +31,33 @@ pub(super) async fn delete(
     operate(&app, actor, &cluster, Change::DeleteGroup { log, group }).await
 }
 
-/// An entry on which a group has failed too often.
+/// A dead letter: an entry that a consumer group failed to process too many times.
 #[derive(Serialize, ToSchema)]
 pub(super) struct DeadLetterView {
-    /// The entry's number.
+    /// The entry number.
     number: u64,
-    /// How often the group has failed on it.
+    /// The number of failed attempts to process the entry.
     failures: u32,
-    /// The reason of the last failure, as the reader gave it.
+    /// The reason that the reader reported for the most recent failure.
     reason: String,
 }
 
 /// A page of dead letters.
 #[derive(Serialize, ToSchema)]
 pub(super) struct DeadLetterPage {
-    /// Ordered by number.
+    /// The dead letters, sorted by entry number.
     items: Vec<DeadLetterView>,
-    /// Give it as `after` for the next page. `null` if no further one can follow.
+    /// The cursor to use as `after` to fetch the next page, or `null` if there are no more results.
     next: Option<String>,
 }
 
-/// Lists a group's dead letters.
+/// List the dead letters of a consumer group
+///
+/// A dead letter is an entry that the group failed to process too many times.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters", tag = "logs", operation_id = "list_dead_letters", security(("admin" = [])),
     params(PageQuery<u64>),
-    responses((status = OK, body = DeadLetterPage, description = "A page of entries"))
+    responses((status = OK, body = DeadLetterPage, description = "A page of dead letters"))
 )]
 pub(super) async fn dead_letters(
     _: Admin,
@@ -79,13 +81,13 @@ pub(super) async fn dead_letters(
     Ok(Json(DeadLetterPage { items: items.collect(), next }))
 }
 
-/// Retries dead letters.
+/// Retry dead letters
 ///
-/// The group's readers get them again.
+/// The entries are delivered to the group's readers again.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters/retry", tag = "logs", operation_id = "retry_dead_letters",
     security(("admin" = [])), params(DeadLetterQuery),
-    responses((status = NO_CONTENT, description = "The entries wait for a reader"))
+    responses((status = NO_CONTENT, description = "The entries were queued for redelivery"))
 )]
 pub(super) async fn retry(
     Admin(actor): Admin,
@@ -96,11 +98,13 @@ pub(super) async fn retry(
     operate(&app, actor, &cluster, Change::Retry { log, group, number }).await
 }
 
-/// Counts dead letters as done.
+/// Dismiss dead letters
+///
+/// The entries are marked as processed and are not delivered to the group again.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters", tag = "logs", operation_id = "dismiss_dead_letters",
     security(("admin" = [])), params(DeadLetterQuery),
-    responses((status = NO_CONTENT, description = "The entries count as done"))
+    responses((status = NO_CONTENT, description = "The entries were marked as processed"))
 )]
 pub(super) async fn dismiss(
     Admin(actor): Admin,

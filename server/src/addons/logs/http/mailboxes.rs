@@ -13,35 +13,36 @@ use crate::http::App;
 use crate::http::middleware::extract::{Admin, PageQuery, Path, Query, Reader};
 use crate::http::middleware::problem::Problem;
 
-/// The messages of one name that are kept for one member.
+/// A mailbox, which stores the undelivered messages that have the same recipient and message name.
 #[derive(Serialize, ToSchema)]
 pub(super) struct MailboxView {
-    /// The member's name.
+    /// The name of the recipient node.
     member: String,
-    /// The messages' name.
+    /// The message name.
     name: String,
-    /// The messages that wait.
+    /// The number of messages waiting for delivery.
     messages: u64,
-    /// Their size, as it counts towards limits.
+    /// The total size of the waiting messages in bytes, as counted against storage limits.
     bytes: u64,
-    /// When the oldest of them was sent, in milliseconds since 1970.
+    /// When the oldest waiting message was sent, in milliseconds since the Unix epoch.
     oldest_unix_ms: Option<u64>,
-    /// The messages that have expired.
+    /// The number of messages that expired before they were delivered.
     expired: u64,
 }
 
 /// A page of mailboxes.
 #[derive(Serialize, ToSchema)]
 pub(super) struct MailboxPage {
-    /// Ordered by member and name.
+    /// The mailboxes, sorted by recipient and then by message name.
     items: Vec<MailboxView>,
-    /// Give it as `after` for the next page. `null` if no further one can follow.
+    /// The cursor to use as `after` to fetch the next page, or `null` if there are no more results.
     next: Option<String>,
 }
 
-/// Lists how many messages are kept for which member.
+/// List mailboxes and their message counts
 ///
-/// A mailbox disappears when it is empty and has got nothing for a day.
+/// A mailbox stores messages until the recipient node collects them. An empty mailbox is removed
+/// after it has received no messages for a day.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/mailboxes", tag = "logs", operation_id = "list_mailboxes", security(("viewer" = []), ("admin" = [])),
     params(PageQuery),
@@ -70,12 +71,12 @@ pub(super) async fn list(
     Ok(Json(MailboxPage { items: mailboxes.into_iter().map(view).collect(), next }))
 }
 
-/// Deletes all messages that are kept for a member.
+/// Delete all stored messages for a node
 ///
-/// Their senders are not told.
+/// The senders are not notified.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/mailboxes/{member}", tag = "logs", operation_id = "delete_mailboxes", security(("admin" = [])),
-    responses((status = NO_CONTENT, description = "Nothing is kept for the member"))
+    responses((status = NO_CONTENT, description = "The messages were deleted"))
 )]
 pub(super) async fn delete(
     Admin(actor): Admin,

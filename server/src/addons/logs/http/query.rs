@@ -8,13 +8,13 @@ use utoipa::IntoParams;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct EntriesQuery {
-    /// The lowest number. Default: the oldest entry.
+    /// The entry number to start reading from. Defaults to the oldest entry.
     #[param(maximum = 9007199254740991_u64)]
     pub(super) from: Option<u64>,
-    /// The most entries. A page also ends at half a MiB.
+    /// The maximum number of entries to return. A page is also limited to 512 KiB.
     #[param(minimum = 1, maximum = 8192, default = 100)]
     pub(super) limit: Option<u32>,
-    /// Waits up to five seconds if there is no such entry yet.
+    /// Whether to wait up to five seconds for a new entry if none is available yet.
     pub(super) wait: Option<bool>,
 }
 
@@ -23,7 +23,7 @@ pub(super) struct EntriesQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct TrimQuery {
-    /// The lowest number that stays.
+    /// Remove all entries with a number lower than this one.
     #[param(example = "100", maximum = 9007199254740991_u64)]
     pub(super) before: u64,
 }
@@ -33,7 +33,8 @@ pub(super) struct TrimQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct DeadLetterQuery {
-    /// The entry's number. Default: all dead letters.
+    /// The entry number of a single dead letter. If omitted, the operation applies to all of the
+    /// group's dead letters.
     #[param(maximum = 1099511627775_u64)]
     pub(super) number: Option<u64>,
 }
@@ -43,13 +44,15 @@ pub(super) struct DeadLetterQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct SocketQuery {
-    /// Reads all entries from this number on, and then each new one. 0 is the oldest entry.
+    /// Stream all entries starting at this number, followed by new entries as they are appended.
+    /// Use 0 to start at the oldest entry.
     #[param(maximum = 9007199254740991_u64)]
     pub(super) from: Option<u64>,
-    /// Reads as one reader of this group, which is created if it is new.
+    /// Read as a member of this consumer group. The group is created if it does not exist.
     #[param(pattern = "^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$")]
     pub(super) group: Option<String>,
-    /// The most jobs of the group that this reader holds at a time.
+    /// The maximum number of unacknowledged entries that this reader can hold when it reads in a
+    /// consumer group.
     #[param(minimum = 1, maximum = 8192, default = 1)]
     pub(super) prefetch: Option<u32>,
 }

@@ -113,15 +113,18 @@ impl FromRequestParts<App> for LogSocket {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let Path(cluster) = Path::<String>::from_request_parts(parts, app).await?;
         let unsigned = || {
-            Problem::new(ProblemCode::Unauthorized, "only a node can ask for a session, with its signature")
+            Problem::new(
+                ProblemCode::Unauthorized,
+                "missing node signature; only nodes can open a log session",
+            )
         };
         let signature = signed::signature(&parts.headers).ok_or_else(unsigned)?;
         let node = signed::signer(signature, &format!("{} {}", parts.method, parts.uri.path()))?;
         let node = app.service.registered(&cluster, node).await?;
         let access = app.service.addon_access(&cluster, node.id).await?;
         let source = parts.extensions.get::<ConnectInfo<SocketAddr>>();
-        let source =
-            source.ok_or_else(|| Problem::new(ProblemCode::Internal, "the request has no source"))?;
+        let source = source
+            .ok_or_else(|| Problem::new(ProblemCode::Internal, "failed to determine the client address"))?;
         Ok(Self {
             app: app.clone(),
             caller: app.service.log_member(&cluster, &node)?,
@@ -180,7 +183,7 @@ impl LogSocket {
             biased;
             () = app.lifecycle.shutdown.cancelled() => {}
             () = app.service.addon_access_ended(&cluster, node, move |now| now == access) => {}
-            end = app.logs().serve_listing(caller, listed, requests, responses) => debug!(%node, ?end, "a session for logs has ended"),
+            end = app.logs().serve_listing(caller, listed, requests, responses) => debug!(%node, ?end, "log session closed"),
             () = sent => {}
         }
     }

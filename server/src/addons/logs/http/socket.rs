@@ -28,16 +28,17 @@ use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::api_tokens::VerifiedToken;
 
 /// The end of a socket whose server has begun or stopped to lead.
-const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server changes: connect again");
+const ROLE_CHANGED: End = End::Close(close_code::RESTART, "leader changed; please reconnect");
 
-/// Opens a WebSocket to a log.
+/// Open a WebSocket to a log
 ///
-/// The client appends to the log, and reads it alone or in a group. A new log gets the default settings. `/asyncapi.yaml` describes the
-/// messages.
+/// The client can append entries, and can read the log either independently or as a member of a
+/// consumer group. If the log does not exist, it is created with the default settings. The messages
+/// are documented in `/asyncapi.yaml`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}/socket", tag = "logs", operation_id = "open_log_socket", security(("admin" = [])),
     params(SocketQuery),
-    responses((status = SWITCHING_PROTOCOLS, description = "A WebSocket"))
+    responses((status = SWITCHING_PROTOCOLS, description = "The connection was upgraded to a WebSocket"))
 )]
 pub(super) async fn open(
     _: Admin,
@@ -55,7 +56,7 @@ pub(super) async fn open(
     if query.from.is_some() && query.group.is_some() {
         return Err(Problem::new(
             ProblemCode::BadQuery,
-            "a group has its own place in the log: leave out `from`",
+            "`from` cannot be combined with `group`, because a group tracks its own position",
         ));
     }
     let permit = app.access.streams.permit()?;
@@ -81,7 +82,7 @@ async fn serve(app: &App, caller: Caller, socket: &mut WebSocket, translator: Tr
     let end = tokio::select! {
         () = app.lifecycle.shutdown.cancelled() => return frames::STOPPING,
         end = &mut session => return match end {
-            SessionEnd::Silent => End::Close(close_code::POLICY, "pings were not answered in time"),
+            SessionEnd::Silent => End::Close(close_code::POLICY, "ping timed out"),
             SessionEnd::RoleChanged | SessionEnd::Closed => ROLE_CHANGED,
         },
         Err(end) = carry(socket, translator, requests, answers) => end,
@@ -118,8 +119,8 @@ async fn carry(
                     let _ = requests.send(Translator::leave()).await;
                     return Err(End::Close(close_code::NORMAL, ""));
                 }
-                Some(Ok(Message::Binary(_))) => return Err(End::Close(close_code::UNSUPPORTED, "messages are text")),
-                Some(Err(error)) if frames::is_too_long(&error) => return Err(End::Close(close_code::SIZE, "a message has at most 9 MiB")),
+                Some(Ok(Message::Binary(_))) => return Err(End::Close(close_code::UNSUPPORTED, "binary messages are not supported")),
+                Some(Err(error)) if frames::is_too_long(&error) => return Err(End::Close(close_code::SIZE, "message is too large (limit 9 MiB)")),
                 Some(Err(_)) | None => return Err(End::Gone),
             },
             _ = pings.tick() => socket.send(Message::Ping(Vec::new().into())).await.map_err(|_| End::Gone)?,

@@ -8,28 +8,32 @@ use utoipa::ToSchema;
 use crate::http::middleware::extract::whole;
 use crate::http::middleware::problem::{Problem, ProblemCode};
 
-/// The settings of a log. By default it keeps all entries.
+/// The settings of a log. By default, a log retains all entries.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct LogSettings {
-    /// Older entries are removed, also if a group has not finished with them.
+    /// The maximum age of an entry in milliseconds. Older entries are removed, even if a consumer
+    /// group has not processed them yet.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 3155760000000_u64)]
     max_age_ms: Option<u64>,
-    /// Beyond this size the oldest entries are removed. Each entry counts its payload, its key and 32 bytes.
+    /// The maximum size of the log in bytes. When it is exceeded, the oldest entries are removed.
+    /// The size of an entry is the length of its payload and key, plus 32 bytes.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 32, maximum = 9007199254740991_u64)]
     max_bytes: Option<u64>,
-    /// At `max_bytes` appends are refused, and nothing is removed for them.
+    /// Whether to reject appends when the log reaches `max_bytes`, instead of removing the oldest
+    /// entries.
     #[serde(default)]
     refuse_when_full: bool,
-    /// Only the newest entry of each key is kept.
+    /// Whether to keep only the newest entry for each key.
     #[serde(default)]
     compacted: bool,
-    /// An entry is removed when all groups have finished with it. Without groups all entries stay.
+    /// Whether to remove an entry once all consumer groups have processed it. This has no effect if
+    /// the log has no groups.
     #[serde(default)]
     until_read: bool,
-    /// How long the id of an entry is remembered. Default: a day.
+    /// How long entry IDs are remembered for deduplication, in milliseconds. Defaults to one day.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 3155760000000_u64)]
     id_window_ms: Option<u64>,
@@ -61,25 +65,27 @@ impl From<Settings> for LogSettings {
     }
 }
 
-/// A log: entries that all readers get in the same order.
+/// A log: a sequence of entries that all readers receive in the same order.
 #[derive(Serialize, ToSchema)]
 pub(super) struct LogView {
-    /// The log's name.
+    /// The log name.
     name: String,
-    /// When the log was created, in milliseconds since 1970.
+    /// When the log was created, in milliseconds since the Unix epoch.
     created_unix_ms: u64,
     settings: LogSettings,
-    /// The lowest number that the log still has. `null` if it is empty.
+    /// The number of the oldest retained entry, or `null` if the log is empty.
     first: Option<u64>,
-    /// The highest number that was given; 0 before the first entry.
+    /// The most recently assigned entry number, or 0 if nothing has been appended yet.
     last: u64,
-    /// The entries that the log still has.
+    /// The number of entries currently in the log.
     entries: u64,
-    /// Their size, as it counts towards limits.
+    /// The total size of the entries in bytes, as counted against storage limits.
     bytes: u64,
-    /// The groups, by name.
+    /// The consumer groups, sorted by name.
     groups: Vec<GroupView>,
-    /// `null` if a majority of the servers has confirmed this state. Otherwise the time for which this server has heard of no change.
+    /// How stale this information may be: the number of milliseconds since this server last
+    /// received a change. It is `null` if a majority of the servers confirmed that the information
+    /// is up to date.
     age_ms: Option<u64>,
 }
 
@@ -92,28 +98,33 @@ impl From<LogInfo> for LogView {
     }
 }
 
-/// A group of readers, of which one gets each entry.
+/// A consumer group. Each entry is delivered to only one of the readers in the group.
 #[derive(Serialize, ToSchema)]
 pub(super) struct GroupView {
-    /// The group's name.
+    /// The group name.
     name: String,
-    /// The entries that are neither done nor dead letters.
+    /// The group's lag: the number of entries that it has not processed yet, excluding dead
+    /// letters.
     behind: u64,
-    /// The dead letters: entries on which the group has failed too often.
+    /// The number of dead letters, which are entries that the group failed to process too many
+    /// times.
     aside: u64,
-    /// The entries that retention has removed before the group had finished with them.
+    /// The number of entries that were removed by retention before the group processed them.
     missed: u64,
-    /// The connected readers.
+    /// The number of connected readers.
     readers: u32,
-    /// The entries that readers are working on.
+    /// The number of entries that readers are currently processing.
     held: u32,
-    /// For how long the oldest of those has been held.
+    /// The longest time that any of the entries currently being processed has been held by a
+    /// reader, in milliseconds.
     held_longest_ms: u64,
-    /// After so many failures an entry becomes a dead letter.
+    /// The number of failed attempts after which an entry becomes a dead letter.
     max_failures: u32,
-    /// The delay after an entry's first failure. It doubles with each further one.
+    /// The delay before the first retry of a failed entry, in milliseconds. The delay doubles after
+    /// each further failure.
     retry_delay_ms: u64,
-    /// An entry that a reader holds for longer has failed. `null`: no limit.
+    /// How long a reader may hold an entry before the attempt counts as failed, in milliseconds. It
+    /// is `null` if there is no limit.
     timeout_ms: Option<u64>,
 }
 
@@ -141,27 +152,31 @@ impl From<GroupInfo> for GroupView {
 /// A page of logs.
 #[derive(Serialize, ToSchema)]
 pub(super) struct LogPage {
-    /// Ordered by name.
+    /// The logs, sorted by name.
     pub(super) items: Vec<LogView>,
-    /// Give it as `after` for the next page. `null` on the last one.
+    /// The cursor to use as `after` to fetch the next page, or `null` on the last page.
     pub(super) next: Option<String>,
 }
 
-/// An entry to append. Its payload of up to 1 MiB is either `text` or `base64`.
+/// An entry to append. Provide the payload in either `text` or `base64`. The maximum payload size
+/// is 1 MiB.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewEntry {
-    /// The payload, as UTF-8.
+    /// The payload as UTF-8 text.
     text: Option<String>,
-    /// The payload, as base64 with padding (RFC 4648, section 4).
+    /// The payload, encoded as padded base64 (RFC 4648, section 4).
     base64: Option<String>,
-    /// What the entry is about, in up to 255 bytes. In a compacted log it replaces the earlier entry of this key.
+    /// An optional key of up to 255 bytes. In a compacted log, the entry replaces any earlier entry
+    /// with the same key.
     #[schema(min_length = 1, max_length = 255)]
     key: Option<String>,
-    /// Up to 255 bytes. A further append with this id stores nothing, and gets the first one's number.
+    /// An optional idempotency key of up to 255 bytes. Appending again with the same ID stores
+    /// nothing and returns the number of the original entry.
     #[schema(min_length = 1, max_length = 255)]
     id: Option<String>,
-    /// The append is refused unless the entry gets this number.
+    /// The entry number that you expect to be assigned. If the entry would get a different number,
+    /// the append is rejected.
     #[serde(default, deserialize_with = "whole")]
     #[schema(maximum = 9007199254740991_u64)]
     expected: Option<u64>,
@@ -177,18 +192,18 @@ impl TryFrom<NewEntry> for Append {
             (None, Some(base64)) => {
                 BASE64.decode(base64.as_bytes()).map_err(|error| invalid(format!("base64: {error}")))?
             }
-            _ => return Err(invalid("an entry has either `text` or `base64`".to_owned())),
+            _ => return Err(invalid("exactly one of `text` and `base64` must be set".to_owned())),
         };
         Ok(Self { payload: payload.into(), key, id, expected })
     }
 }
 
-/// An entry that a majority of the servers has on disk.
+/// Confirms that a majority of the servers have written an entry to disk.
 #[derive(Serialize, ToSchema)]
 pub(super) struct AppendedView {
-    /// The entry's number.
+    /// The number assigned to the entry.
     number: u64,
-    /// An earlier append with the same id has stored the entry.
+    /// Whether the entry was already stored by an earlier append with the same ID.
     repeated: bool,
 }
 
@@ -198,24 +213,26 @@ impl TryFrom<Outcome> for AppendedView {
     fn try_from(outcome: Outcome) -> Result<Self, Problem> {
         match outcome {
             Outcome::Appended { number, is_repeat } => Ok(Self { number, repeated: is_repeat }),
-            Outcome::Done => Err(Problem::new(ProblemCode::Internal, "the append has no number")),
+            Outcome::Done => {
+                Err(Problem::new(ProblemCode::Internal, "the append did not return an entry number"))
+            }
         }
     }
 }
 
-/// An entry of a log. It has `text` if its payload is UTF-8, and `base64` otherwise.
+/// A log entry. The payload is returned in `text` if it is valid UTF-8, and in `base64` otherwise.
 #[derive(Serialize, ToSchema)]
 pub(super) struct EntryView {
-    /// The entry's place in its log, from 1.
+    /// The position of the entry in the log, starting at 1.
     number: u64,
-    /// When it was appended, in milliseconds since 1970.
+    /// When the entry was appended, in milliseconds since the Unix epoch.
     at_unix_ms: u64,
-    /// The key that it was appended with.
+    /// The key of the entry, if it has one.
     key: Option<String>,
-    /// The payload, as UTF-8.
+    /// The payload as UTF-8 text.
     #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<String>,
-    /// The payload, as base64.
+    /// The payload, encoded as base64.
     #[serde(skip_serializing_if = "Option::is_none")]
     base64: Option<String>,
 }

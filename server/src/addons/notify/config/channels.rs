@@ -60,7 +60,7 @@ pub(crate) enum SmtpSecurity {
     None,
 }
 
-/// The kind of a channel, which also names it.
+/// The type of a notification channel. A server has at most one channel of each type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ChannelKind {
@@ -127,7 +127,8 @@ pub(super) fn of(args: &NotifyArgs) -> Result<Vec<Channel>, ConfigError> {
     }
     if let (Some(url), Some(room)) = (&args.notify_matrix, &args.notify_matrix_room) {
         if !room.starts_with('!') {
-            let reason = "expected the room's id, which begins with an exclamation mark and is in its settings, and not an alias";
+            let reason = "expected a room ID starting with `!`, not an alias; you can find the ID in the room \
+                settings";
             return Err(invalid("--notify-matrix-room", room, reason));
         }
         let token = bearer("--notify-matrix-token", args.notify_matrix_token.as_ref())?;
@@ -154,8 +155,7 @@ fn http(
     format: HttpFormat,
 ) -> Result<Channel, ConfigError> {
     let url = Url::parse(url.reveal()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let reason =
-        "expected a URL that begins with https:// or http://; a password in it needs percent-encoding";
+    let reason = "expected an https:// or http:// URL; if it contains a password, use percent-encoding";
     let mut url = url.filter(|url| url.fragment().is_none()).ok_or_else(|| invalid(flag, HIDDEN, reason))?;
     if matches!(format, HttpFormat::Ntfy) {
         let path = url.path().trim_end_matches('/').to_owned();
@@ -163,7 +163,7 @@ fn http(
             return Err(invalid(
                 flag,
                 HIDDEN,
-                "the URL lacks the topic, as in https://ntfy.example.org/TOPIC",
+                "the URL is missing a topic; expected a URL such as https://ntfy.example.org/TOPIC",
             ));
         }
         url.set_path(&path);
@@ -177,7 +177,7 @@ fn http(
 fn bearer(flag: &'static str, token: Option<&Secret>) -> Result<Option<String>, ConfigError> {
     match token.map(|token| token.reveal().trim()) {
         Some(token) if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            Err(invalid(flag, HIDDEN, "expected the token alone, without spaces and without the word Bearer"))
+            Err(invalid(flag, HIDDEN, "expected only the token, without spaces or a `Bearer` prefix"))
         }
         token => Ok(token.map(|token| format!("Bearer {token}"))),
     }
@@ -187,8 +187,8 @@ fn signing_key(secret: &Secret) -> Result<Vec<u8>, ConfigError> {
     let text = secret.reveal().trim();
     let text = text.strip_prefix("whsec_").unwrap_or(text).trim_end_matches('=');
     let key = BASE64_NOPAD.decode(text.as_bytes()).ok().filter(|key| KEY_BYTES.contains(&key.len()));
-    let reason =
-        "expected whsec_ and 24 to 64 bytes in base64; `echo whsec_$(openssl rand -base64 32)` makes one";
+    let reason = "expected `whsec_` followed by 24 to 64 base64-encoded bytes; generate a secret with `echo \
+        whsec_$(openssl rand -base64 32)`";
     key.ok_or_else(|| invalid("--notify-webhook-secret", HIDDEN, reason))
 }
 
@@ -197,13 +197,13 @@ fn email(args: &NotifyArgs, url: &Secret) -> Result<Email, ConfigError> {
         mail_server(url.reveal()).map_err(|reason| invalid("--notify-smtp", HIDDEN, reason))?;
     let login = args.notify_smtp_user.clone().zip(args.notify_smtp_password.clone());
     if let (Some((user, _)), SmtpSecurity::None) = (&login, security) {
-        let reason = "--notify-smtp-password would travel unencrypted; use smtp:// or smtps://";
+        let reason = "--notify-smtp-password would be sent unencrypted; use smtp:// or smtps://";
         return Err(invalid("--notify-smtp-user", user, reason));
     }
     let mailbox = |flag, text: &str| {
         text.trim()
             .parse::<Mailbox>()
-            .map_err(|_| invalid(flag, text, "expected an address such as ada@example.org"))
+            .map_err(|_| invalid(flag, text, "expected an email address such as ada@example.org"))
     };
     let to = args.notify_email.iter().map(|text| mailbox("--notify-email", text));
     let to = to.collect::<Result<Vec<_>, _>>()?;
@@ -218,14 +218,16 @@ fn email(args: &NotifyArgs, url: &Secret) -> Result<Email, ConfigError> {
 
 fn mail_server(text: &str) -> Result<(String, u16, SmtpSecurity), &'static str> {
     const EXPECTED: &str =
-        "expected smtp://HOST, smtps://HOST or smtp+insecure://HOST, with :PORT if it is not the usual one";
+        "expected smtp://HOST, smtps://HOST or smtp+insecure://HOST, optionally followed by :PORT";
     if text.contains('@') {
-        return Err("give user and password by --notify-smtp-user and --notify-smtp-password");
+        return Err(
+            "the URL must not contain credentials; use --notify-smtp-user and --notify-smtp-password",
+        );
     }
     let url = Url::parse(text).map_err(|_| EXPECTED)?;
     let (security, port) = match (url.scheme(), url.port()) {
-        ("smtp", Some(465)) => return Err("port 465 begins with TLS: write smtps://"),
-        ("smtps", Some(25 | 587)) => return Err("this port has STARTTLS: write smtp://"),
+        ("smtp", Some(465)) => return Err("port 465 uses implicit TLS; use smtps:// instead"),
+        ("smtps", Some(25 | 587)) => return Err("ports 25 and 587 use STARTTLS; use smtp:// instead"),
         ("smtp", port) => (SmtpSecurity::StartTls, port.unwrap_or(587)),
         ("smtps", port) => (SmtpSecurity::Tls, port.unwrap_or(465)),
         ("smtp+insecure", port) => (SmtpSecurity::None, port.unwrap_or(25)),
@@ -239,7 +241,8 @@ fn mail_server(text: &str) -> Result<(String, u16, SmtpSecurity), &'static str> 
 fn command(path: &Path) -> Result<Channel, ConfigError> {
     let fault = |source| ConfigError::File { flag: "--notify-command", path: path.into(), source };
     if !path.is_file() {
-        let reason = "No such file; give the path of a program, and put arguments into a script";
+        let reason = "no such file; specify the path of an executable, and use a wrapper script if it needs \
+            arguments";
         return Err(fault(io::Error::new(ErrorKind::NotFound, reason)));
     }
     std::path::absolute(path).map(Channel::Command).map_err(fault)
@@ -271,7 +274,7 @@ mod tests {
         };
         check("webhook=https://ada:1#hunter2@example.org", "percent-encoding");
         check("email=a@example.org smtp=smtp://a:hunter2@example.org", "--notify-smtp-password");
-        check("email=a@example.org smtp=smtp://example.org:465", "write smtps://");
+        check("email=a@example.org smtp=smtp://example.org:465", "use smtps://");
     }
 
     #[test]

@@ -57,15 +57,20 @@ pub(super) async fn test(
 ) -> Result<(), Failure> {
     let attempt = async { connect(channel, roots).await?.send(notification).await };
     timeout(TEST_TIMEOUT, attempt).await.unwrap_or_else(|_| {
-let seconds = TEST_TIMEOUT.as_secs();
-Err(Failure::new(format!("the receiver has not finished within the {seconds} s of a test; check the port, unless the receiver is known to be slow")))
-})
+        let seconds = TEST_TIMEOUT.as_secs();
+        Err(Failure::new(format!(
+            "test notification timed out after {seconds} s; check the port, unless the receiver is known \
+             to be slow"
+        )))
+    })
 }
 
 async fn connect_in_time<T>(connecting: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|_| {
         let seconds = CONNECT_TIMEOUT.as_secs();
-        Err(Failure::new(format!("no connection within {seconds} s; check host, port and firewall")))
+        Err(Failure::new(format!(
+            "connection timed out after {seconds} s; check the host, port and firewall"
+        )))
     })
 }
 
@@ -81,7 +86,7 @@ impl Connection<'_> {
             }
         };
         timeout(limit, sending).await.unwrap_or_else(|_| {
-            let reason = format!("the receiver has not finished within {} s", limit.as_secs());
+            let reason = format!("timed out after {} s waiting for the receiver", limit.as_secs());
             Err(Failure::new(reason).retry(Retry::IfIdempotent))
         })
     }

@@ -59,7 +59,7 @@ struct Item {
 impl Notification {
     pub(super) fn new(id: String, now: UnixMs, server: &str, content: Content) -> Self {
         let Content { kind, is_problem, title, text, data } = content;
-        let text = format!("{text}\n\nMeetpoint at {server}, {}", utc(now.0));
+        let text = format!("{text}\n\nSent by Meetpoint on {server} at {}", utc(now.0));
         let (kind, timestamp, server) = (kind.to_owned(), rfc3339(now.0), server.to_owned());
         Self { id, kind, timestamp, server, title, text, is_problem, data }
     }
@@ -71,7 +71,8 @@ impl Notification {
 
 impl Content {
     pub(super) fn test() -> Self {
-        let (title, text) = ("Test notification".to_owned(), "This channel works.".to_owned());
+        let (title, text) =
+            ("Test notification".to_owned(), "This notification channel is working.".to_owned());
         Self { kind: "test", is_problem: false, title, text, data: json!({}) }
     }
 
@@ -80,15 +81,15 @@ impl Content {
             Report::Offline(all) => {
                 Self::list("node.offline", true, "nodes are offline", all.iter().map(offline))
             }
-            Report::Online(all) => Self::list("node.online", false, "nodes are back", all.iter().map(online)),
-            Report::Joined(all) => {
-                Self::list("node.joined", false, "nodes have joined", all.iter().map(joined))
+            Report::Online(all) => {
+                Self::list("node.online", false, "nodes are back online", all.iter().map(online))
             }
+            Report::Joined(all) => Self::list("node.joined", false, "nodes joined", all.iter().map(joined)),
             Report::Pending(all) => {
-                Self::list("node.pending", false, "nodes wait for approval", all.iter().map(pending))
+                Self::list("node.pending", false, "nodes are waiting for approval", all.iter().map(pending))
             }
             Report::Refused(all) => {
-                Self::list("node.refused", true, "nodes were refused", all.iter().map(refused))
+                Self::list("node.refused", true, "nodes were rejected", all.iter().map(refused))
             }
             Report::Certificates(all) => {
                 let items = all.iter().map(|one| certificate(now, one));
@@ -96,7 +97,9 @@ impl Content {
             }
             Report::Server(name, trouble) => {
                 let (kind, title) = match trouble {
-                    Trouble::DiskHung => ("disk.hung", format!("The disk of server {name} hangs")),
+                    Trouble::DiskHung => {
+                        ("disk.hung", format!("The disk on server {name} is not responding"))
+                    }
                     Trouble::Diverged { .. } => {
                         ("disk.diverged", format!("Server {name} reports lost changes"))
                     }
@@ -108,9 +111,10 @@ impl Content {
             Report::Disk { free_bytes } => Self {
                 kind: "disk.low",
                 is_problem: true,
-                title: "The server's disk is running out".to_owned(),
+                title: "The server is low on disk space".to_owned(),
                 text: format!(
-                    "The disk of the data directory has {} MB free. When it is full, no node can join.",
+                    "Only {} MB is free on the disk that contains the data directory. Nodes cannot \
+                     join once the disk is full.",
                     free_bytes / 1_000_000
                 ),
                 data: json!({ "free_bytes": free_bytes }),
@@ -149,15 +153,15 @@ impl Content {
 
 fn offline((node, since): &(Node, UnixMs)) -> Item {
     let name = full_name(&node.cluster, &node.name);
-    let why = node.refused.map(|code| format!(" It was refused: {}.", code.hint())).unwrap_or_default();
-    let line = format!("{name} has not been connected since {}.{why}", utc(since.0));
+    let why = node.refused.map(|code| format!(" It was rejected: {}.", code.hint())).unwrap_or_default();
+    let line = format!("{name} has been offline since {}.{why}", utc(since.0));
     Item { title: format!("{name} is offline"), line, data: absence(node, *since) }
 }
 
 fn online((node, since): &(Node, UnixMs)) -> Item {
     let name = full_name(&node.cluster, &node.name);
-    let line = format!("{name} is connected again. It had been offline since {}.", utc(since.0));
-    Item { title: format!("{name} is back"), line, data: absence(node, *since) }
+    let line = format!("{name} is back online. It had been offline since {}.", utc(since.0));
+    Item { title: format!("{name} is back online"), line, data: absence(node, *since) }
 }
 
 fn absence(node: &Node, since: UnixMs) -> Value {
@@ -172,17 +176,19 @@ fn identity(node: &Node) -> Value {
 
 fn joined(node: &Node) -> Item {
     let name = full_name(&node.cluster, &node.name);
-    let line = format!("{name} has joined for the first time, with the id {}.", node.id);
-    Item { title: format!("{name} has joined"), line, data: identity(node) }
+    let line = format!("{name} joined for the first time (node ID {}).", node.id);
+    Item { title: format!("{name} joined"), line, data: identity(node) }
 }
 
 fn pending((cluster, Candidate { id, name, source, .. }): &(ClusterName, Candidate)) -> Item {
     let data =
         json!({ "cluster": cluster.as_str(), "name": name.as_str(), "id": id.to_string(), "source": source });
     let name = full_name(cluster, name);
-    let line =
-        format!("{name} at {source}, with the id {id}, waits for approval: see `meetpoint nodes pending`.");
-    Item { title: format!("{name} waits for approval"), line, data }
+    let line = format!(
+        "{name} (node ID {id}, address {source}) is waiting for approval. Run `meetpoint nodes \
+         pending` to review it."
+    );
+    Item { title: format!("{name} is waiting for approval"), line, data }
 }
 
 fn refused(Refusal { cluster, id, name, code, source }: &Refusal) -> Item {
@@ -190,19 +196,19 @@ fn refused(Refusal { cluster, id, name, code, source }: &Refusal) -> Item {
         "cluster": cluster.as_str(), "name": name.as_str(), "id": id.to_string(), "code": code.as_str(), "source": source,
     });
     let name = full_name(cluster, name);
-    let line = format!("A node at {source} that calls itself {name} was refused: {}.", code.hint());
-    Item { title: format!("{name} was refused"), line, data }
+    let line = format!("A node at {source} claiming to be {name} was rejected: {}.", code.hint());
+    Item { title: format!("{name} was rejected"), line, data }
 }
 
 fn certificate(now: UnixMs, OverdueCertificate { name, not_after, reason }: &OverdueCertificate) -> Item {
     let (name, reason) = (quote(name), reason.as_deref().map(quote));
     let title = match *not_after {
-        None => format!("There is no certificate for {name}"),
-        Some(end) if end <= now => format!("The certificate of {name} has ended"),
-        Some(end) => format!("The certificate of {name} ends in {}", span((end.0 - now.0) / 1000)),
+        None => format!("No certificate is available for {name}"),
+        Some(end) if end <= now => format!("The certificate for {name} has expired"),
+        Some(end) => format!("The certificate for {name} expires in {}", span((end.0 - now.0) / 1000)),
     };
     let end = not_after.map(|end| format!(" ({})", utc(end.0))).unwrap_or_default();
-    let advice = reason.as_deref().unwrap_or("renew it, and see why that has not happened by itself");
+    let advice = reason.as_deref().unwrap_or("renew it, and check why it was not renewed automatically");
     let line = format!("{title}{end}: {advice}.");
     let data = json!({ "name": name, "not_after": not_after.map(|end| rfc3339(end.0)), "reason": reason });
     Item { title, line, data }
@@ -212,7 +218,7 @@ fn certificate(now: UnixMs, OverdueCertificate { name, not_after, reason }: &Ove
 fn full_name(cluster: &ClusterName, name: &NodeName) -> String {
     match cluster.as_str() {
         DEFAULT_CLUSTER => name.to_string(),
-        cluster => format!("{name} of the cluster {cluster}"),
+        cluster => format!("{name} (cluster {cluster})"),
     }
 }
 

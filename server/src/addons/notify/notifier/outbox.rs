@@ -26,7 +26,7 @@ const MAX_WAITING: usize = 100;
 /// Ended deliveries that are kept for the operator.
 const MAX_ENDED: usize = 100;
 
-/// The state of a delivery.
+/// The state of a notification delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DeliveryState {
@@ -79,7 +79,7 @@ impl Failure {
 
     /// The server has ended while it was sending.
     pub(super) fn interrupted() -> Self {
-        Self::new("the server ended before the receiver had answered").retry(Retry::IfIdempotent)
+        Self::new("the server shut down before the receiver responded").retry(Retry::IfIdempotent)
     }
 
     pub(super) fn answer(self, answer: &str) -> Self {
@@ -143,7 +143,7 @@ impl Outbox {
         let waiting = self.numbers(|delivery| delivery.channel == channel && delivery.state == state);
         // The first one stays, because its attempt may be under way, and its backoff paces the channel.
         if waiting.len() > MAX_WAITING {
-            self.give_up(waiting[1], "too many notifications were waiting");
+            self.give_up(waiting[1], "dropped because too many notifications were queued");
         }
     }
 

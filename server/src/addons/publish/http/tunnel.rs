@@ -20,20 +20,20 @@ pub(super) async fn upgrade(
     mut request: Request,
 ) -> Result<Response, Problem> {
     let unsigned =
-        || Problem::new(ProblemCode::Unauthorized, "only a node can ask for a tunnel, with its signature");
+        || Problem::new(ProblemCode::Unauthorized, "missing node signature; only nodes can open a tunnel");
     let signature = signed::signature(request.headers()).ok_or_else(unsigned)?;
     let node = signed::signer(signature, &format!("GET {}", request.uri().path()))?;
     if app.service.came_by_pass(&cluster, &node).await? {
-        let detail = "a node that has joined by a pass can't publish: join by a token";
+        let detail = "nodes that joined with a pass (JWT) cannot publish; use a join token instead";
         return Err(Problem::new(ProblemCode::MayNotPublish, detail));
     }
     let cluster = app.service.cluster(&cluster)?.id;
-    let off = || Problem::new(ProblemCode::PublishingOff, "the server gives no public addresses");
+    let off = || Problem::new(ProblemCode::PublishingOff, "publishing is not enabled on this server");
     let publishing = app.publishing().ok_or_else(off)?;
     publishing.admit(cluster, node).await?;
     let headers = [(CONNECTION, "upgrade"), (UPGRADE, TUNNEL_PROTOCOL)];
     if request.headers().get(UPGRADE).is_none_or(|protocol| protocol != TUNNEL_PROTOCOL) {
-        let detail = format!("the request has lost its `Upgrade: {TUNNEL_PROTOCOL}` on the way");
+        let detail = format!("missing `Upgrade: {TUNNEL_PROTOCOL}` header; a proxy may have removed it");
         return Ok((headers, Problem::new(ProblemCode::UpgradeRequired, detail)).into_response());
     }
     let upgrade = hyper::upgrade::on(&mut request);

@@ -56,8 +56,7 @@ impl AddressSpace {
         requests: &[Request],
     ) -> Settlement {
         let judge = |machine: &Machine, offer: &str, address: Option<&Address>, mode| {
-            let grant = grant_of(machine, publishers)
-                .ok_or("the operator has not allowed this machine to publish")?;
+            let grant = grant_of(machine, publishers).ok_or("this node is not allowed to publish")?;
             self.judge(grant, machine, offer, address, mode)
         };
         let judge_all = |Request { machine, publications }: &Request| -> Vec<Verdict> {
@@ -104,12 +103,12 @@ impl AddressSpace {
         let address = match asked {
             Some(Address::Port(port)) => self.port(port.get()).map(|()| Address::Port(*port))?,
             Some(Address::Host(name)) => self.name(name)?,
-            None => self.name(
-                &default.clone().map_err(|_| format!("give it a shorter name: --publish {offer}=NAME"))?,
-            )?,
+            None => self.name(&default.clone().map_err(|_| {
+                format!("the default name is too long; choose one with --publish {offer}=NAME")
+            })?)?,
         };
         if (mode == Mode::Tcp) != matches!(address, Address::Port(_)) {
-            return Err(format!("{address} can't be used in the mode {}", mode.as_str()));
+            return Err(format!("{address} cannot be used in {} mode", mode.as_str()));
         }
         let domain = self.domain.as_ref();
         let is_allowed = match &address {
@@ -122,34 +121,31 @@ impl AddressSpace {
             }
             _ => grant.addresses.iter().any(|pattern| pattern.matches(&address, domain)),
         };
-        let advice = format!("`meetpoint publish allow {} --address {address}` does that", machine.name);
+        let advice =
+            format!("the operator can run `meetpoint publish allow {} --address {address}`", machine.name);
         is_allowed
             .then_some(address)
-            .ok_or_else(|| format!("the operator has not allowed this address; {advice}"))
+            .ok_or_else(|| format!("this node is not allowed to use this address; {advice}"))
     }
 
     fn port(&self, port: u16) -> Result<(), String> {
         match self.ports {
             Some(PortRange { first, last }) if (first..=last).contains(&port) => Ok(()),
             Some(PortRange { first, last }) => {
-                Err(format!("the server's public ports are {first} to {last}"))
+                Err(format!("port {port} is outside the server's public port range {first}-{last}"))
             }
-            None => {
-                Err("the server has no public ports; `meetpoint serve --public-ports` gives it some"
-                    .to_owned())
-            }
+            None => Err("the server has no public ports; start it with --public-ports".to_owned()),
         }
     }
 
     fn name(&self, name: &HostName) -> Verdict {
         match name.below(self.domain.as_ref()).filter(|_| self.has_https) {
             Some(name) if self.own_names.contains(&name) => {
-                Err(format!("{name} is the name of the server itself"))
+                Err(format!("{name} is reserved for the server itself"))
             }
             Some(name) => Ok(Address::Host(name)),
             None => {
-                Err("the server has no domain for this name; `meetpoint serve --public-domain` gives it one"
-                    .to_owned())
+                Err("the server has no public domain for this name; start it with --public-domain".to_owned())
             }
         }
     }
@@ -167,17 +163,19 @@ fn claim(
         let Ok(address) = verdict.clone() else { continue };
         match rows.get(&address) {
             Some(row) if !is_same(&row.machine, &request.machine) => {
-                *verdict = Err(format!("{address} belongs to another machine; choose another address"));
+                *verdict = Err(format!("{address} is in use by another node; choose a different address"));
             }
             Some(row) if row.away_since_ms.is_none() => {
-                *verdict = Err(format!("{address} leads to {} already", row.offer));
+                *verdict =
+                    Err(format!("{address} already leads to {}; choose a different address", row.offer));
             }
             None if rows.len() >= MAX_ADDRESSES => {
-                *verdict = Err("the server has as many addresses as it can".to_owned());
+                *verdict =
+                    Err(format!("the server has reached its limit of {MAX_ADDRESSES} public addresses"));
             }
             _ if claimed >= max => {
                 rows.remove(&address);
-                *verdict = Err(format!("the operator allows this machine no more addresses than {max}"));
+                *verdict = Err(format!("this node has reached its public address limit ({max})"));
             }
             _ => {
                 let (machine, offer, mode) =
@@ -250,14 +248,14 @@ mod tests {
             (&[][..], "", "web-home.example.org"),
             (&[], "photos", "photos.example.org"),
             (&[], "2222", "2222"),
-            (&[], "22", "the server's public ports are 2222 to 2223"),
-            (&[], "meet", "meet.example.org is the name of the server itself"),
-            (&[], "example.org", "the operator has not allowed"),
-            (&[], "www.example.com", "the operator has not allowed"),
+            (&[], "22", "port 22 is outside the server's public port range 2222-2223"),
+            (&[], "meet", "meet.example.org is reserved for the server itself"),
+            (&[], "example.org", "this node is not allowed"),
+            (&[], "www.example.com", "this node is not allowed"),
             (&["*.example.com"], "www.example.com", "www.example.com"),
             (&["*.example.com"], "", "web-home.example.org"),
-            (&["*.example.com"], "photos", "the operator has not allowed"),
-            (&["*.example.com"], "2222", "the operator has not allowed"),
+            (&["*.example.com"], "photos", "this node is not allowed"),
+            (&["*.example.com"], "2222", "this node is not allowed"),
         ] {
             let settled = space().settle(
                 0,
@@ -290,7 +288,7 @@ mod tests {
         };
         let first = space().settle(0, &publishers, &[], &[request("anna", &["photos"])]);
         let away = settle(5, &first, &[request("bob", &["photos"])]);
-        assert!(shown(&away)[0].contains("belongs to another machine"));
+        assert!(shown(&away)[0].contains("is in use by another node"));
         assert_eq!(
             shown(&settle(6, &away, &[request("bob", &["photos"]), request("anna", &["photos"])])),
             ["photos.example.org"]

@@ -145,7 +145,8 @@ async fn refuse_bare_tls(tcp: &TcpStream, proxy: SocketAddr) -> io::Result<()> {
         return Ok(());
     }
     WARNING.call_once(
-        || warn!(%proxy, "a proxy is refused: turn on its PROXY protocol, or change --public-proxy"),
+        || warn!(%proxy, "rejected connection without a PROXY header; enable the PROXY protocol on the proxy, or \
+            change --public-proxy"),
     );
     Err(io::ErrorKind::InvalidData.into())
 }

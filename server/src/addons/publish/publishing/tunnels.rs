@@ -57,7 +57,7 @@ impl NodeTunnels {
     fn begin(&self, node: NodeKey, tunnel: Tunnel) -> io::Result<Arc<NodeTunnel>> {
         let mut tunnels = self.by_node.lock();
         if tunnels.len() >= MAX_TUNNELS && !tunnels.contains_key(&node) {
-            return Err(io::Error::other("the server has as many tunnels as it can"));
+            return Err(io::Error::other(format!("too many tunnels (limit {MAX_TUNNELS})")));
         }
         let (asked, limit, routes, reported) = Default::default();
         let node_tunnel = Arc::new(NodeTunnel { tunnel, asked, limit, routes, reported });

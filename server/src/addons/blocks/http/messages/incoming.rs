@@ -141,7 +141,7 @@ async fn dispatch(
             Some(PONG) => Ok(None),
             _ => Err(Problem::new(
                 ProblemCode::BadSignature,
-                "only system:ping and system:pong may come without the signature of a node",
+                "missing node signature; only system:ping and system:pong may be sent unsigned",
             )),
         };
     }
@@ -151,11 +151,11 @@ async fn dispatch(
     let (node, signed) = message.verify(now)?;
     let said: SignedMessage<'_> = read(&signed.payload)?;
     if said.sender != format!("node:{node}") {
-        let detail = format!("payload: the sender is {:?}, but node:{node} has signed", said.sender);
+        let detail = format!("payload: sender {:?} does not match the signer, node:{node}", said.sender);
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     if said.cluster.as_ref().is_some_and(|named| named != cluster.as_str()) {
-        let detail = format!("payload: it is for another cluster than {cluster}");
+        let detail = format!("payload: `cluster` does not match this connection; expected \"{cluster}\"");
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let origin = MessageOrigin { node, operator: None, source, at_ms: Some(signed.timestamp) };
@@ -189,7 +189,7 @@ async fn announce(
 ) -> Result<MessageResponse, Problem> {
     let said: Announcement = read(data.get())?;
     if said.join.is_some() {
-        let detail = "a node that is not registered joins by POST /v1/clusters/{cluster}/peers/announce";
+        let detail = "cannot join over a WebSocket; use POST /v1/clusters/{cluster}/peers/announce";
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     let until = app.blocks().announce(cluster.as_str(), origin, UnixMs::now(), said).await?;
@@ -228,8 +228,9 @@ async fn differences(
 ) -> Result<MessageResponse, Problem> {
     let Range { first, last, sketch } = read(data.get())?;
     let sketch = BASE64URL_NOPAD.decode(sketch.as_bytes()).ok().and_then(|bytes| Sketch::decode(&bytes));
-    let no_sketch =
-        || Problem::new(ProblemCode::Invalid, "payload: `sketch` is not one in base64url without padding");
+    let no_sketch = || {
+        Problem::new(ProblemCode::Invalid, "payload: `sketch` must be a valid sketch in unpadded base64url")
+    };
     let question = Question { range: first.0..=last.0, sketch: sketch.ok_or_else(no_sketch)? };
     Ok(MessageResponse::Differences(app.blocks().compare(cluster.as_str(), node, question).await?.into()))
 }

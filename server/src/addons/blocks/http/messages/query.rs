@@ -17,10 +17,11 @@ const TYPES: [&str; 6] =
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(in crate::addons::blocks::http) struct SubscriptionQuery {
-    /// The types of events to subscribe to, separated by commas. If absent, only answers are sent.
+    /// A comma-separated list of event types to subscribe to. If omitted, the server sends only
+    /// responses and pings.
     #[param(example = "block:location,metadata:update")]
     types: Option<String>,
-    /// A ticket, for clients that can't set headers.
+    /// A single-use ticket from `POST /v1/events/tickets`, for clients that cannot set headers.
     #[serde(rename = "ticket")]
     _ticket: Option<String>,
 }
@@ -30,7 +31,7 @@ impl SubscriptionQuery {
     pub(super) fn types(&self) -> Result<BTreeSet<&'static str>, Problem> {
         let words = self.types.as_deref().unwrap_or_default().split(',').filter(|word| !word.is_empty());
         let known = |word| {
-            let unknown = || format!("types: {word:?} is none of {}", TYPES.join(", "));
+            let unknown = || format!("invalid `types` value {word:?}: expected one of {}", TYPES.join(", "));
             let known = TYPES.into_iter().find(|known| *known == word);
             known.ok_or_else(|| Problem::new(ProblemCode::BadQuery, unknown()))
         };

@@ -178,7 +178,7 @@ impl Translator {
                 ClientFrame::Later { number, delay_ms } => (number, Verdict::Later(delay_ms)),
             };
         if !self.held.remove(&number) {
-            return Err(invalid(format!("this socket does not hold entry {number}")));
+            return Err(invalid(format!("entry {number} is not assigned to this connection")));
         }
         Ok((Operation::Settle { reader: READER, number, verdict }, Some(number)))
     }
@@ -189,7 +189,7 @@ impl Translator {
                 let frame = result.and_then(|reply| match (reply, &*answer) {
                     (Reply::Changed(outcome), _) => outcome.try_into().map(ServerFrame::Appended),
                     (_, PendingResponse::Open(Some(number))) => Ok(ServerFrame::Settled { number: *number }),
-                    _ => Err(Problem::new(ProblemCode::Internal, "the answer does not fit the request")),
+                    _ => Err(Problem::new(ProblemCode::Internal, "unexpected response from the log service")),
                 });
                 *answer =
                     PendingResponse::Ready(frame.unwrap_or_else(|problem| ServerFrame::Refused { problem }));
@@ -199,8 +199,10 @@ impl Translator {
             (None, Ok(_)) => {}
             (None, Err(problem)) => {
                 self.send(&ServerFrame::Ended { problem });
-                self.outputs
-                    .push_back(Output::End(End::Close(close_code::NORMAL, "the log can't be read on")));
+                self.outputs.push_back(Output::End(End::Close(
+                    close_code::NORMAL,
+                    "cannot continue reading the log",
+                )));
             }
         }
     }

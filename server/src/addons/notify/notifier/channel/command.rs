@@ -20,7 +20,8 @@ const OWN_VARIABLES: &str = "MEETPOINT_";
 pub(super) async fn run(program: &Path, notification: &Notification) -> Result<(), Failure> {
     let failed = |error| {
         Failure::new(format!(
-            "the command can't be run: {error}; is it executable, with a line #! if it is a script?"
+            "failed to run the command: {error}; check that it is executable and, if it is a \
+             script, that it starts with a `#!` line"
         ))
     };
     let mut running = Running(command(program, notification).spawn().map_err(failed)?);

@@ -57,7 +57,7 @@ pub(super) async fn connect<'a>(
         IpAddr::V4(ip) => ClientId::Ipv4(ip),
         IpAddr::V6(ip) => ClientId::Ipv6(ip),
     };
-    let encrypt = |tcp| step("the TLS handshake", stream::tls(tcp, &email.host, roots));
+    let encrypt = |tcp| step("TLS handshake", stream::tls(tcp, &email.host, roots));
     let stream = match email.security {
         SmtpSecurity::None => transport(tcp, b""),
         SmtpSecurity::Tls => transport(encrypt(tcp).await??, b""),
@@ -74,13 +74,13 @@ pub(super) async fn connect<'a>(
 async fn step<T>(name: &str, work: impl Future<Output = T>) -> Result<T, Failure> {
     timeout(STEP_TIMEOUT, work).await.map_err(|_| {
         let seconds = STEP_TIMEOUT.as_secs();
-        Failure::new(format!("{name} took more than {seconds} s; check the port and the mail server's log"))
+        Failure::new(format!("{name} timed out after {seconds} s; check the port and the mail server's log"))
     })
 }
 
 async fn greet(stream: Box<dyn AsyncTokioStream>, client: &ClientId) -> Result<AsyncSmtpConnection, Failure> {
-    let session = step("the greeting", AsyncSmtpConnection::connect_with_transport(stream, client)).await?;
-    session.map_err(|error| refused("the mail server did not accept the connection", &error))
+    let session = step("SMTP greeting", AsyncSmtpConnection::connect_with_transport(stream, client)).await?;
+    session.map_err(|error| refused("failed to start an SMTP session", &error))
 }
 
 /// Logs in, and sends all that precedes the message. One accepted recipient is enough (RFC 5321, section 3.3).
@@ -88,25 +88,28 @@ async fn prepare(mut session: AsyncSmtpConnection, email: &Email) -> Result<Conn
     if let Some((user, password)) = &email.login {
         let credentials = Credentials::new(user.clone(), password.reveal().to_owned());
         let login =
-            step("the login", session.auth(&[Mechanism::Plain, Mechanism::Login], &credentials)).await?;
-        login.map_err(|error| refused("the login failed; check user and password", &error))?;
+            step("SMTP authentication", session.auth(&[Mechanism::Plain, Mechanism::Login], &credentials))
+                .await?;
+        login.map_err(|error| {
+            refused("SMTP authentication failed (check the username and password)", &error)
+        })?;
     }
     let mail = Mail::new(Some(email.from.email.clone()), mail_parameters(&session, email)?);
-    step("MAIL", session.command(mail)).await?.map_err(|error| not_taken(&error))?;
+    step("SMTP MAIL", session.command(mail)).await?.map_err(|error| not_taken(&error))?;
     let mut refusals = Vec::new();
     for to in &email.to {
-        match step("RCPT", session.command(Rcpt::new(to.email.clone(), Vec::new()))).await? {
+        match step("SMTP RCPT", session.command(Rcpt::new(to.email.clone(), Vec::new()))).await? {
             Ok(_) => {}
             Err(error) if error.status().is_some() => refusals.push((&to.email, error)),
             Err(error) => return Err(not_taken(&error)),
         }
     }
     if refusals.len() == email.to.len() {
-        let failure = refused_recipients("nobody has the e-mail", &refusals);
+        let failure = refused_recipients("the email was not sent", &refusals);
         let is_permanent = refusals.iter().all(|(_, error)| error.is_permanent());
         return Err(if is_permanent { failure.retry(Retry::Never) } else { failure });
     }
-    step("DATA", session.command(Data)).await?.map_err(|error| not_taken(&error))?;
+    step("SMTP DATA", session.command(Data)).await?.map_err(|error| not_taken(&error))?;
     Ok(Connection { session, email, refusals })
 }
 
@@ -117,7 +120,7 @@ fn mail_parameters(session: &AsyncSmtpConnection, email: &Email) -> Result<Vec<M
     } else if session.server_info().supports_feature(Extension::SmtpUtfEight) {
         Ok(vec![MailParameter::SmtpUtfEight, MailParameter::Body(MailBodyParameter::EightBitMime)])
     } else {
-        Err(Failure::new("the mail server offers no SMTPUTF8; write all addresses in ASCII"))
+        Err(Failure::new("the mail server does not support SMTPUTF8; use only ASCII email addresses"))
     }
 }
 
@@ -128,7 +131,8 @@ async fn start_tls(tcp: TcpStream, client: &ClientId) -> Result<TcpStream, Failu
     let mut session = greet(transport(plain, b""), client).await?;
     if !session.server_info().supports_feature(Extension::StartTls) {
         return Err(Failure::new(
-            "the mail server offers no STARTTLS; smtp+insecure:// sends without encryption",
+            "the mail server does not support STARTTLS; use smtp+insecure:// to send without \
+             encryption",
         ));
     }
     step("STARTTLS", session.command(Starttls)).await?.map_err(|error| refused("STARTTLS failed", &error))?;
@@ -139,7 +143,7 @@ async fn start_tls(tcp: TcpStream, client: &ClientId) -> Result<TcpStream, Failu
 impl Connection<'_> {
     pub(super) async fn send(mut self, notification: &Notification) -> Result<(), Failure> {
         let message = message(self.email, notification).map_err(|error| {
-            Failure::new(format!("the e-mail can't be written: {error}")).retry(Retry::Never)
+            Failure::new(format!("failed to build the email: {error}")).retry(Retry::Never)
         })?;
         self.session.message(&message.formatted()).await.map_err(|error| not_taken(&error))?;
         let _ = timeout(QUIT_TIMEOUT, self.session.quit()).await;
@@ -147,7 +151,8 @@ impl Connection<'_> {
             return Ok(());
         }
         // Further attempts would hold up the next notifications for all recipients.
-        Err(refused_recipients("the other recipients have the e-mail", &self.refusals).retry(Retry::Never))
+        Err(refused_recipients("the email was sent to the other recipients", &self.refusals)
+            .retry(Retry::Never))
     }
 }
 
@@ -171,11 +176,11 @@ fn refused(reason: &str, error: &smtp::Error) -> Failure {
 }
 
 fn broken(error: &io::Error) -> Failure {
-    Failure::new(format!("the connection failed: {error}"))
+    Failure::new(format!("connection failed: {error}"))
 }
 
 fn not_taken(error: &smtp::Error) -> Failure {
-    let failure = refused("the mail server did not take the e-mail", error);
+    let failure = refused("the mail server did not accept the email", error);
     if error.is_permanent() { failure.retry(Retry::Never) } else { failure }
 }
 
@@ -183,6 +188,6 @@ fn refused_recipients(consequence: &str, refusals: &[Refusal<'_>]) -> Failure {
     let (addresses, replies): (Vec<_>, Vec<_>) =
         refusals.iter().map(|(address, error)| (address.to_string(), error.to_string())).unzip();
     let addresses = addresses.join(", ");
-    Failure::new(format!("the mail server refused {addresses}, and {consequence}; check --notify-email"))
+    Failure::new(format!("the mail server rejected {addresses} ({consequence}; check --notify-email)"))
         .answer(&replies.join("; "))
 }

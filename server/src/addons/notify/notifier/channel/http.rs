@@ -60,7 +60,7 @@ impl Connection<'_> {
             request = request.header("Authorization", authorization);
         }
         let response = http::send(self.stream, &request).await;
-        let mut response = response.map_err(|error| Failure::new(format!("the request failed: {error}")))?;
+        let mut response = response.map_err(|error| Failure::new(format!("request failed: {error}")))?;
         if response.status.is_success() {
             return Ok(());
         }
@@ -75,18 +75,19 @@ impl Connection<'_> {
 
 fn refusal(format: &HttpFormat, status: StatusCode, retry_after: Duration) -> Failure {
     let (remedy, retry) = match status.as_u16() {
-        300..400 => ("; give the URL that it redirects to", Retry::After(retry_after)),
+        300..400 => (" (redirects are not followed; use the final URL)", Retry::After(retry_after)),
         401 if matches!(format, HttpFormat::Matrix { .. }) => (
-            "; a token that is copied from a client expires, so get one by a login: see docs/addons/notifications.md",
+            " (an access token copied from a Matrix client expires; get a long-lived one from the \
+             homeserver's /_matrix/client/v3/login endpoint instead)",
             Retry::After(retry_after),
         ),
-        401 | 403 => ("; check the token or password, and its rights", Retry::After(retry_after)),
-        410 => ("; the URL is no longer valid, so give a new one", Retry::Never),
-        404 | 405 => ("; check the URL", Retry::After(retry_after)),
+        401 | 403 => (" (check the token or password and its permissions)", Retry::After(retry_after)),
+        410 => (" (the URL is no longer valid; configure a new one)", Retry::Never),
+        404 | 405 => (" (check the URL)", Retry::After(retry_after)),
         400 | 413 | 422 => ("", Retry::Never),
         _ => ("", Retry::After(retry_after)),
     };
-    Failure::new(format!("the receiver answered {status}{remedy}")).retry(retry)
+    Failure::new(format!("the receiver returned HTTP {status}{remedy}")).retry(retry)
 }
 
 /// The request in the format of a service.

@@ -41,11 +41,11 @@ pub(super) async fn tls<S: ByteStream>(
     handshake.await.map_err(|error: io::Error| {
         let remedy = match error.get_ref().and_then(|error| error.downcast_ref()) {
             Some(rustls::Error::InvalidCertificate(_)) => {
-                "a self-signed one, or an authority of your own, needs --notify-ca"
+                "use --notify-ca to trust a self-signed certificate or a private CA"
             }
-            _ => "check that the port has TLS",
+            _ => "check that the server accepts TLS on this port",
         };
-        Failure::new(format!("TLS failed: {error}; {remedy}"))
+        Failure::new(format!("TLS handshake failed: {error}; {remedy}"))
     })
 }
 

@@ -110,7 +110,8 @@ fn absence_and_return_are_told_once_across_restarts() {
     rig.set("home", false).refused = Some(Code::BadToken);
     rig.check(10 * MINUTE_S, &NOTHING);
     rig.check(10, &["home is offline"]);
-    assert!(rig.told[0].text.contains("It was refused: the join token"), "{}", rig.told[0].text);
+    let reason = format!("It was rejected: {}", Code::BadToken.hint());
+    assert!(rig.told[0].text.contains(&reason), "{}", rig.told[0].text);
     rig.restart(5);
     rig.check(HOUR_S, &NOTHING);
     // A return that does not last is none.
@@ -120,7 +121,7 @@ fn absence_and_return_are_told_once_across_restarts() {
     rig.check(HOUR_S, &NOTHING);
     rig.restart(5);
     rig.set("home", true);
-    rig.check(2 * MINUTE_S, &["home is back"]);
+    rig.check(2 * MINUTE_S, &["home is back online"]);
     rig.restart(5);
     rig.check(HOUR_S, &NOTHING);
 }
@@ -169,7 +170,7 @@ fn only_nodes_that_are_expected_are_missed() {
     let old = rig.join("long-gone");
     (old.is_present, old.first_seen) = (false, UnixMs(0));
     rig.join("sender").is_command = true;
-    rig.check(HOUR_S, &["sender has joined"]);
+    rig.check(HOUR_S, &["sender joined"]);
     rig.rules.ignored = vec!["laptop-*".parse().unwrap()];
     rig.set("sender", false);
     rig.set("Laptop-1", false);
@@ -182,12 +183,12 @@ fn only_nodes_that_are_expected_are_missed() {
 fn many_nodes_share_a_notification_of_bounded_size() {
     let mut rig = Rig::with(&[]);
     rig.join("first");
-    rig.check(10, &["first has joined"]);
+    rig.check(10, &["first joined"]);
     for number in 0..200 {
         rig.join(&format!("{number:063}"));
     }
     rig.check(50, &NOTHING);
-    rig.check(10, &["200 nodes have joined"]);
+    rig.check(10, &["200 nodes joined"]);
     let many = &rig.told[1];
     assert!(
         many.text.len() < 2000 && many.text.contains("And 191 more.") && many.json().len() < 20_000,
@@ -208,7 +209,7 @@ fn refusal_is_told_once_and_a_flood_once_a_day() {
     let mut rig = Rig::with(&[]);
     rig.refuse("forgotten");
     rig.refuse("Forgotten");
-    rig.check(10, &["forgotten was refused"]);
+    rig.check(10, &["forgotten was rejected"]);
     rig.restart(30 * DAY_S);
     rig.check(HOUR_S, &NOTHING);
     let mut per_day = [0; 3];
@@ -236,13 +237,13 @@ fn certificate_is_told_three_times() {
         titles.extend(rig.pass(10));
         rig.restart(DAY_S);
     }
-    let ends = ["ends in 20 days 0 h", "ends in 2 days 0 h", "has ended"];
-    assert_eq!(titles, ends.map(|end| format!("The certificate of a.example {end}")));
+    let ends = ["expires in 20 days 0 h", "expires in 2 days 0 h", "has expired"];
+    assert_eq!(titles, ends.map(|end| format!("The certificate for a.example {end}")));
 }
 
 #[test]
 fn disk_that_hovers_at_the_limit_is_told_once() {
-    const LOW: [&str; 1] = ["The server's disk is running out"];
+    const LOW: [&str; 1] = ["The server is low on disk space"];
     let mut rig = Rig::with(&[]);
     let steps = [
         (499, 10, &LOW[..]),
@@ -262,7 +263,7 @@ fn disk_that_hovers_at_the_limit_is_told_once() {
 fn each_trouble_of_a_server_is_told_once() {
     let mut rig = Rig::with(&[]);
     rig.world.troubles.push(("a".to_owned(), Trouble::DiskHung));
-    rig.check(HOUR_S, &["The disk of server a hangs"]);
+    rig.check(HOUR_S, &["The disk on server a is not responding"]);
     for folder in ["diverged/1-logs", "diverged/2-logs"] {
         let copy = Trouble::Diverged { folder: folder.to_owned(), loss: "3 entries were lost".to_owned() };
         rig.world.troubles.push(("a".to_owned(), copy));
