@@ -3,51 +3,78 @@ info:
   title: Meetpoint events
   version: 0.2.0
   description: |-
-    A Meetpoint rendezvous server has three channels: `events` tells what happens, by `messages` the nodes of a cluster use its
-    directory of blocks, and by `log` a program appends to a log and reads it.
+    A Meetpoint rendezvous server provides three channels:
+
+    - `events` streams server events.
+    - `messages` gives the nodes of a cluster access to its block directory.
+    - `log` lets a client append to a log and read from it.
 
     # Events
 
-    What happens on the server, as it happens. `GET /v1/events` (see `openapi.yaml`) answers with an event
-    stream (`text/event-stream`), or with a WebSocket if the request asks to upgrade. Both have the same events: one JSON
-    envelope per event, as the `data` of a stream event or as a text frame.
+    `GET /v1/events` (see `openapi.yaml`) streams events in real time. The server responds with
+    server-sent events (`text/event-stream`), or opens a WebSocket if the client requests an
+    upgrade. Both transports carry the same events. Each event is a JSON envelope, sent as the
+    `data` field of a server-sent event or as a WebSocket text frame.
 
-    `seq` counts events from 1 since the server was started, without gaps. `id` is `seq` with a mark of this start before it. To
-    resume, give the last `id` as `after`, or as the header Last-Event-ID. The server keeps the last 16384 events, or 8 MiB of
-    them. Missed events are reported as `system:gap`: then read the state again by REST. With `for_s` in the query the stream
-    ends after that many seconds.
+    Events are numbered consecutively in `seq`, starting at 1 each time the server starts. The `id`
+    field consists of a prefix that identifies the current run of the server, followed by `seq`. To
+    resume a stream, send the last `id` that you received in the `after` query parameter or the
+    `Last-Event-ID` header.
 
-    With a filter (`types`, `cluster`) `seq` skips the events that were not asked for; those are no gap. `system:` events are
-    about the stream itself. They come with any filter, have no cluster, and have the `seq` up to which all events were sent.
+    The server retains the most recent 16,384 events, up to a total of 8 MiB. If you miss events, it
+    sends `system:gap`, and you should fetch the current state from the REST API. Set the `for_s`
+    query parameter to close the stream after a given number of seconds.
+
+    If you filter events with `types` or `cluster`, `seq` skips the events that were filtered out.
+    This is not reported as a gap. Events with the `system:` prefix describe the stream itself, so
+    they are never filtered and do not belong to a cluster. Their `seq` is the position up to which
+    all events have been sent.
 
     # Messages
 
-    `GET /v1/clusters/{cluster}/messages`, or `/messages` for the cluster `default`, opens a WebSocket on which every text frame is a
-    message `{type, data, timestamp, sender}`. Times are milliseconds since 1970.
+    `GET /v1/clusters/{cluster}/messages` opens a WebSocket to the block directory. For the
+    `default` cluster, you can also use `/messages`. Each text frame contains one message of the
+    form `{type, data, timestamp, sender}`. Timestamps are in milliseconds since the Unix epoch.
 
-    **Signing.** A node sends each message signed, as `{payload, timestamp, nodeId, signature}`. The payload is the message's JSON, as
-    text. `signature` is Ed25519 by the node's key, in base64url without padding, over the UTF-8 text of `meetpoint/v1/signed`,
-    `timestamp`, `nodeId` and `payload`, with a line feed between each two. `nodeId` is the public key in base32 (RFC 4648) in lower
-    case without padding, and the message's `sender` is `node:` with that. The time stamp may differ from the server's clock by five
-    minutes.
+    **Signing.** A node wraps each message in a signed object,
+    `{payload, timestamp, nodeId, signature}`:
 
-    **Opening.** A node shows who it is by the header `Authorization: Node TEXT`. TEXT is, in base64url without padding, the JSON of such a
-    signed object whose payload is `GET`, a space, and path and query of the request. An operator has a token or a ticket.
+    - `payload` is the message as a JSON-encoded string. Its `sender` must be `node:` followed by
+      the node ID.
+    - `timestamp` must be within five minutes of the server's clock.
+    - `nodeId` is the node's public key, encoded as lowercase, unpadded base32 (RFC 4648).
+    - `signature` is the node's Ed25519 signature, encoded as unpadded base64url. The signed UTF-8
+      text consists of the string `meetpoint/v1/signed` and the values of `timestamp`, `nodeId` and
+      `payload`, joined by line feeds.
 
-    **Answers.** Each signed message is answered, in their order, by a message whose `answerTo` is its `signature`: by what it asked
-    for, by `system:accepted`, or by `system:problem` with a code of the REST interface. The next message is read after that. A message has
-    at most 64 KiB, and beyond 256 at once 100 are read a second; longer ones end the connection with the code 1009.
+    **Authentication.** A node authenticates with the header `Authorization: Node TEXT`. `TEXT` is a
+    signed object as described above, serialized as JSON and encoded as unpadded base64url. Its
+    payload is `GET`, a space, and the path and query string of the request. Operators use an API
+    token or a ticket instead.
 
-    **Events** come only if they are asked for, by `types` in the query.
+    **Responses.** The server processes signed messages one at a time and responds to them in order.
+    The `answerTo` field of a response contains the `signature` of the request. The response is the
+    requested data, `system:accepted`, or `system:problem` with one of the REST API's error codes.
+
+    **Limits.** The maximum message size is 64 KiB. A larger message closes the connection with code
+    1009. After an initial burst of 256 messages, the server reads at most 100 messages per second.
+
+    **Events.** The server sends only the event types that you subscribe to with the `types` query
+    parameter.
 
     # Logs
 
-    `GET /v1/clusters/{cluster}/logs/{log}/socket` opens a WebSocket with the admin token, and creates the log if it is new. Every text frame is
-    an object with a `type`, of up to 9 MiB. Each frame of the client gets one answer, in their order; it need not wait for that. With `from`
-    the server also sends all entries from that number on. With `group` it sends jobs, and the client has to answer the WebSocket's pings
-    within a second, or its jobs go to other readers.
+    `GET /v1/clusters/{cluster}/logs/{log}/socket` opens a WebSocket to a log, and creates the log
+    if it does not exist. It requires the admin token. Each text frame is a JSON object with a
+    `type` field, and can be up to 9 MiB in size. The server sends one response for each client
+    frame, in order. You can send more frames without waiting for a response.
 
-    The close codes 1001 and 1012 mean that the client should connect again. An append without an answer may be stored: repeat it with its `id`.
+    If you set `from`, the server also streams all entries starting at that number. If you set
+    `group`, you join a consumer group, and the server assigns entries to you as jobs. You must then
+    respond to WebSocket pings within one second, or your jobs are reassigned to other readers.
+
+    Reconnect if the server closes the connection with code 1001 or 1012. An append that received no
+    response may still have been stored, so retry it with the same `id` to avoid a duplicate.
   license:
     name: MIT OR Apache-2.0
 defaultContentType: application/json
@@ -55,13 +82,15 @@ servers:
   rendezvous:
     host: '{host}:{port}'
     protocol: https
-    description: Plain HTTP and TLS are answered on one port; a WebSocket is `ws` or `wss` there.
+    description: >-
+      The server accepts both plain HTTP and TLS on the same port. Use `ws` or `wss` on that port
+      for WebSockets.
     variables:
       host:
-        description: The server's host name or IP address.
+        description: The host name or IP address of the server.
         default: 127.0.0.1
       port:
-        description: The port of `--http`.
+        description: The port that the server listens on, as set by `--http`.
         default: '8080'
     security:
     - $ref: '#/components/securitySchemes/token'
@@ -69,7 +98,7 @@ servers:
 channels:
   events:
     address: /v1/events
-    description: The event stream, or the WebSocket.
+    description: Server events, delivered as server-sent events or over a WebSocket.
     messages:
       nodeAnnounce:
         $ref: '#/components/messages/nodeAnnounce'
@@ -105,10 +134,12 @@ channels:
         $ref: '#/components/messages/clientPong'
   messages:
     address: /v1/clusters/{cluster}/messages
-    description: The directory of blocks of a cluster, by WebSocket. `/messages` is that of the cluster `default`.
+    description: >-
+      A WebSocket to the block directory of a cluster. For the `default` cluster, you can also use
+      the path `/messages`.
     parameters:
       cluster:
-        description: The cluster's name.
+        description: The cluster name.
         default: default
     bindings:
       ws:
@@ -117,11 +148,13 @@ channels:
           type: object
           properties:
             types:
-              description: Events to be told, separated by commas. Without it there are only answers and pings.
+              description: >-
+                A comma-separated list of event types to subscribe to. If omitted, the server sends
+                only responses and pings.
               type: string
               examples: ['block:location,metadata:update']
             ticket:
-              description: A ticket, where no header can be set.
+              description: A single-use ticket, for clients that cannot set headers.
               type: string
     messages:
       locate:
@@ -172,22 +205,22 @@ channels:
         $ref: '#/components/messages/missed'
   log:
     address: /v1/clusters/{cluster}/logs/{log}/socket
-    description: One log of a cluster, by WebSocket.
+    description: A WebSocket for appending to and reading from a single log.
     parameters:
       cluster:
-        description: The cluster's name.
+        description: The cluster name.
         default: default
       log:
-        description: The log's name.
+        description: The log name.
     bindings:
       ws:
         method: GET
         query:
           type: object
           properties:
-            from: {description: 'Reads from this number on; 0 is the oldest entry.', type: integer}
-            group: {description: Reads as one reader of this group., type: string}
-            prefetch: {description: The most jobs that the reader holds at a time., type: integer, default: 1}
+            from: {description: The entry number to start reading from. Use 0 for the oldest entry., type: integer}
+            group: {description: The consumer group to join as a reader., type: string}
+            prefetch: {description: The maximum number of unacknowledged jobs that the reader can hold., type: integer, default: 1}
     messages:
       logAppend:
         $ref: '#/components/messages/logAppend'
@@ -212,7 +245,7 @@ channels:
 operations:
   tell:
     action: send
-    summary: The server sends events.
+    summary: The server sends events to the client.
     channel:
       $ref: '#/channels/events'
     messages:
@@ -232,7 +265,7 @@ operations:
     - $ref: '#/channels/events/messages/systemGap'
   hear:
     action: receive
-    summary: The client of a WebSocket may send pings and pongs. Anything else ends the connection.
+    summary: A WebSocket client may send pings and pongs. Any other message closes the connection.
     channel:
       $ref: '#/channels/events'
     messages:
@@ -240,7 +273,9 @@ operations:
     - $ref: '#/channels/events/messages/clientPong'
   report:
     action: receive
-    summary: A node says what it has, how much it is used, and what is known of it. Updates count as those of `POST /v1/clusters/{cluster}/blocks` do.
+    summary: >-
+      A node reports which blocks it holds, how often they are used, and their metadata. The updates
+      are processed in the same way as those sent to `POST /v1/clusters/{cluster}/blocks`.
     channel:
       $ref: '#/channels/messages'
     messages:
@@ -255,7 +290,7 @@ operations:
       - $ref: '#/channels/messages/messages/problem'
   compare:
     action: receive
-    summary: A node that was away asks which blocks it has to report.
+    summary: After being offline, a node checks which blocks it needs to report.
     channel:
       $ref: '#/channels/messages'
     messages:
@@ -268,7 +303,7 @@ operations:
       - $ref: '#/channels/messages/messages/problem'
   follow:
     action: receive
-    summary: A node that keeps a copy of all metadata asks what has changed.
+    summary: A node requests metadata changes to keep its local copy up to date.
     channel:
       $ref: '#/channels/messages'
     messages:
@@ -281,7 +316,8 @@ operations:
       - $ref: '#/channels/messages/messages/problem'
   announce:
     action: receive
-    summary: A node without a control connection says that it is there, and what it has done.
+    summary: >-
+      A node that has no control connection announces that it is online and reports its metrics.
     channel:
       $ref: '#/channels/messages'
     messages:
@@ -295,7 +331,7 @@ operations:
       - $ref: '#/channels/messages/messages/problem'
   leave:
     action: receive
-    summary: A node that has announced itself leaves.
+    summary: A node that previously announced itself goes offline.
     channel:
       $ref: '#/channels/messages'
     messages:
@@ -308,7 +344,7 @@ operations:
       - $ref: '#/channels/messages/messages/problem'
   ping:
     action: receive
-    summary: A client asks whether the connection works.
+    summary: A client checks that the connection is alive.
     channel:
       $ref: '#/channels/messages'
     messages:
@@ -320,7 +356,7 @@ operations:
       - $ref: '#/channels/messages/messages/pong'
   tellOfCluster:
     action: send
-    summary: The server tells of nodes and blocks, by the types that the client has asked for.
+    summary: The server sends the node and block events that the client subscribed to.
     channel:
       $ref: '#/channels/messages'
     messages:
@@ -334,7 +370,7 @@ operations:
     - $ref: '#/channels/messages/messages/missed'
   useLog:
     action: receive
-    summary: The client appends entries, and settles its jobs.
+    summary: The client appends entries, and acknowledges, fails or postpones its jobs.
     channel:
       $ref: '#/channels/log'
     messages:
@@ -344,7 +380,7 @@ operations:
     - $ref: '#/channels/log/messages/logLater'
   tellOfLog:
     action: send
-    summary: The server sends entries and answers.
+    summary: The server sends log entries and responses.
     channel:
       $ref: '#/channels/log'
     messages:
@@ -359,51 +395,61 @@ components:
     token:
       type: http
       scheme: bearer
-      description: The viewer token or the admin token, in the header Authorization.
+      description: The viewer token or the admin token, sent in the `Authorization` header.
     ticket:
       type: httpApiKey
       in: query
       name: ticket
-      description: For a WebSocket where no header can be set. `POST /v1/events/tickets` makes one; it is valid once, for 30 seconds.
+      description: >-
+        A ticket for WebSocket clients that cannot set headers. Create one with
+        `POST /v1/events/tickets`. It can be used once and expires after 30 seconds.
   messages:
     nodeAnnounce:
       name: node:announce
-      summary: A node joined and is present.
+      summary: A node joined and is now online.
       payload:
         $ref: '#/components/schemas/NodeAnnounce'
     nodeLeave:
       name: node:leave
-      summary: A node is no longer present.
+      summary: A node went offline.
       payload:
         $ref: '#/components/schemas/NodeLeave'
     nodeStatus:
       name: node:status
-      summary: A node was introduced, is on probation, or was rejected. At most 100 a second for each cluster, after 256 at once; the rest is left out.
+      summary: >-
+        A node was introduced to a peer, put on probation, or rejected. These events are limited to
+        100 per second per cluster, with a burst of 256. Events over the limit are dropped.
       payload:
         $ref: '#/components/schemas/NodeStatus'
     nodeClass:
       name: node:class
-      summary: A node was classified, or its reachability has changed.
+      summary: A node's network was classified, or its reachability changed.
       payload:
         $ref: '#/components/schemas/NodeClass'
     pathChange:
       name: path:change
-      summary: The path between two nodes changed, as one of them reports. Limited together with `node:status`; `GET /v1/clusters/{cluster}/paths` has all paths.
+      summary: >-
+        A node reported that its path to a peer changed. This event shares the rate limit of
+        `node:status`. Use `GET /v1/clusters/{cluster}/paths` to list all paths.
       payload:
         $ref: '#/components/schemas/PathChange'
     pathEnd:
       name: path:end
-      summary: Two nodes closed their last connection and gave up the path. Limited together with `node:status`.
+      summary: >-
+        Two nodes closed their last connection and released the path between them. This event shares
+        the rate limit of `node:status`.
       payload:
         $ref: '#/components/schemas/PathEnd'
     nodeApproval:
       name: node:approval
-      summary: A machine has begun to wait for approval, or the operator has approved or denied it.
+      summary: A node is waiting for approval, or the operator approved or denied it.
       payload:
         $ref: '#/components/schemas/NodeApproval'
     nodeRename:
       name: node:rename
-      summary: The operator has given a node another name. If it is present, `node:leave` and `node:announce` follow.
+      summary: >-
+        The operator renamed a node. If the node is online, this event is followed by `node:leave`
+        and `node:announce`.
       payload:
         $ref: '#/components/schemas/NodeRename'
     seedStatus:
@@ -413,144 +459,164 @@ components:
         $ref: '#/components/schemas/SeedStatus'
     seedRelay:
       name: seed:relay
-      summary: The relay of a linked seed has another state. That of a new link is open unless this event follows.
+      summary: >-
+        The state of a linked seed's relay changed. When a seed links to the server, its relay is
+        assumed to be `open` unless this event reports otherwise.
       payload:
         $ref: '#/components/schemas/SeedRelay'
     clusterState:
       name: cluster:state
-      summary: The effective network of a cluster.
+      summary: Reports whether a cluster is currently operating as a private or a public network.
       payload:
         $ref: '#/components/schemas/ClusterState'
     systemPing:
       name: system:ping
-      summary: The stream is alive. Sent at once, then every 15 seconds.
+      summary: A keepalive, sent when the stream opens and every 15 seconds after that.
       payload:
         $ref: '#/components/schemas/SystemPing'
     systemPong:
       name: system:pong
-      summary: The answer to a ping of the client. On a WebSocket only.
+      summary: The response to a client's ping. Sent only over WebSockets.
       payload:
         $ref: '#/components/schemas/SystemPong'
     systemGap:
       name: system:gap
-      summary: Events were missed.
+      summary: The client missed some events.
       payload:
         $ref: '#/components/schemas/SystemGap'
     clientPing:
       name: system:ping
-      summary: The server answers with `system:pong`.
+      summary: A ping from the client. The server responds with `system:pong`.
       payload:
         $ref: '#/components/schemas/ClientPing'
     clientPong:
       name: system:pong
-      summary: The answer to a ping of the server. It is not required.
+      summary: An optional response to a ping from the server.
       payload:
         $ref: '#/components/schemas/ClientPong'
     locate:
       name: block:location
-      summary: The sender has a block, or no longer.
+      summary: Reports that the sender holds a block, or no longer holds it.
       payload:
         $ref: '#/components/schemas/SignedLocate'
     heat:
       name: block:temperature
-      summary: A block was used.
+      summary: Reports that a block was used.
       payload:
         $ref: '#/components/schemas/SignedHeat'
     describe:
       name: metadata:update
-      summary: What is known of a block. It replaces what was known.
+      summary: Sets the metadata of a block, replacing any previous metadata.
       payload:
         $ref: '#/components/schemas/SignedDescribe'
     compare:
       name: block:sync
-      summary: The sender's blocks in a range of hashes. docs/reference/protocol.md describes hashes and sketches.
+      summary: >-
+        Compares the sender's blocks in a hash range with the block directory. The protocol
+        specification in the Meetpoint manual defines block hashes and sketches.
       payload:
         $ref: '#/components/schemas/SignedCompare'
     follow:
       name: metadata:sync
-      summary: What the sender has of the metadata. docs/reference/protocol.md shows how to keep a copy.
+      summary: >-
+        Requests the changes that are missing from the sender's copy of the metadata. The protocol
+        specification in the Meetpoint manual explains how to keep a copy in sync.
       payload:
         $ref: '#/components/schemas/SignedFollow'
     announce:
       name: node:announce
-      summary: The sender is there. It counts as present for 90 seconds, and as a holder of its blocks. It has to be registered.
+      summary: >-
+        Announces that the sender is online. For the next 90 seconds, it is considered online and is
+        listed as a holder of its blocks. The sender must already be registered.
       payload:
         $ref: '#/components/schemas/SignedAnnounce'
     status:
       name: node:status
-      summary: The same as `node:announce`.
+      summary: An alias of `node:announce`.
       payload:
         $ref: '#/components/schemas/SignedAnnounce'
     leave:
       name: node:leave
-      summary: The sender leaves, and is no longer named as a holder of its blocks.
+      summary: >-
+        Announces that the sender is going offline. It is no longer listed as a holder of its
+        blocks.
       payload:
         $ref: '#/components/schemas/SignedLeave'
     ping:
       name: system:ping
-      summary: The server answers with `system:pong`. It may come without a signature, as `{"type":"system:ping"}`.
+      summary: >-
+        A ping from the client. The server responds with `system:pong`. This message may also be
+        sent unsigned, as `{"type":"system:ping"}`.
       payload:
         $ref: '#/components/schemas/SignedPing'
     accepted:
       name: system:accepted
-      summary: The updates are stored, except those that are rejected.
+      summary: The updates were stored, except for those listed in `rejected`.
       payload:
         $ref: '#/components/schemas/Accepted'
     differences:
       name: block:sync
-      summary: What the sender has to report.
+      summary: The differences that the node needs to report.
       payload:
         $ref: '#/components/schemas/Differences'
     changes:
       name: metadata:sync
-      summary: What has changed of the metadata.
+      summary: A page of metadata changes.
       payload:
         $ref: '#/components/schemas/Changes'
     announced:
       name: node:announce
-      summary: The sender is present.
+      summary: Confirms that the node is marked as online.
       payload:
         $ref: '#/components/schemas/Announced'
     pong:
       name: system:pong
-      summary: The connection works.
+      summary: The response to a client's ping.
       payload:
         $ref: '#/components/schemas/Pong'
     problem:
       name: system:problem
-      summary: The message does not count.
+      summary: The message was rejected with an error.
       payload:
         $ref: '#/components/schemas/Problem'
     serverPing:
       name: system:ping
-      summary: The connection works. Sent at once, then every 15 seconds.
+      summary: A keepalive, sent when the connection opens and every 15 seconds after that.
       payload:
         $ref: '#/components/schemas/ServerPing'
     blockLocation:
       name: block:location
       summary: >-
-        Fewer present nodes have a block than should, or enough have it again. First those of now are told; while more than 500 are rare, the
-        others follow as the first ones are well.
+        A block became under-replicated (too few online nodes hold it) or recovered. When you
+        subscribe, the server first sends the blocks that are currently under-replicated. If there
+        are more than 500, the rest are sent as the earlier ones recover.
       payload:
         $ref: '#/components/schemas/BlockLocation'
     blockTemperature:
       name: block:temperature
-      summary: A block is used much. Told when its temperature passes 8, 16, 32 and so on. While thousands are used each second, some are left out.
+      summary: >-
+        A block is in heavy use. Sent when its temperature rises past 8, 16, 32 and so on. Some
+        events are dropped if thousands of blocks are used per second.
       payload:
         $ref: '#/components/schemas/BlockTemperature'
     metadataUpdate:
       name: metadata:update
-      summary: The metadata of a block was changed. Told at most once a second for each block, as it is then.
+      summary: >-
+        The metadata of a block changed. Sent at most once per second for each block, with the
+        latest metadata.
       payload:
         $ref: '#/components/schemas/MetadataUpdate'
     missed:
       name: system:gap
-      summary: More happened than the client has read. Read the state again by REST.
+      summary: >-
+        The client fell behind and missed some events. Fetch the current state from the REST API.
       payload:
         $ref: '#/components/schemas/Missed'
     logAppend:
       name: append
-      summary: Appends an entry, as `POST .../entries` does. Its payload is either `text` or `base64`.
+      summary: >-
+        Appends an entry, like `POST /v1/clusters/{cluster}/logs/{log}/entries`. Provide the payload
+        in either `text` or `base64`.
       payload:
         type: object
         required: [type]
@@ -563,7 +629,7 @@ components:
           expected: {type: integer, minimum: 0}
     logAck:
       name: ack
-      summary: The job is done.
+      summary: Acknowledges that a job was processed successfully.
       payload:
         type: object
         required: [type, number]
@@ -572,7 +638,9 @@ components:
           number: {type: integer, minimum: 0}
     logFail:
       name: fail
-      summary: The job has failed. It comes again after a delay, or becomes a dead letter.
+      summary: >-
+        Reports that a job failed. The job is redelivered after a delay, or becomes a dead letter if
+        it has failed too many times.
       payload:
         type: object
         required: [type, number, reason]
@@ -582,7 +650,9 @@ components:
           reason: {type: string}
     logLater:
       name: later
-      summary: The job is to come again after a delay, without a failure.
+      summary: >-
+        Postpones a job. It is redelivered after the given delay, and this does not count as a
+        failure.
       payload:
         type: object
         required: [type, number, delay_ms]
@@ -592,7 +662,9 @@ components:
           delay_ms: {type: integer, minimum: 0}
     logEntry:
       name: entry
-      summary: An entry, with `text` if it is UTF-8 and `base64` otherwise. A job also has the `failures` of its group so far.
+      summary: >-
+        A log entry. The payload is in `text` if it is valid UTF-8, and in `base64` otherwise. For a
+        job, `failures` is the number of times that the group has already failed to process it.
       payload:
         type: object
         required: [type, number, at_unix_ms, key]
@@ -606,7 +678,8 @@ components:
           failures: {type: integer, minimum: 0}
     logMissed:
       name: missed
-      summary: Retention has removed these entries before they were read.
+      summary: >-
+        The entries from `first` to `last` were removed by retention before the client read them.
       payload:
         type: object
         required: [type, first, last]
@@ -616,7 +689,7 @@ components:
           last: {type: integer, minimum: 0}
     logAppended:
       name: appended
-      summary: A majority of the servers has the entry on disk.
+      summary: Confirms that a majority of the servers have written the entry to disk.
       payload:
         type: object
         required: [type, number, repeated]
@@ -626,7 +699,7 @@ components:
           repeated: {type: boolean}
     logSettled:
       name: settled
-      summary: The answer to `ack`, `fail` and `later`.
+      summary: The response to `ack`, `fail` or `later`.
       payload:
         type: object
         required: [type, number]
@@ -635,29 +708,32 @@ components:
           number: {type: integer, minimum: 0}
     logRefused:
       name: refused
-      summary: The answer to a frame that has changed nothing.
+      summary: The error response to a frame that was rejected and had no effect.
       payload:
         type: object
         required: [type, problem]
         properties:
           type: {const: refused}
-          problem: {description: Problem details as in the REST interface, type: object, required: [code, detail]}
+          problem: {description: Problem details in the same format as REST API errors., type: object, required: [code, detail]}
     logEnded:
       name: ended
-      summary: The last frame, if the log or the group cannot be read on.
+      summary: >-
+        The final frame, sent if the server cannot continue reading from the log or consumer group.
       payload:
         type: object
         required: [type, problem]
         properties:
           type: {const: ended}
-          problem: {description: Problem details as in the REST interface, type: object, required: [code, detail]}
+          problem: {description: Problem details in the same format as REST API errors., type: object, required: [code, detail]}
   schemas:
     Envelope:
       type: object
       required: [id, seq, type, data, timestamp, sender, cluster]
       properties:
         id:
-          description: A mark of this start of the server, in hexadecimal, a hyphen, and `seq`.
+          description: >-
+            The event ID. It consists of a hexadecimal prefix that changes each time the server
+            starts, a hyphen, and `seq`.
           type: string
           minLength: 18
           maxLength: 37
@@ -669,16 +745,16 @@ components:
         data:
           type: object
         timestamp:
-          description: Milliseconds since 1970, by the server's clock.
+          description: The server time of the event, in milliseconds since the Unix epoch.
           type: integer
           minimum: 0
         sender:
-          description: What caused the event. `server`, or `node:` and a node's id.
+          description: 'The source of the event: either `server`, or `node:` followed by a node ID.'
           type: string
           minLength: 6
           maxLength: 57
         cluster:
-          description: The event's cluster; null for `system:` events.
+          description: The cluster that the event belongs to, or null for `system:` events.
           type: [string, 'null']
           minLength: 1
           maxLength: 63
@@ -702,12 +778,12 @@ components:
           cluster:
             type: 'null'
     NodeId:
-      description: A node's Ed25519 public key in base32.
+      description: A node ID, which is the node's Ed25519 public key encoded as base32.
       type: string
       minLength: 52
       maxLength: 52
     Reason:
-      description: A reason code, if there is one. Its meaning never changes.
+      description: A stable reason code, or null if there is none.
       type: [string, 'null']
       minLength: 1
       maxLength: 64
@@ -730,7 +806,7 @@ components:
                 minLength: 1
                 maxLength: 63
               session:
-                description: The id of this presence of the node.
+                description: The ID of the node's current session.
                 type: string
                 minLength: 26
                 maxLength: 26
@@ -749,7 +825,7 @@ components:
               node:
                 $ref: '#/components/schemas/NodeId'
               graceful:
-                description: The node said goodbye.
+                description: Whether the node disconnected gracefully.
                 type: boolean
     NodeStatus:
       allOf:
@@ -767,11 +843,14 @@ components:
                 $ref: '#/components/schemas/NodeId'
               status:
                 description: >-
-                  `introduced`: it asked for the peer, and both got an introduction. `on_probation`: the cluster or the node's
-                  address changed, and the node has a minute to fit. `rejected`: it did not fit, and was disconnected.
+                  `introduced` means that the node requested a connection to `peer`, and the server
+                  introduced the two nodes to each other. `on_probation` means that the cluster or
+                  the node's address changed, and the node has one minute to meet the cluster's
+                  network requirements. `rejected` means that the node did not meet them and was
+                  disconnected.
                 enum: [introduced, on_probation, rejected]
               peer:
-                description: The other node, if the event is about two.
+                description: The ID of the other node, if the event involves two nodes.
                 type: [string, 'null']
                 minLength: 52
                 maxLength: 52
@@ -794,22 +873,24 @@ components:
               class:
                 enum: [Loopback, Private, Unreachable, PublicUndefined, PublicReachable, PublicOpen]
               evidence:
-                description: What the class is based on.
+                description: The evidence that the classification is based on.
                 enum: [declared, observed, proven]
               observed:
-                description: The observed address, as IP:PORT.
+                description: The node's address as seen by the server, in `IP:PORT` format.
                 type: [string, 'null']
               relayed:
-                description: The node can only be reached by a relay.
+                description: Whether the node is reachable only via a relay.
                 type: boolean
               reachability:
-                description: How peers outside the node's private network reach it.
+                description: How peers outside the node's private network can reach it.
                 enum: [private_only, hole_punching, relay_only, public]
               public_address:
-                description: The node's public address, as IP:PORT, if one is known.
+                description: The node's public address in `IP:PORT` format, if known.
                 type: [string, 'null']
               rule:
-                description: The row of docs/reference/rules.md that decided.
+                description: >-
+                  The name of the classification rule that matched. The Meetpoint manual lists all
+                  rules.
                 type: string
     PathChange:
       allOf:
@@ -824,20 +905,24 @@ components:
             required: [nodes, path, rtt_ms, elapsed_ms]
             properties:
               nodes:
-                description: Both nodes, the lower id first.
+                description: The IDs of the two nodes, in ascending order.
                 type: array
                 items:
                   $ref: '#/components/schemas/NodeId'
                 minItems: 2
                 maxItems: 2
               path:
-                description: '`direct`; `relay`: relayed; `none`: the introduction led to no path.'
+                description: >-
+                  The type of path: `direct`, `relay`, or `none` if the nodes failed to establish a
+                  path after being introduced.
                 enum: [direct, relay, none]
               rtt_ms:
-                description: The round trip on this path, in milliseconds.
+                description: The round-trip time of the path, in milliseconds.
                 type: [number, 'null']
               elapsed_ms:
-                description: Milliseconds from the introduction to the first verified packet of a direct path.
+                description: >-
+                  The time from the introduction to the first verified packet on a direct path, in
+                  milliseconds.
                 type: [integer, 'null']
                 minimum: 0
     PathEnd:
@@ -853,7 +938,7 @@ components:
             required: [nodes]
             properties:
               nodes:
-                description: Both nodes, the lower id first.
+                description: The IDs of the two nodes, in ascending order.
                 type: array
                 items:
                   $ref: '#/components/schemas/NodeId'
@@ -927,7 +1012,9 @@ components:
                 minimum: 1
                 maximum: 65535
               status:
-                description: 'The result of its last verification; `deleted`: it was removed from the cluster.'
+                description: >-
+                  The result of the seed's most recent verification, or `deleted` if the seed was
+                  removed from the cluster.
                 enum: [unverified, up, down, refused, deleted]
               reason:
                 $ref: '#/components/schemas/Reason'
@@ -948,7 +1035,9 @@ components:
                 minLength: 1
                 maxLength: 63
               state:
-                description: Only an open relay gets new pairs and clients.
+                description: >-
+                  The state of the relay. New node pairs and clients are assigned only to `open`
+                  relays.
                 enum: [open, full, draining, failing]
     ClusterState:
       allOf:
@@ -963,10 +1052,10 @@ components:
             required: [kind, effective, reason]
             properties:
               kind:
-                description: The cluster's type, which never changes.
+                description: The cluster type, which never changes.
                 enum: [PRIVATE, PUBLIC, DYNAMIC]
               effective:
-                description: The effective network now.
+                description: The network type that is currently in effect.
                 enum: [PRIVATE, PUBLIC]
               reason:
                 $ref: '#/components/schemas/Reason'
@@ -1003,7 +1092,9 @@ components:
             required: [from, to, reason]
             properties:
               from:
-                description: The `seq` of the first missed event. 0 stands for all events before the server was started.
+                description: >-
+                  The `seq` of the first missed event. A value of 0 refers to all events from before
+                  the server started.
                 type: integer
                 minimum: 0
               to:
@@ -1011,7 +1102,9 @@ components:
                 type: integer
                 minimum: 0
               reason:
-                description: '`expired`: they are no longer kept. `restarted`: the server was started since.'
+                description: >-
+                  Why the events were missed: `expired` if the server no longer retains them, or
+                  `restarted` if the server has restarted since.
                 enum: [expired, restarted]
     ClientPing:
       type: object
@@ -1034,16 +1127,18 @@ components:
         data:
           type: object
         timestamp:
-          description: When it was made, in milliseconds since 1970.
+          description: When the message was created, in milliseconds since the Unix epoch.
           type: integer
           minimum: 0
         sender:
-          description: '`server`, or `node:` and a node''s id.'
+          description: 'The sender: either `server`, or `node:` followed by a node ID.'
           type: string
           minLength: 6
           maxLength: 57
         cluster:
-          description: For which cluster a node's message is. Without it, whoever has seen the message could send it to another cluster of the node.
+          description: >-
+            The cluster that a node's message is intended for. If it is omitted, anyone who has seen
+            the message can replay it in another cluster that the node belongs to.
           type: string
     OfServer:
       allOf:
@@ -1059,7 +1154,9 @@ components:
         required: [answerTo]
         properties:
           answerTo:
-            description: The `signature` of the message that it answers; null if that has none.
+            description: >-
+              The `signature` of the message that this one responds to, or null if that message was
+              unsigned.
             type: [string, 'null']
             maxLength: 128
     Signed:
@@ -1068,17 +1165,20 @@ components:
       required: [payload, timestamp, nodeId, signature]
       properties:
         payload:
-          description: The message in JSON, as text. `contentSchema` describes it.
+          description: >-
+            The message as a JSON-encoded string. Its structure is described by `contentSchema`.
           type: string
           contentMediaType: application/json
         timestamp:
-          description: When it was signed, in milliseconds since 1970.
+          description: When the message was signed, in milliseconds since the Unix epoch.
           type: integer
           minimum: 0
         nodeId:
           $ref: '#/components/schemas/NodeId'
         signature:
-          description: See the description of this document.
+          description: >-
+            The Ed25519 signature, encoded as unpadded base64url. See "Signing" in the introduction
+            to this document.
           type: string
           minLength: 86
           maxLength: 86
@@ -1148,13 +1248,16 @@ components:
               $ref: '#/components/schemas/Ping'
     BatchId:
       description: >-
-        Chosen by the node at random: visible ASCII characters. Updates with the same one count once, so they can be signed and sent again.
-        Without it the signature has this part.
+        A random ID chosen by the node, consisting of visible ASCII characters. A batch with a given
+        ID is applied only once, so it is safe to sign and send it again. If the ID is omitted, the
+        signature is used to detect duplicates.
       type: string
       minLength: 1
       maxLength: 64
     BlockId:
-      description: The block's id, which the application has chosen. At most 256 bytes of UTF-8 without control characters.
+      description: >-
+        The block ID, chosen by the application. It can be up to 256 bytes of UTF-8 and must not
+        contain control characters.
       type: string
       minLength: 1
       maxLength: 256
@@ -1175,7 +1278,9 @@ components:
                 batchId:
                   $ref: '#/components/schemas/BatchId'
                 updates:
-                  description: Updates of different blocks. One that is wrong is rejected by its place, and the others count.
+                  description: >-
+                    Updates for different blocks. Invalid updates are reported by index, and the
+                    remaining updates are still applied.
                   type: array
                   maxItems: 1000
                   items:
@@ -1188,7 +1293,7 @@ components:
         blockId:
           $ref: '#/components/schemas/BlockId'
         held:
-          description: The node has the block.
+          description: Whether the node holds the block.
           type: boolean
     Heat:
       allOf:
@@ -1207,7 +1312,9 @@ components:
                 batchId:
                   $ref: '#/components/schemas/BatchId'
                 updates:
-                  description: Updates of different blocks. One that is wrong is rejected by its place, and the others count.
+                  description: >-
+                    Updates for different blocks. Invalid updates are reported by index, and the
+                    remaining updates are still applied.
                   type: array
                   maxItems: 1000
                   items:
@@ -1220,7 +1327,7 @@ components:
         blockId:
           $ref: '#/components/schemas/BlockId'
         amount:
-          description: How often it was used. More than 0.
+          description: The number of uses to record. Must be greater than 0.
           type: number
           maximum: 1000000000
     Describe:
@@ -1240,7 +1347,9 @@ components:
                 batchId:
                   $ref: '#/components/schemas/BatchId'
                 updates:
-                  description: Updates of different blocks. One that is wrong is rejected by its place, and the others count.
+                  description: >-
+                    Updates for different blocks. Invalid updates are reported by index, and the
+                    remaining updates are still applied.
                   type: array
                   maxItems: 1000
                   items:
@@ -1255,37 +1364,40 @@ components:
         metadata:
           $ref: '#/components/schemas/Metadata'
     Metadata:
-      description: What is not known is left out, or null.
+      description: Block metadata. Fields without a value are omitted or null.
       type: object
       additionalProperties: false
       properties:
         size:
-          description: Its length in bytes.
+          description: The size of the block in bytes.
           type: [integer, 'null']
           minimum: 0
         checksum:
-          description: '`sha256:` and the hash of its content, in hexadecimal.'
+          description: The hex-encoded SHA-256 hash of the block's content, prefixed with `sha256:`.
           type: [string, 'null']
           minLength: 71
           maxLength: 71
         created:
-          description: When it was made.
+          description: When the block was created, in milliseconds since the Unix epoch.
           type: [integer, 'null']
           minimum: 0
         expires:
-          description: When the directory forgets it.
+          description: >-
+            When the block expires and is removed from the block directory, in milliseconds since
+            the Unix epoch.
           type: [integer, 'null']
           minimum: 0
         owner:
-          description: Whose it is, in the application's words.
+          description: The owner of the block, as defined by the application.
           type: [string, 'null']
           maxLength: 256
         redundancy:
-          description: How many nodes should have it. Else three.
+          description: The target number of nodes that should hold the block. Defaults to 3.
           type: [integer, 'null']
           minimum: 0
         fields:
-          description: The application's own, at most 8 KiB as JSON.
+          description: >-
+            Custom fields defined by the application, limited to 8 KiB when encoded as JSON.
           type: object
     Compare:
       allOf:
@@ -1304,7 +1416,9 @@ components:
               last:
                 $ref: '#/components/schemas/BlockHash'
               sketch:
-                description: The sketch of the node's blocks with these hashes, in base64url without padding.
+                description: >-
+                  A sketch (a compact summary) of the node's blocks in this hash range, encoded as
+                  unpadded base64url.
                 type: string
     BlockHash:
       description: The hash of a block, as 16 hexadecimal digits.
@@ -1323,12 +1437,15 @@ components:
             additionalProperties: false
             properties:
               after:
-                description: '`next` of the last answer. Leave it out if you have nothing yet.'
+                description: >-
+                  The `next` cursor from the previous response. Omit it on the first request.
                 type: string
                 minLength: 16
                 maxLength: 16
               ranges:
-                description: To compare ranges, after an answer with `stale`. None is within another one.
+                description: >-
+                  The hash ranges to compare after a response in which `stale` was true. The ranges
+                  must not overlap.
                 type: array
                 maxItems: 1000
                 items:
@@ -1337,12 +1454,16 @@ components:
                   required: [range, digest]
                   properties:
                     range:
-                      description: What the hashes begin with. All begin with nothing.
+                      description: >-
+                        The hex prefix shared by all block hashes in the range. An empty prefix
+                        matches every block.
                       type: string
                       maxLength: 16
                     digest:
                       description: >-
-                        The first 16 hexadecimal digits of the SHA-256 of the versions of the blocks in it, as one text, in the order of the hashes.
+                        The digest of the range. To compute it, sort the blocks in the range by
+                        hash, concatenate their versions, and take the first 16 hex digits of the
+                        SHA-256 hash of the result.
                       type: string
     AnnounceSelf:
       allOf:
@@ -1356,19 +1477,19 @@ components:
             additionalProperties: false
             properties:
               addresses:
-                description: Where it is reached, as `host:port`.
+                description: The addresses at which the node can be reached, in `host:port` format.
                 type: array
                 maxItems: 8
                 items:
                   type: string
               region:
-                description: Where it is, in the operator's words.
+                description: The node's region, as defined by the operator.
                 type: [string, 'null']
               version:
-                description: Its software version.
+                description: The node's software version.
                 type: [string, 'null']
               capabilities:
-                description: What it can do.
+                description: The capabilities that the node supports.
                 type: array
                 maxItems: 16
                 items:
@@ -1378,30 +1499,30 @@ components:
                 - type: 'null'
                 - $ref: '#/components/schemas/NodeMetrics'
     NodeMetrics:
-      description: What the node has done since its start.
+      description: Metrics reported by the node, counted since it started.
       type: object
       properties:
         uptimeMs:
           type: integer
           minimum: 0
         peers:
-          description: Nodes to which it is connected.
+          description: The number of peers that the node is connected to.
           type: integer
           minimum: 0
         bytesIn:
-          description: Bytes of blocks that it has received.
+          description: The amount of block data received, in bytes.
           type: integer
           minimum: 0
         bytesOut:
-          description: Bytes of blocks that it has sent.
+          description: The amount of block data sent, in bytes.
           type: integer
           minimum: 0
         operationsDone:
-          description: Storage operations that it has done.
+          description: The number of completed storage operations.
           type: integer
           minimum: 0
         operationsFailed:
-          description: Storage operations that have failed.
+          description: The number of failed storage operations.
           type: integer
           minimum: 0
     LeaveCluster:
@@ -1431,10 +1552,10 @@ components:
             required: [repeated, accepted, rejected]
             properties:
               repeated:
-                description: The updates were known already, and nothing has changed.
+                description: Whether the batch was a duplicate. A duplicate batch has no effect.
                 type: boolean
               accepted:
-                description: How many updates count.
+                description: The number of accepted updates.
                 type: integer
                 minimum: 0
               rejected:
@@ -1445,11 +1566,11 @@ components:
                   required: [index, reason]
                   properties:
                     index:
-                      description: The update's place in the message, from 0.
+                      description: The zero-based index of the update in the message.
                       type: integer
                       minimum: 0
                     reason:
-                      description: What is wrong with it.
+                      description: Why the update was rejected.
                       type: string
     Changes:
       allOf:
@@ -1464,7 +1585,8 @@ components:
             required: [items, next, more, stale, whole, split]
             properties:
               items:
-                description: Metadata that is new, has changed or is forgotten. 1,000 at most.
+                description: >-
+                  The metadata that was added, changed or deleted, for up to 1,000 blocks.
                 type: array
                 items:
                   type: object
@@ -1474,31 +1596,38 @@ components:
                     hash:
                       $ref: '#/components/schemas/BlockHash'
                     version:
-                      description: Changes with the metadata.
+                      description: A version identifier that changes whenever the metadata changes.
                       type: string
                     blockId:
-                      description: Null if the block is forgotten.
+                      description: The block ID, or null if the block was deleted.
                       type: [string, 'null']
                     metadata:
                       oneOf:
                       - type: 'null'
                       - $ref: '#/components/schemas/Metadata'
               next:
-                description: Give it as `after` the next time.
+                description: The cursor to use as `after` in the next request.
                 type: string
               more:
-                description: There are more changes now.
+                description: Whether more changes can be fetched immediately.
                 type: boolean
               stale:
-                description: The changes after `after` are not known any more. Compare ranges, beginning with that of all hashes.
+                description: >-
+                  Whether the `after` cursor is too old, so that the server no longer has the
+                  changes that follow it. If so, resynchronize by comparing ranges, starting with
+                  the full hash range.
                 type: boolean
               whole:
-                description: Ranges that differ, of which `items` has all blocks. What else you have there is forgotten.
+                description: >-
+                  Ranges that differ and are returned in full in `items`. Delete any other blocks in
+                  these ranges from your copy.
                 type: array
                 items:
                   type: string
               split:
-                description: Ranges that differ and have more blocks. Ask for the 16 ranges that each consists of.
+                description: >-
+                  Ranges that differ but contain too many blocks to return. Split each one into its
+                  16 subranges and compare those.
                 type: array
                 items:
                   type: string
@@ -1515,7 +1644,9 @@ components:
             required: [until]
             properties:
               until:
-                description: The node counts as present until then. Announce it again before.
+                description: >-
+                  When the announcement expires, in milliseconds since the Unix epoch. Repeat the
+                  announcement before then to stay online.
                 type: integer
     Differences:
       allOf:
@@ -1530,20 +1661,28 @@ components:
             required: [known, tooMany, announce, withdraw]
             properties:
               known:
-                description: How many blocks the directory knows of the node in the range. If none, the node has to report all.
+                description: >-
+                  The number of blocks in the range that the directory lists for the node. If this
+                  is 0, the node must report all of its blocks.
                 type: integer
                 minimum: 0
               tooMany:
-                description: There are more differences than the sketch has room for, about so many. The two lists are empty then.
+                description: >-
+                  The estimated number of differences, set only if there are too many to decode from
+                  the sketch. In that case, `announce` and `withdraw` are empty.
                 type: [integer, 'null']
                 minimum: 0
               announce:
-                description: The hashes of blocks that the directory does not know of the node.
+                description: >-
+                  The hashes of blocks that the node holds but that the directory does not list for
+                  it.
                 type: array
                 items:
                   $ref: '#/components/schemas/BlockHash'
               withdraw:
-                description: The ids of blocks that the node no longer has.
+                description: >-
+                  The IDs of blocks that the directory lists for the node but that the node no
+                  longer holds.
                 type: array
                 items:
                   $ref: '#/components/schemas/BlockId'
@@ -1565,25 +1704,25 @@ components:
           type:
             const: system:problem
           data:
-            description: Problem details, as REST has them (RFC 9457).
+            description: Problem details (RFC 9457), in the same format as REST API errors.
             type: object
             required: [type, title, status, detail, code, hint]
             properties:
               type:
-                description: The page that explains the code, on this server.
+                description: A link to the page on this server that documents the error code.
                 type: string
               title:
                 type: string
               status:
                 type: integer
               detail:
-                description: Details of this case.
+                description: A human-readable explanation of this specific error.
                 type: string
               code:
-                description: The stable code, for programs.
+                description: A stable, machine-readable error code.
                 type: string
               hint:
-                description: What to do about it.
+                description: A suggestion for how to fix the error.
                 type: string
     ServerPing:
       allOf:
@@ -1610,11 +1749,12 @@ components:
               blockId:
                 $ref: '#/components/schemas/BlockId'
               activeHolders:
-                description: How many present nodes have it.
+                description: The number of online nodes that hold the block.
                 type: integer
                 minimum: 0
               redundancy:
-                description: How many should have it; 0 if the directory no longer has it.
+                description: >-
+                  The target number of holders, or 0 if the block is no longer in the directory.
                 type: integer
                 minimum: 0
     BlockTemperature:
@@ -1632,7 +1772,9 @@ components:
               blockId:
                 $ref: '#/components/schemas/BlockId'
               temperature:
-                description: 'How often it was used lately: each use counts half after an hour.'
+                description: >-
+                  How heavily the block has been used recently. This is a count of uses that decays
+                  with a half-life of one hour.
                 type: number
     MetadataUpdate:
       allOf:
@@ -1656,7 +1798,7 @@ components:
             required: [types]
             properties:
               types:
-                description: Events of these types may be missing.
+                description: The types of events that may have been missed.
                 type: array
                 items:
                   type: string
