@@ -39,7 +39,7 @@ impl Failure {
     #[cfg(not(feature = "cluster"))]
     pub(crate) fn missing_feature(feature: &str) -> Self {
         Self::usage(format!(
-            "this command needs the feature `{feature}`, and this program was built without it"
+            "this command requires the `{feature}` feature, which is not enabled in this build"
         ))
     }
 

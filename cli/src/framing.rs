@@ -8,7 +8,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 pub(crate) async fn write(send: &mut (impl AsyncWrite + Unpin), value: &impl Serialize) -> io::Result<()> {
     let text = serde_json::to_vec(value)?;
-    let len = u16::try_from(text.len()).map_err(|_| io::Error::other("too much to say"))?;
+    let len = u16::try_from(text.len()).map_err(|_| {
+        io::Error::other(format!("message is too large: {} bytes (limit {})", text.len(), u16::MAX))
+    })?;
     send.write_all(&[&len.to_be_bytes()[..], &text].concat()).await?;
     send.flush().await
 }

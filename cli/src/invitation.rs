@@ -50,8 +50,9 @@ impl TypedInvitation {
             return Ok(short.complete(found));
         }
         Err(Failure::usage(format!(
-            "the invitation has a typing error, or is not of the server at {url}: copy the line of `meetpoint invite` again. If it is right, \
-             somebody between this machine and the server answers instead, and has been told nothing"
+            "the invitation does not match the server at {url}; check it for typos, or copy the \
+             command from `meetpoint invite` again. If it is correct, someone may be \
+             intercepting the connection (no credentials were sent)"
         )))
     }
 }
@@ -128,8 +129,10 @@ pub(crate) async fn next_invitee(
         let pair = Pair { invitee: connection.peer(), host: node.id() };
         match timeout(STEP_TIMEOUT, greet(connection, pair, invitation)).await {
             Ok(Ok(invitee)) => return Some(invitee),
-            Ok(Err(error)) => tracing::warn!(node = name, %error, "a node without the invitation"),
-            Err(_) => tracing::warn!(node = name, "a node has connected and said nothing"),
+            Ok(Err(error)) => {
+                tracing::warn!(node = name, %error, "ignoring node that failed to present the invitation");
+            }
+            Err(_) => tracing::warn!(node = name, "timed out waiting for node to present the invitation"),
         }
     }
 }
@@ -138,7 +141,7 @@ async fn greet(connection: Connection, pair: Pair, invitation: &JoinToken) -> io
     let (send, mut recv) = connection.accept_bi().await?;
     let ask: Ask = framing::read(&mut recv).await?;
     if !pair.is_proven(Side::Invitee, &invitation.public_key(), &ask.proof) {
-        return Err(io::Error::other("its proof is wrong"));
+        return Err(io::Error::other("invalid invitation proof"));
     }
     let machine = ask.machine.parse().map_err(io::Error::other)?;
     Ok(Invitee { machine, pair, send, recv })
@@ -166,7 +169,8 @@ pub(crate) async fn accept(args: &JoinArgs, invitation: &JoinToken, name: &str) 
     let builder = join::temporary(args, "login", STEP_TIMEOUT)?.join_token(invitation.reveal());
     let node = builder.start().await.map_err(|error| match error {
         StartError::Rejected(refusal) if refusal.code == Code::BadToken => Failure::rejected(
-            "this invitation was used already, has expired or was withdrawn: run `meetpoint invite` again for another one",
+            "this invitation has already been used, has expired or was revoked; run `meetpoint \
+             invite` to create a new one",
         ),
         error => join::refused(error),
     })?;
@@ -174,7 +178,7 @@ pub(crate) async fn accept(args: &JoinArgs, invitation: &JoinToken, name: &str) 
     node.leave().await;
     asked.map_err(|why| {
         Failure::failed(format!(
-            "{why}; the invitation is used up: run `meetpoint invite` again for another one"
+            "{why}; the invitation cannot be reused, so run `meetpoint invite` to create a new one"
         ))
     })
 }
@@ -182,12 +186,13 @@ pub(crate) async fn accept(args: &JoinArgs, invitation: &JoinToken, name: &str) 
 async fn ask(node: &Node, invitation: &JoinToken, name: &str) -> Result<String, String> {
     let protocol = node.protocol(PROTOCOL).map_err(|error| error.to_string())?;
     let connecting = timeout(STEP_TIMEOUT, protocol.connect(host_name(invitation).as_str())).await;
-    let connection = connecting.map_err(|_| format!("no path to who invites in {STEP_TIMEOUT:?}"))?;
+    let connection = connecting
+        .map_err(|_| format!("failed to connect to the inviting machine within {STEP_TIMEOUT:?}"))?;
     let connection = connection.map_err(|error| match error {
         ConnectError::Refused(refusal) if refusal.code == Code::PeerOffline => {
-            "`meetpoint invite` has ended before this machine had its token".to_owned()
+            "`meetpoint invite` exited before this machine received its token".to_owned()
         }
-        error => format!("no path to who invites: {error}"),
+        error => format!("failed to connect to the inviting machine: {error}"),
     })?;
     let pair = Pair { invitee: node.id(), host: connection.peer() };
     let asking = async {
@@ -200,10 +205,13 @@ async fn ask(node: &Node, invitation: &JoinToken, name: &str) -> Result<String, 
         let _ = recv.read_to_end(0).await;
         Ok::<_, io::Error>(answer)
     };
-    let answer = timeout(STEP_TIMEOUT, asking).await.map_err(|_| "who invites does not answer".to_owned())?;
-    let answer = answer.map_err(|error| format!("who invites has broken off: {error}"))?;
+    let answer = timeout(STEP_TIMEOUT, asking)
+        .await
+        .map_err(|_| "no response from the inviting machine".to_owned())?;
+    let answer =
+        answer.map_err(|error| format!("failed to receive a token from the inviting machine: {error}"))?;
     if !pair.is_proven(Side::Host, &invitation.public_key(), &answer.proof) {
-        return Err("a node that does not know the invitation has answered".to_owned());
+        return Err("the responding node failed to prove that it issued the invitation".to_owned());
     }
     Ok(answer.join_token)
 }

@@ -33,7 +33,8 @@ const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// [`meetpoint_server::is_temporary_name`] knows the command.
 pub(crate) fn temporary(args: &JoinArgs, command: &str, start_timeout: Duration) -> Result<Builder, Failure> {
     let mut random = [0; NAME_LEN];
-    getrandom::fill(&mut random).map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
+    getrandom::fill(&mut random)
+        .map_err(|error| Failure::failed(format!("failed to generate random bytes: {error}")))?;
     let suffix: String = random.iter().map(|byte| char::from(b'a' + byte % 26)).collect();
     Ok(builder(args)?.name(format!("{command}-{suffix}")).start_timeout(start_timeout))
 }
@@ -66,8 +67,9 @@ pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
             return Err(Failure::no_server(remedy));
         }
         return Err(Failure::no_server(format!(
-            "this machine is not logged in: type the line here that `meetpoint invite` prints where the server runs, or name the server by \
-             --rendezvous URL (none answers at {LOCAL_URL})"
+            "this machine is not logged in, and no server is running at {LOCAL_URL}; run \
+             `meetpoint invite` on the server and run the command it prints here, or specify a \
+             server with --rendezvous URL"
         )));
     }
     resolve(args)
@@ -120,9 +122,9 @@ pub(crate) fn refused(error: StartError) -> Failure {
 pub(crate) fn no_path(node: &Node, peer: &str, error: &ConnectError) -> String {
     match error {
         ConnectError::Refused(refusal) if refusal.code == Code::NoPath => {
-            format!("no path to {peer}: {error} ({})", node.explain(peer))
+            format!("failed to connect to {peer}: {error} ({})", node.explain(peer))
         }
-        error => format!("no path to {peer}: {error}"),
+        error => format!("failed to connect to {peer}: {error}"),
     }
 }
 
@@ -135,20 +137,20 @@ pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
     let why = match node.server_error() {
         Some(error) => format!("this node is disconnected from its server: {error}"),
         None if is_there && node.class().is_none() && !node.has_relay() => {
-            "no UDP from this node has reached the server, and no relay is available. Allow UDP to the server's STUN port, \
-             or add a relay"
+            "UDP packets from this node are not reaching the server, and no relay is available; \
+             allow UDP traffic to the server's STUN port, or add a relay"
                 .to_owned()
         }
         None if is_there && !node.has_relay() => {
             format!("{peer} has not responded on a direct path yet, and no relay is available")
         }
         None if is_there => format!(
-            "{peer} has not responded yet, although the server lists it as online. The search for a path takes up to \
-             10 s, and a node whose seed or server has just failed needs up to 30 s to reconnect"
+            "{peer} is listed as online but has not responded yet; finding a path can take up to \
+             10 s, and a node can take up to 30 s to reconnect after its seed or server fails"
         ),
-        None => "the server has not listed it as online".to_owned(),
+        None => "the server does not list it as online".to_owned(),
     };
-    format!("no path to {peer} in {after:?}: {why}")
+    format!("failed to connect to {peer} within {after:?}: {why}")
 }
 
 /// Waits for the end of a node that was not asked to leave, and returns the cause. `heard` gets each event until then.
@@ -157,9 +159,9 @@ pub(crate) async fn ended(mut events: Events, heard: impl Fn(&Event)) -> Failure
         heard(&event);
         match event {
             Event::Rejected(refusal) => return Failure::refused(&refusal),
-            Event::TaskFailed(failure) => return Failure::failed(format!("the node has ended: {failure}")),
+            Event::TaskFailed(failure) => return Failure::failed(format!("the node stopped: {failure}")),
             _ => {}
         }
     }
-    Failure::failed("the node has ended unexpectedly")
+    Failure::failed("the node stopped unexpectedly")
 }

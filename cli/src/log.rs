@@ -84,7 +84,7 @@ impl Log {
         let filter = self.filter.clone();
         Box::new(move |level| {
             let next = EnvFilter::new(directives(level));
-            filter.reload(next).map_err(|error| format!("--log-level {level}: {error}"))
+            filter.reload(next).map_err(|error| format!("failed to apply --log-level {level}: {error}"))
         })
     }
 
@@ -101,7 +101,7 @@ impl Log {
         self.repeats.summarize();
         let lost = stderr::lost_lines();
         if lost > 0 {
-            warn!(lost, "lines of the log were lost, because stderr could not be written");
+            warn!(lost, "dropped log lines because stderr was not writable");
         }
     }
 }

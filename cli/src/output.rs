@@ -27,7 +27,7 @@ pub(crate) fn print(text: impl Display) -> Result<(), Failure> {
 fn unwritten(error: &io::Error) -> Failure {
     match error.kind() {
         ErrorKind::BrokenPipe => Failure::closed(),
-        _ => Failure::failed(format!("stdout: {error}")),
+        _ => Failure::failed(format!("failed to write to stdout: {error}")),
     }
 }
 
@@ -47,6 +47,11 @@ pub(crate) fn print_bytes(payload: &[u8], end: &[u8]) -> Result<(), Failure> {
         out.write_all(payload)
     };
     written.and_then(|()| out.write_all(end)).and_then(|()| out.flush()).map_err(|error| unwritten(&error))
+}
+
+/// Formats a count with the matching form of its noun, as in "1 node" and "2 nodes".
+pub(crate) fn plural(count: u64, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
 }
 
 /// Prints a message to stderr. Errors are ignored.

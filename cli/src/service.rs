@@ -38,7 +38,7 @@ pub(crate) use unix::warn_of_owner;
 /// The name of the service.
 const NAME: &str = "meetpoint-up";
 
-const DESCRIPTION: &str = "What this machine offers to its Meetpoint cluster";
+const DESCRIPTION: &str = "Meetpoint node that shares local services with its cluster";
 
 /// The first argument of a process that a service manager starts with a file of settings.
 pub(crate) const FLAG: &str = "--service";
@@ -67,9 +67,12 @@ pub(crate) fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
 
 pub(crate) fn remove(manager: &dyn Manager) -> Result<(), Failure> {
     if manager.uninstall()? {
-        output::print("the service is stopped and removed")
+        output::print("stopped and removed the service")
     } else {
-        output::print("this user has installed no service. That of the system is removed by an administrator")
+        output::print(
+            "no service is installed for this user; to remove a system-wide service, run this \
+             command as an administrator",
+        )
     }
 }
 

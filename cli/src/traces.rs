@@ -33,7 +33,7 @@ impl Traces {
     /// Starts the export, if there is a collector.
     pub(crate) fn start(command: &Command) -> Option<Self> {
         let exporter = Exporter::for_command(command).unwrap_or_else(|error| {
-            tracing::warn!(error, "no traces are exported");
+            tracing::warn!(error, "trace export is disabled");
             None
         })?;
         let provider = SdkTracerProvider::builder().with_batch_exporter(exporter).build();
@@ -46,7 +46,7 @@ impl Traces {
 impl Drop for Traces {
     fn drop(&mut self) {
         if let Err(OTelSdkError::Timeout(_)) = self.0.shutdown_with_timeout(EXIT_TIMEOUT) {
-            tracing::warn!("the last spans are lost: the collector does not answer");
+            tracing::warn!("timed out exporting the remaining spans to the collector");
         }
     }
 }
@@ -113,9 +113,9 @@ impl SpanExporter for Exporter {
         let outcome = self.runtime.block_on(self.collector.post(body, self.is_sealed));
         match (&outcome, self.is_failing.swap(outcome.is_err(), Relaxed)) {
             (Err(error), false) => {
-                tracing::warn!(error, "spans are dropped until the collector takes them again");
+                tracing::warn!(error, "failed to export spans; dropping them until the collector recovers");
             }
-            (Ok(()), true) => tracing::info!("the collector takes spans again"),
+            (Ok(()), true) => tracing::info!("span export resumed"),
             _ => {}
         }
         outcome.map_err(OTelSdkError::InternalFailure)

@@ -59,7 +59,10 @@ fn init(dir: &Path, force: bool) -> Result<(), Failure> {
     if is_new || !cert_file.exists() {
         write(&cert_file, &authority_pem(&key, AUTHORITY_DAYS)?)?;
     }
-    output::print(format_args!("{}: clients have to trust it", cert_file.display()))
+    output::print(format_args!(
+        "CA certificate: {} (configure your clients to trust it)",
+        cert_file.display()
+    ))
 }
 
 fn issue(dir: &Path, force: bool, days: u16, names: Vec<String>) -> Result<(), Failure> {
@@ -105,7 +108,7 @@ fn is_valid(cert_file: &Path, trusted: &Path, names: &[String]) -> bool {
 }
 
 fn report_kept(file: &Path) {
-    output::warn(format_args!("{} exists already, and stays; --force replaces it", file.display()));
+    output::warn(format_args!("keeping existing file {}; use --force to replace it", file.display()));
 }
 
 fn rotate(dir: &Path, force: bool) -> Result<(), Failure> {
@@ -119,8 +122,8 @@ fn rotate(dir: &Path, force: bool) -> Result<(), Failure> {
     write(&old_file, &old.serialize_pem())?;
     write(&key_file, &new.serialize_pem())?;
     output::print(format_args!(
-        "{}: the new authority and the old one. Give it to all clients, then renew the servers' certificates \
-         (`meetpoint ca issue --force`)",
+        "{} now contains both the new and the old CA certificate. Distribute it to all \
+         clients, then renew the server certificates with `meetpoint ca issue --force`.",
         cert_file.display()
     ))
 }
@@ -156,7 +159,7 @@ fn limit(params: &mut CertificateParams, days: u16) {
 
 fn keep(file: &Path, force: bool) -> Result<(), Failure> {
     if file.exists() && !force {
-        return Err(Failure::usage(format!("{} exists already; use --force to replace it", file.display())));
+        return Err(Failure::usage(format!("{} already exists; use --force to replace it", file.display())));
     }
     Ok(())
 }
@@ -164,8 +167,9 @@ fn keep(file: &Path, force: bool) -> Result<(), Failure> {
 fn read(file: &Path) -> Result<KeyPair, Failure> {
     let text = read_text(file).map_err(at(file))?;
     // The parser's message may have a part of the key.
-    KeyPair::from_pem(&pem(&text))
-        .map_err(|_| Failure::failed(format!("{}: not a private key in PEM (PKCS#8)", file.display())))
+    KeyPair::from_pem(&pem(&text)).map_err(|_| {
+        Failure::failed(format!("invalid private key in {}: expected PKCS#8 in PEM format", file.display()))
+    })
 }
 
 /// Writes a file with mode 0600, completely or not at all.
@@ -175,5 +179,5 @@ fn write(file: &Path, text: &str) -> Result<(), Failure> {
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> Failure {
     let path: PathBuf = path.into();
-    move |error| Failure::failed(format!("{}: {error}", path.display()))
+    move |error| Failure::failed(format!("failed to access {}: {error}", path.display()))
 }

@@ -91,7 +91,7 @@ fn object(setting: &Setting) -> Value {
 
 /// The settings as a table.
 pub(crate) fn table(settings: &[Setting]) -> String {
-    let mut table = Table::new(&["FLAG", "VALUE", "FROM", "VARIABLE"]);
+    let mut table = Table::new(&["FLAG", "VALUE", "SOURCE", "VARIABLE"]);
     for setting in settings {
         let values = values(setting);
         let value = if values.is_empty() { "-".to_owned() } else { values.join(",") };
@@ -112,7 +112,8 @@ pub(crate) fn completions(args: &CompletionsArgs) -> Result<(), Failure> {
 
 /// `meetpoint man`.
 pub(crate) fn man(args: &ManArgs) -> Result<(), Failure> {
-    let failed = |error| Failure::failed(format!("{}: {error}", args.dir.display()));
+    let failed =
+        |error| Failure::failed(format!("failed to write man pages to {}: {error}", args.dir.display()));
     clap_mangen::generate_to(Cli::command(), &args.dir).map_err(failed)
 }
 

@@ -41,13 +41,15 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
             running.await
         }
     };
-    let running = running.map_err(|error| Failure::failed(format!("the demo failed: {error}")))??;
+    let running = running.map_err(|error| Failure::failed(format!("demo failed: {error}")))??;
     if !args.once && !stopping.load(Ordering::Relaxed) {
         let server = &running.processes.server;
         let (ui, forwarding) = forward::open(server.host.clone(), server.http).await?;
         let token = server.admin_token_file();
         output::print(format!(
-            "\nThe server's API is at http://{ui}/docs (Ctrl-C ends the demo).\nIts admin token is in {}",
+            "\nAPI docs:          http://{ui}/docs\n\
+             Admin token file:  {}\n\
+             Press Ctrl-C to stop the demo.",
             token.display()
         ))?;
         tokio::select! {
@@ -81,7 +83,7 @@ fn build_lab() -> Result<Option<Lab>, Failure> {
     match Lab::new() {
         Ok(lab) => Ok(Some(lab)),
         Err(reason) if reason.is_unavailable() => {
-            output::print(format!("No NATs in this demo: {reason}"))?;
+            output::print(format!("Running the demo without NATs: {reason}"))?;
             Ok(None)
         }
         Err(error) => Err(Failure::failed(error)),
@@ -101,7 +103,9 @@ impl Scratch {
             match std::fs::create_dir(&path) {
                 Ok(()) => return Ok(Self(path)),
                 Err(error) if error.kind() == ErrorKind::AlreadyExists && attempt < 100 => attempt += 1,
-                Err(error) => return Err(Failure::failed(format!("{}: {error}", path.display()))),
+                Err(error) => {
+                    return Err(Failure::failed(format!("failed to create {}: {error}", path.display())));
+                }
             }
         }
     }
@@ -114,7 +118,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(target: target::DEMO, path = %self.0.display(), %error, "could not remove the demo's data");
+            tracing::warn!(target: target::DEMO, path = %self.0.display(), %error, "failed to remove demo data");
         }
     }
 }

@@ -77,7 +77,7 @@ pub(super) async fn run(
         let is_stopping = shutdown.is_cancelled() || controls.drain().is_on();
         match outcome {
             Ok(()) if restart.is_cancelled() => {
-                return Err(Failure::restart("an operator wants this server to be started again"));
+                return Err(Failure::restart("exiting because an operator requested a restart"));
             }
             Ok(()) => return Ok(()),
             // The server starts again in this process, from its initial configuration.

@@ -21,7 +21,7 @@ use crate::terminal::NoEchoGuard;
 
 /// Timeout for the server to admit the node that tries the login.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-const UNCHANGED: &str = "this machine is logged in at this server already, and its login stays as it is";
+const UNCHANGED: &str = "this machine is already logged in to this server; keeping the existing login";
 
 /// Joins once, and stores the settings if that succeeds.
 pub(crate) async fn login(args: LoginArgs) -> Result<(), Failure> {
@@ -88,7 +88,7 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
     stored_login::keep(&file, &login)
         .map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))?;
     output::print(format_args!(
-        "commands join the cluster {cluster} from now on, as {} says; this machine is called {name}",
+        "logged in to cluster {cluster} as {name}; settings saved to {}",
         file.display()
     ))
 }
@@ -133,12 +133,12 @@ async fn ask_for_token() -> Result<String, Failure> {
     let reading = tokio::task::spawn_blocking(move || {
         read_token(io::stdin().lock(), || {
             if is_hidden {
-                output::warn("this is the beginning of a token: paste the rest, or press Enter to end");
+                output::warn("the token is incomplete; paste the rest, or press Enter to finish");
             }
         })
     });
     let read = reading.await.map_err(Failure::failed)?;
-    read.map_err(|error| Failure::failed(format!("standard input: {error}")))
+    read.map_err(|error| Failure::failed(format!("failed to read the join token from stdin: {error}")))
 }
 
 /// Reads a token from one line, or from several if it was copied with line breaks. `goes_on` is called before waiting for a further line.

@@ -63,7 +63,7 @@ pub(crate) async fn run(args: NetcheckArgs) -> Result<(), Failure> {
         cluster: login.cluster.unwrap_or_else(|| DEFAULT_CLUSTER.to_owned()),
     };
     let printed = output::print(if args.json { findings.json().to_string() } else { findings.text() });
-    if findings.any_answer() { printed } else { Err(Failure::no_server("no server answered")) }
+    if findings.any_answer() { printed } else { Err(Failure::no_server("no server responded")) }
 }
 
 /// The servers to test with, as other commands would join there.
@@ -91,7 +91,7 @@ async fn ask_servers(login: &Login) -> Result<(Vec<ServerProbe>, Option<NatBehav
     let mut asked = Vec::new();
     for url in &login.rendezvous {
         let server: ServerUrl =
-            url.parse().map_err(|error| Failure::usage(format!("--rendezvous {url}: {error}")))?;
+            url.parse().map_err(|error| Failure::usage(format!("invalid --rendezvous {url}: {error}")))?;
         asked.push(ask(url, &server, login).await?);
     }
     let behavior = match asked.iter().find_map(|asked| asked.seen) {
@@ -112,13 +112,13 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe
     let mut addrs: Vec<SocketAddr> = match lookup_host(server.authority()).await {
         Ok(addrs) => addrs.collect(),
         Err(_) if proxy.is_some() => Vec::new(),
-        Err(error) => return Err(Failure::no_server(format!("{url}: {error}"))),
+        Err(error) => return Err(Failure::no_server(format!("failed to resolve {url}: {error}"))),
     };
     let mut obstacles = Vec::new();
     let (control, local, translated) = reach(server, pin, &addrs, proxy.is_some()).await;
     if let Some(translated) = translated {
         obstacles.push(format!(
-            "this machine has only IPv6, and reaches the server through NAT64 at {}",
+            "this machine is IPv6-only and reaches the server through NAT64 at {}",
             translated.ip()
         ));
         addrs = vec![translated];
@@ -158,13 +158,13 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe
 }
 
 async fn connect(addrs: &[SocketAddr]) -> io::Result<(Duration, IpAddr)> {
-    let mut last = io::Error::other("the host has no address");
+    let mut last = io::Error::other("the host name did not resolve to any address");
     for addr in addrs {
         let started = Instant::now();
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(addr)).await {
             Ok(Ok(stream)) => return Ok((started.elapsed(), stream.local_addr()?.ip())),
             Ok(Err(error)) => last = error,
-            Err(_) => last = io::Error::new(io::ErrorKind::TimedOut, "no answer"),
+            Err(_) => last = io::Error::new(io::ErrorKind::TimedOut, "no response"),
         }
     }
     Err(last)
@@ -197,12 +197,13 @@ async fn reach(
 async fn udp_obstacle(to: SocketAddr, has_answered: bool) -> Option<String> {
     if !has_answered {
         return Some(format!(
-            "UDP to {to} gets no answer: for direct paths, allow it in this network and at the server"
+            "no UDP response from {to}; to enable direct paths, allow UDP in the firewalls of \
+             this network and the server"
         ));
     }
     let is_dropped = stun::by_udp(to, stun::FULL_PACKET_LEN).await.is_err();
     is_dropped
-        .then(|| format!("UDP packets of 1,200 bytes do not reach {to}: raise the MTU for direct paths"))
+        .then(|| format!("1,200-byte UDP packets do not reach {to}; increase the MTU to enable direct paths"))
 }
 
 /// The server's public status.
@@ -232,7 +233,7 @@ async fn by_stream(url: &str, pin: Option<Fingerprint>) -> Reached {
     let server: ServerUrl = url.parse().map_err(|error: meetpoint::UrlError| error.to_string())?;
     let pin = pin.filter(|_| url.starts_with("https"));
     let stream = timeout(CONNECT_TIMEOUT, open_stream(&server, pin, true)).await;
-    let stream = stream.map_err(|_| "no answer".to_owned())?.map_err(|error| error.to_string())?;
+    let stream = stream.map_err(|_| "no response".to_owned())?.map_err(|error| error.to_string())?;
     stun::by_stream(stream).await.map(|answer| answer.rtt).map_err(|error| error.to_string())
 }
 

@@ -73,7 +73,9 @@ pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
 pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
     if args.retry_base > args.retry_max {
         let (base, max) = (args.retry_base, args.retry_max);
-        return Err(Failure::usage(format!("--retry-base {base:?}: at most --retry-max, which is {max:?}")));
+        return Err(Failure::usage(format!(
+            "--retry-base ({base:?}) must not be greater than --retry-max ({max:?})"
+        )));
     }
     if let Some(Err(error)) = args.join_token.as_deref().map(str::parse::<JoinToken>) {
         return Err(Failure::usage(format!("--join-token: {error}")));
@@ -189,10 +191,10 @@ async fn print_events(node: &Node, printer: &EventPrinter) -> Result<(), Failure
             return Err(Failure::refused(refusal));
         }
         if let Event::GivenUp(obstacles) = &event {
-            return Err(Failure::no_server(format!("no server: {obstacles}")));
+            return Err(Failure::no_server(format!("failed to connect to any server: {obstacles}")));
         }
         if let Event::TaskFailed(failure) = &event {
-            return Err(Failure::failed(format!("the node has ended: {failure}")));
+            return Err(Failure::failed(format!("the node stopped: {failure}")));
         }
         if let Event::Disconnected { retry_in, .. } = &event {
             let reason = node.server_error().unwrap_or_default();
@@ -209,7 +211,7 @@ async fn first_failure(tasks: &mut JoinSet<Result<(), Failure>>) -> Result<(), F
         match ended {
             Ok(Ok(())) => {}
             Ok(Err(failure)) => return Err(failure),
-            Err(error) => return Err(Failure::failed(format!("a task of this node failed: {error}"))),
+            Err(error) => return Err(Failure::failed(format!("a node task failed: {error}"))),
         }
     }
     std::future::pending().await
@@ -306,11 +308,11 @@ async fn meet(
             Err(ConnectError::NodeEnded) => return Ok(()),
             // The peer is present but can't be reached, as on its way to another network. Only the first connect has to succeed.
             Err(error) if has_met => {
-                tracing::warn!(target: target::NODE, %peer, %error, "no path to the peer now; trying again");
+                tracing::warn!(target: target::NODE, %peer, %error, "failed to reconnect to peer; retrying");
                 tokio::time::sleep(RECONNECT_INTERVAL).await;
                 continue;
             }
-            Err(error) => return Err(Failure::failed(format!("no path to {peer}: {error}"))),
+            Err(error) => return Err(Failure::failed(format!("failed to connect to {peer}: {error}"))),
         };
         has_met = true;
         let path = watch_path(connection.clone(), peer.clone(), Arc::clone(&printer));
@@ -318,7 +320,7 @@ async fn meet(
         let outcome = echo_and_ping(&connection, &peer, &printer, interval).await;
         drop(path);
         if let Err(error) = outcome {
-            tracing::warn!(target: target::NODE, %peer, %error, "the connection ended; waiting for the peer");
+            tracing::warn!(target: target::NODE, %peer, %error, "connection lost; waiting for the peer to return");
         }
     }
 }
@@ -337,7 +339,7 @@ async fn echo_and_ping(
         ticks.tick().await;
         let rtt = tokio::time::timeout(ECHO_TIMEOUT, echo_once(connection, len))
             .await
-            .map_err(|_| "the echo took too long".to_owned())??;
+            .map_err(|_| "echo timed out".to_owned())??;
         printer.echo(peer, len, rtt);
         len = PING_BYTES;
     }
@@ -351,7 +353,7 @@ async fn echo_once(connection: &Connection, len: usize) -> Result<Duration, Stri
     send.finish().map_err(|error| error.to_string())?;
     let back = recv.read_to_end(len).await.map_err(|error| error.to_string())?;
     if back != message {
-        return Err(format!("the echo differs: {} bytes sent, {} came back", len, back.len()));
+        return Err(format!("echoed data does not match: sent {} bytes, received {}", len, back.len()));
     }
     Ok(started.elapsed())
 }

@@ -15,7 +15,7 @@ use crate::output;
 /// of a single one (RFC 9000, section 13.2.1).
 const PING_BYTES: usize = 2000;
 /// Follows each error that the command's own timeout has caused.
-const TIMEOUT_HINT: &str = "(--timeout sets how long this command waits)";
+const TIMEOUT_HINT: &str = "(use --timeout to wait longer)";
 
 /// Joins, pings and leaves.
 pub(crate) async fn run(args: PingArgs) -> Result<(), Failure> {
@@ -111,7 +111,7 @@ fn show(
             path.kind.as_str(),
             took.as_secs_f64() * 1e3
         ),
-        None => format!("{} no answer", number + 1),
+        None => format!("{} no response", number + 1),
     })
 }
 
@@ -131,7 +131,8 @@ fn conclude(args: &PingArgs, PingResults { path, why, closed, times }: &PingResu
     } else if let (Some(min), Some(mean), Some(max)) = (min, mean, max) {
         let why = why.as_ref().map(|why| format!("\n{why}")).unwrap_or_default();
         output::print(format_args!(
-            "{path}; {sent} sent, {received} answered, {lost}% lost; min/avg/max {min:.2}/{mean:.2}/{max:.2} ms{why}"
+            "{path}; {sent} sent, {received} received, {lost}% loss; min/avg/max \
+             {min:.2}/{mean:.2}/{max:.2} ms{why}"
         ))
     } else {
         Ok(())

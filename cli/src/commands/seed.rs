@@ -18,8 +18,12 @@ pub(crate) async fn run(args: SeedCommand, settings: &[Setting]) -> Result<(), F
 
     lifecycle::run(None, async || {
         let seed = Seed::bind(args.seed.clone()).await.map_err(Failure::not_started)?;
-        let note =
-            |command| format!("unless the home server knows this seed's address, run there: {command}");
+        let note = |command| {
+            format!(
+                "if the home server does not know this seed's address yet, run this on the home \
+                 server: {command}"
+            )
+        };
         let notes = seed.registration().map(note).into_iter().collect();
         let started = Started::new(seed.listening().clone(), seed.controls().clone(), |stop| seed.run(stop));
         Ok(Started { notes, ..started })

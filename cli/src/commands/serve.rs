@@ -1,6 +1,7 @@
 //! `meetpoint serve`: starts a single or a replicated server.
 
 use meetpoint_server::{ConfigSource, ServeConfig, Server};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::lifecycle::{self, Started};
 use crate::args::ServeCommand;
@@ -39,10 +40,19 @@ async fn start(config: ServeConfig, log: LogFormat) -> Result<Started, Failure> 
         }
         _ => {
             let files = TokenFiles::of(&config);
+            let seed_settle = config.seed_timing.settle;
             let server = Server::bind(config).await.map_err(Failure::not_started)?;
-            let notes = printed::notes(server.info(), &files, log);
+            let notes = printed::notes(server.info(), log);
+            let summary = printed::summary(server.info(), &files, log);
+
             let started =
-                Started::new(server.info().into(), server.controls().clone(), |stop| server.run(stop));
+                Started::new(server.info().into(), server.controls().clone(), move |stop| async move {
+                    let printing = printed::print_after_startup(summary, seed_settle);
+                    let _printing = AbortOnDropHandle::new(tokio::spawn(
+                        stop.clone().run_until_cancelled_owned(printing),
+                    ));
+                    server.run(stop).await
+                });
             Ok(Started { notes, ..started })
         }
     }

@@ -26,12 +26,12 @@ use download::Source;
 
 /// Parts of the paths at which package managers install, with the command that upgrades there.
 const MANAGED_PATHS: [(&str, &str); 4] = [
-    ("/usr/bin/", "the system's package manager"),
+    ("/usr/bin/", "your system's package manager"),
     ("/Cellar/", "`brew upgrade meetpoint`"),
-    (r"\WinGet\", "`winget upgrade meetpoint`, and repeat `meetpoint up --install` if there is a service"),
+    (r"\WinGet\", "`winget upgrade meetpoint`, then rerun `meetpoint up --install` if you use the service"),
     ("/nix/store/", "Nix"),
 ];
-const UNSIGNED_REMEDY: &str = "--unsigned takes the server's program without a signature";
+const UNSIGNED_REMEDY: &str = "use --unsigned to install the server's binary without verifying a signature";
 
 /// The signed list of a release.
 #[derive(Debug, Deserialize)]
@@ -47,9 +47,8 @@ pub(crate) async fn upgrade(args: UpgradeArgs, restart: impl AsyncFn(&Login) -> 
     let (target, login) = (target()?, join::known(&args.join)?);
     let own = Version::parse(env!("CARGO_PKG_VERSION")).map_err(Failure::failed)?;
     let is_wanted = |version: &Version| args.force || *version > own;
-    let stays = |version| {
-        output::print(format_args!("meetpoint {own} stays: the server has {version}, which is not newer"))
-    };
+    let stays =
+        |version| output::print(format_args!("meetpoint {own} is up to date (the server offers {version})"));
     let source = Source::find(&login).await?;
     let (list, signed_version) = if args.unsigned {
         (source.list().await?, None)
@@ -66,7 +65,8 @@ pub(crate) async fn upgrade(args: UpgradeArgs, restart: impl AsyncFn(&Login) -> 
     let version = replacement.version()?;
     if let Some(signed) = signed_version.filter(|signed| *signed != version) {
         return Err(Failure::failed(format!(
-            "the release is {signed}, but its program says {version}: nothing is changed"
+            "version mismatch: the signed release is {signed}, but its binary reports {version}; \
+             nothing was changed"
         )));
     }
     if !is_wanted(&version) {
@@ -81,13 +81,12 @@ pub(crate) async fn upgrade(args: UpgradeArgs, restart: impl AsyncFn(&Login) -> 
     }
     replacement.commit()?;
     // Printed before the restart, which may cut the session that shows it.
-    let printed =
-        output::print(format_args!("{} is meetpoint {version} now; it was {own}", target.display()));
+    let printed = output::print(format_args!("upgraded {} from {own} to {version}", target.display()));
     let restarts = restart(&login).await;
     printed.and(output::print(if restarts {
-        "the service restarts"
+        "restarting the service"
     } else {
-        "whatever runs goes on with the former program until it is started again"
+        "running processes keep using the previous version until you restart them"
     }))
 }
 
@@ -96,9 +95,10 @@ fn target() -> Result<PathBuf, Failure> {
     let own = std::env::current_exe().map_err(Failure::failed)?;
     let own = if own.is_symlink() { own.canonicalize().map_err(Failure::failed)? } else { own };
     match manager_of(&own) {
-        Some(manager) => {
-            Err(Failure::usage(format!("{} belongs to a package: upgrade it by {manager}", own.display())))
-        }
+        Some(manager) => Err(Failure::usage(format!(
+            "{} was installed by a package manager; upgrade it using {manager}",
+            own.display()
+        ))),
         None => Ok(own),
     }
 }
@@ -111,25 +111,30 @@ fn manager_of(program: &Path) -> Option<&'static str> {
 /// The programs and the version of the server's release, if `key` has signed it.
 async fn signed(source: &Source, key: Option<&VerifyingKey>) -> Result<(ProgramList, Version), Failure> {
     let key = key.ok_or_else(|| {
-        Failure::usage(format!("this program was built without the key of a release: give one by --release-key; {UNSIGNED_REMEDY}"))
+        Failure::usage(format!(
+            "this build has no release key to verify upgrades with; provide one with \
+             --release-key, or {UNSIGNED_REMEDY}"
+        ))
     })?;
     let (Some(text), Some(signature)) =
         (source.small_file(RELEASE_FILE).await?, source.small_file(SIGNATURE_FILE).await?)
     else {
         return Err(Failure::failed(format!(
-            "the server has no signed release: its operator gives it one by `meetpoint serve --programs`; {UNSIGNED_REMEDY}"
+            "the server does not offer a signed release; ask its operator to provide one with \
+             `meetpoint serve --programs`, or {UNSIGNED_REMEDY}"
         )));
     };
     if Signature::from_slice(&signature).and_then(|signature| key.verify_strict(&text, &signature)).is_err() {
         return Err(Failure::failed(
-            "the server's release is not signed with this program's key, or was changed afterwards: nothing is changed",
+            "signature verification failed: the server's release was signed with a different key \
+             or modified after signing; nothing was changed",
         ));
     }
     let release =
         serde_json::from_slice::<Release>(&text).ok().filter(|release| release.product == "meetpoint");
     let release = release.and_then(|release| Some((release.list, release.version.parse().ok()?)));
     release.ok_or_else(|| {
-        Failure::failed(format!("the server's {RELEASE_FILE} is not the list of a release of Meetpoint"))
+        Failure::failed(format!("the server's {RELEASE_FILE} is not a valid Meetpoint release manifest"))
     })
 }
 
@@ -137,7 +142,8 @@ fn of_own_system(list: &ProgramList) -> Result<&Program, Failure> {
     let system = own_system();
     list.programs.get(&system).ok_or_else(|| {
         Failure::failed(format!(
-            "the server has no program for {system}: its operator gives it those of a release by --programs"
+            "the server does not offer a binary for {system}; ask its operator to provide one \
+             with `meetpoint serve --programs`"
         ))
     })
 }

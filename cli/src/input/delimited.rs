@@ -26,7 +26,7 @@ impl<S: AsyncRead + Unpin> Records<S> {
                 return Ok(Some(record));
             }
             if self.splitter.buffer.len() > self.max_record_bytes {
-                return Err(format!("more than {} bytes came without an end", self.max_record_bytes));
+                return Err(format!("record is too large (limit {} bytes)", self.max_record_bytes));
             }
             match self.response.chunk().await.map_err(|error| error.to_string())? {
                 Some(piece) => self.splitter.buffer.extend_from_slice(&piece),

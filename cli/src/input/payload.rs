@@ -13,9 +13,9 @@ pub(crate) fn read(argument: &str, max_len: usize) -> Result<Bytes, Failure> {
     }
     let mut payload = Vec::new();
     let read = io::stdin().take(max_len as u64 + 1).read_to_end(&mut payload);
-    read.map_err(|error| Failure::failed(format!("stdin: {error}")))?;
+    read.map_err(|error| Failure::failed(format!("failed to read from stdin: {error}")))?;
     if payload.len() > max_len {
-        return Err(Failure::usage(format!("a payload has at most {max_len} bytes")));
+        return Err(Failure::usage(format!("payload is too large (limit {max_len} bytes)")));
     }
     Ok(payload.into())
 }

@@ -20,5 +20,5 @@ pub(crate) fn read_given(flag: &str, file: Option<&Path>) -> Result<Option<Strin
 
 /// The error for a file that can't be read.
 pub(crate) fn unreadable(flag: &str, file: &Path, error: &io::Error) -> Failure {
-    Failure::usage(format!("{flag} {}: {error}", shown::secret_file(file)))
+    Failure::usage(format!("failed to read {flag} {}: {error}", shown::secret_file(file)))
 }

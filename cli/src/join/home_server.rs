@@ -16,7 +16,8 @@ impl HomeServer {
     /// The first server of the login that answers.
     pub(crate) async fn find(login: &Login) -> Result<Self, Failure> {
         let pins: Vec<_> = login.pins().into_iter().map(Some).collect();
-        let mut failure = Failure::no_server("no server is known");
+        let mut failure =
+            Failure::no_server("no server is configured; run `meetpoint login` or use --rendezvous");
         for url in &login.rendezvous {
             let url: ServerUrl = url.parse().map_err(Failure::usage)?;
             for &pin in if pins.is_empty() { &[None][..] } else { &pins } {

@@ -36,7 +36,7 @@ pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
         let since = Instant::now();
         let Some((server, is_reported)) = outage(&mut events, login, refusal).await else { break };
         if is_reported {
-            tracing::info!(target: target::OUTAGE, server, after_s = since.elapsed().as_secs(), "connected to the server again");
+            tracing::info!(target: target::OUTAGE, server, after_s = since.elapsed().as_secs(), "reconnected to the server");
         }
     }
     // The node has ended.
@@ -77,16 +77,18 @@ fn log_cause(server: &str, cause: &Cause) {
             target: target::OUTAGE,
             server,
             error,
-            "the server is lost: nobody can connect anew until it is back, which this machine goes on trying"
+            "connection to the server lost; reconnecting (new peer connections are unavailable \
+             until then)"
         ),
         Cause::OtherKey => tracing::warn!(
             target: target::OUTAGE,
             server,
-            "the server has another key than this machine knows. If it was set up anew, run `meetpoint invite` there, type its line here, and \
-             start this command again. If not, somebody else answers in its place, and is told nothing"
+            "server key has changed. If the server was reinstalled, run `meetpoint invite` on \
+             it, run the printed command here, and restart this process. Otherwise, someone may \
+             be impersonating the server (no credentials were sent)"
         ),
         Cause::Refuses(why) => {
-            tracing::warn!(target: target::OUTAGE, server, why, "the server does not admit this machine now");
+            tracing::warn!(target: target::OUTAGE, server, why, "server rejected this machine; retrying");
         }
     }
 }

@@ -45,7 +45,8 @@ pub(crate) async fn obtain(login: &Login, machine: &str) -> Result<Option<String
     };
     let Ok(Ok(server)) = timeout(REQUEST_TIMEOUT, HomeServer::find(login)).await else { return Ok(None) };
     let mut secret = [0; 16];
-    getrandom::fill(&mut secret).map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
+    getrandom::fill(&mut secret)
+        .map_err(|error| Failure::failed(format!("failed to generate random bytes: {error}")))?;
     let own = JoinToken::mint(secret, fingerprint);
     let signed = LoginRequest::new(machine.parse().map_err(Failure::usage)?, &given, &own);
     let request = request(&server, login.cluster.as_deref().unwrap_or("default"), &signed);
@@ -60,7 +61,7 @@ pub(crate) async fn obtain(login: &Login, machine: &str) -> Result<Option<String
                 is_waiting = true;
             }
             ExchangeOutcome::Unavailable(why) if !is_waiting && Instant::now() >= give_up => {
-                return Err(Failure::no_server(format!("{}: {why}", server.url)));
+                return Err(Failure::no_server(format!("failed to log in to {}: {why}", server.url)));
             }
             ExchangeOutcome::Pending(_) | ExchangeOutcome::Unavailable(_) => {}
         }
@@ -89,7 +90,7 @@ async fn ask(server: &HomeServer, request: &Request) -> ExchangeOutcome {
             answer(response.status, &serde_json::from_slice(&response.body).unwrap_or_default())
         }
         Ok(Err(why)) => ExchangeOutcome::Unavailable(why),
-        Err(_) => ExchangeOutcome::Unavailable("no answer in time".to_owned()),
+        Err(_) => ExchangeOutcome::Unavailable("request timed out".to_owned()),
     }
 }
 
@@ -100,13 +101,13 @@ fn answer(status: StatusCode, body: &Value) -> ExchangeOutcome {
         None if body["granted"] == true => ExchangeOutcome::Granted,
         Some("approval_pending") => ExchangeOutcome::Pending(detail),
         Some("node_removed") => {
-            ExchangeOutcome::Refused(Failure::rejected("the operator has denied this machine"))
+            ExchangeOutcome::Refused(Failure::rejected("the operator denied this machine's request to join"))
         }
         Some("bad_token") => ExchangeOutcome::Refused(Failure::rejected(format!(
-            "{detail}: ask the operator for another invitation or join token"
+            "{detail}; ask the operator for a new invitation or join token"
         ))),
         Some("cluster_full" | "disk_full") => {
-            ExchangeOutcome::Refused(Failure::failed(format!("the server refuses: {detail}")))
+            ExchangeOutcome::Refused(Failure::failed(format!("the server rejected the login: {detail}")))
         }
         _ if status.is_server_error() || matches!(status.as_u16(), 408 | 429) => {
             ExchangeOutcome::Unavailable(detail)

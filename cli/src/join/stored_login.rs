@@ -50,7 +50,7 @@ pub(crate) fn remembered() -> Result<Option<Login>, Failure> {
         // The parser's message may have the token.
         Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| {
             Failure::usage(format!(
-                "{}: line {} is not as this command has written it; run `meetpoint login` again",
+                "invalid login file {} (error on line {}); run `meetpoint login` again",
                 file.display(),
                 error.line()
             ))

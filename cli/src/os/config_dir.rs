@@ -44,7 +44,8 @@ fn set(variable: &str) -> Option<PathBuf> {
 pub(crate) fn missing() -> Failure {
     let variable = if cfg!(windows) { "LOCALAPPDATA" } else { "HOME" };
     Failure::usage(format!(
-        "this user has no home directory: set {variable} or XDG_CONFIG_HOME to a folder that lasts"
+        "failed to find a home directory; set {variable} or XDG_CONFIG_HOME to a persistent \
+         directory"
     ))
 }
 

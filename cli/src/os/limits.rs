@@ -15,10 +15,10 @@ pub(crate) fn allow_many_connections() {
     });
     match raised {
         Ok((soft, hard)) => {
-            tracing::debug!(target: target::SERVE, soft, hard, "raised the limit of open files");
+            tracing::debug!(target: target::SERVE, soft, hard, "raised the open file limit");
         }
         Err(error) => {
-            tracing::warn!(target: target::SERVE, %error, "could not raise the limit of open files");
+            tracing::warn!(target: target::SERVE, %error, "failed to raise the open file limit");
         }
     }
 }

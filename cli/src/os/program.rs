@@ -60,7 +60,7 @@ impl Replacement {
         let output = Command::new(&self.new).arg("--version").stdin(Stdio::null()).output();
         let refused = |why: &dyn std::fmt::Display| {
             Failure::failed(format!(
-                "the new program does not run on this machine, so nothing is changed: {why}"
+                "the new binary failed to run on this machine: {why}; nothing was changed"
             ))
         };
         let output = output.map_err(|error| refused(&error))?;
@@ -88,9 +88,11 @@ impl Drop for Replacement {
 
 fn unwritable(target: &Path, error: &io::Error) -> Failure {
     let remedy = match error.kind() {
-        io::ErrorKind::PermissionDenied if cfg!(windows) => ": run this command as an administrator",
-        io::ErrorKind::PermissionDenied => ": run this command as the owner of its folder, or with `sudo -E`",
+        io::ErrorKind::PermissionDenied if cfg!(windows) => "; run this command as an administrator",
+        io::ErrorKind::PermissionDenied => {
+            "; run this command as the owner of the directory, or with `sudo -E`"
+        }
         _ => "",
     };
-    Failure::failed(format!("{} can't be replaced: {error}{remedy}", target.display()))
+    Failure::failed(format!("failed to replace {}: {error}{remedy}", target.display()))
 }

@@ -30,6 +30,28 @@ impl Table {
     }
 }
 
+/// A list of labels and values, with the values aligned in one column.
+#[derive(Default)]
+pub(crate) struct LabeledList {
+    rows: Vec<(&'static str, String)>,
+}
+
+impl LabeledList {
+    /// Adds one line for each value. Only the first line shows the label.
+    pub(crate) fn add(&mut self, label: &'static str, values: impl IntoIterator<Item = String>) {
+        for (index, value) in values.into_iter().enumerate() {
+            self.rows.push((if index == 0 { label } else { "" }, clean(&value)));
+        }
+    }
+}
+
+impl fmt::Display for LabeledList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let width = self.rows.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+        self.rows.iter().try_for_each(|(label, value)| writeln!(f, "{label:<width$}  {value}"))
+    }
+}
+
 /// The cells come from a server, and control characters could manipulate the terminal.
 fn clean(cell: &str) -> String {
     cell.replace(char::is_control, "\u{FFFD}")

@@ -61,7 +61,10 @@ impl Launchd {
         let deadline = Instant::now() + UNLOAD_TIMEOUT;
         while self.is_running() {
             if Instant::now() > deadline {
-                return unloaded.and(Err(Failure::failed(format!("launchd does not end {}", self.job()))));
+                return unloaded.and(Err(Failure::failed(format!(
+                    "timed out waiting for launchd to stop {}",
+                    self.job()
+                ))));
             }
             sleep(POLL_INTERVAL);
         }
@@ -77,12 +80,14 @@ impl Manager for Launchd {
     fn install(&self, program: &Path, words: Vec<String>) -> Result<(), Failure> {
         if launchctl(&["print", &self.domain()]).is_err() {
             return Err(Failure::failed(
-                "this user is not logged in at the desktop, so launchd runs no agent: run this command with sudo",
+                "launchd cannot start a user agent because this user has no desktop session; run \
+                 this command with sudo",
             ));
         }
         if !self.is_root {
             output::warn(
-                "from macOS 15 on, the service reaches the local network only if you allow that: System Settings, Privacy & Security, Local Network",
+                "on macOS 15 and later, the service needs permission to access the local network; \
+                 grant it in System Settings > Privacy & Security > Local Network",
             );
         }
         Settings { folder: self.folder.clone(), log: self.log_file(), words }.write(&self.settings_file())?;
@@ -98,7 +103,7 @@ impl Manager for Launchd {
         launchctl(&["bootstrap", &self.domain(), &file.to_string_lossy()])?;
         if !self.is_root {
             output::warn(
-                "the service runs only while you are logged in: with sudo, it runs from the start of the machine",
+                "the service runs only while you are logged in; install it with sudo to start it at boot",
             );
         }
         Ok(())

@@ -25,7 +25,9 @@ impl OpenRc {
         if is_root {
             Ok(Self { folder })
         } else {
-            Err(Failure::failed("the services of OpenRC are for root: run this command as root"))
+            Err(Failure::failed(
+                "managing OpenRC services requires root privileges; run this command as root",
+            ))
         }
     }
 }
@@ -39,7 +41,7 @@ impl Manager for OpenRc {
         Settings { folder: self.folder.clone(), log: LOG.into(), words }.write(SETTINGS.as_ref())?;
         write(SCRIPT.as_ref(), &script(program))?;
         fs::set_permissions(SCRIPT, Permissions::from_mode(0o755))
-            .map_err(|error| Failure::failed(format!("{SCRIPT}: {error}")))?;
+            .map_err(|error| Failure::failed(format!("failed to make {SCRIPT} executable: {error}")))?;
         run(Command::new("rc-update").args(["add", NAME, "default"]))?;
         rc_service("restart")
     }

@@ -13,7 +13,8 @@ use crate::output;
 fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
     system::seed_manager(config_dir::folder().ok_or_else(config_dir::missing)?).ok_or_else(|| {
         Failure::failed(
-            "this machine has no systemd: let it run `meetpoint seed INVITATION` at its start, or use Docker",
+            "installing a seed as a service requires systemd; configure this machine to run \
+             `meetpoint seed INVITATION` at boot, or use Docker",
         )
     })
 }
@@ -38,7 +39,7 @@ pub(crate) fn install(mut args: SeedArgs, settings: &[Setting]) -> Result<(), Fa
     Seed::store_invitation(&args).map_err(Failure::not_started)?;
     manager.install(&program::path()?, words)?;
     output::print(format_args!(
-        "the seed is started, also after a restart of this machine: see {}",
+        "started the seed service and enabled it at boot; check it with `{}`",
         manager.log()
     ))
 }

@@ -57,7 +57,7 @@ impl Manager for Systemd {
             && let Err(failure) = run(in_session("loginctl").arg("enable-linger"))
         {
             output::warn(format_args!(
-                "the service runs only while you are logged in: {}",
+                "failed to enable lingering, so the service runs only while you are logged in: {}",
                 failure.message()
             ));
         }
@@ -123,7 +123,8 @@ fn unit(unit: &Unit, program: &Path, words: &[String], config: &Path, is_root: b
         "# Written by `meetpoint {installer} --install`, which replaces this file.\n\
          [Unit]\nDescription={description}\n{network}StartLimitIntervalSec=0\n\n\
          [Service]\nExecStart={command}\nEnvironment={config}\nRestart=on-failure\nRestartSec=2\n\
-         # This configuration can never work.\nRestartPreventExitStatus=2\n\n\
+         # Exit code 2 means invalid configuration, which a restart cannot fix.\n\
+         RestartPreventExitStatus=2\n\n\
          [Install]\nWantedBy={target}\n"
     )
 }

@@ -30,8 +30,9 @@ pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failur
         Ok(Box::new(Systemd { unit: UP, folder, is_root }))
     } else {
         Err(Failure::failed(format!(
-            "this machine has neither systemd, OpenRC nor launchd: let it run `{} up --keep-trying` with your other flags at its start, \
-             for example by a line with @reboot in `crontab -e`",
+            "no supported service manager found (systemd, OpenRC or launchd); configure this \
+             machine to run `{} up --keep-trying` with your other flags at boot, for example \
+             with an @reboot entry in `crontab -e`",
             program::path()?.display()
         )))
     }
@@ -40,7 +41,7 @@ pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failur
 /// The manager of a seed's service, if the machine has systemd.
 pub(super) fn seed_manager(folder: PathBuf) -> Option<Box<dyn Manager + Send>> {
     let unit =
-        Unit { name: "meetpoint-seed", description: "A public seed of a Meetpoint cluster", command: "seed" };
+        Unit { name: "meetpoint-seed", description: "Public seed for a Meetpoint cluster", command: "seed" };
     is_installed("systemctl")
         .then(|| Box::new(Systemd { unit, folder, is_root: Uid::effective().is_root() }) as _)
 }
@@ -54,7 +55,8 @@ pub(crate) fn warn_of_owner(program: &Path) {
     let is_foreign = |path: &&Path| path.metadata().is_ok_and(|found| found.uid() != 0);
     if let Some(path) = program.ancestors().find(is_foreign).filter(|_| Uid::effective().is_root()) {
         output::warn(format_args!(
-            "the service runs as root, and the owner of {} can replace its program: install the program as root, in /usr/local/bin",
+            "the service runs as root, but the owner of {} can replace its binary; install the \
+             binary as root in /usr/local/bin",
             path.display()
         ));
     }
@@ -81,11 +83,11 @@ pub(super) fn run(command: &mut Command) -> Result<(), Failure> {
         .process_group(0)
         .stdin(Stdio::null())
         .output()
-        .map_err(|error| Failure::failed(format!("{line}: {error}")))?;
+        .map_err(|error| Failure::failed(format!("failed to run `{line}`: {error}")))?;
     if output.status.success() {
         Ok(())
     } else {
-        Err(Failure::failed(format!("{line}: {}", String::from_utf8_lossy(&output.stderr).trim())))
+        Err(Failure::failed(format!("`{line}` failed: {}", String::from_utf8_lossy(&output.stderr).trim())))
     }
 }
 

@@ -191,10 +191,11 @@ fn wait_until(mut is_done: impl FnMut() -> Result<bool, Error>) -> Result<(), Er
 fn failure(error: Error) -> Failure {
     match error {
         Error::Winapi(error) if error.raw_os_error() == Some(ERROR_ACCESS_DENIED) => Failure::failed(
-            "only administrators change services: run this command in a terminal that was started with \"Run as administrator\"",
+            "managing services requires administrator privileges; open a terminal with \"Run as \
+             administrator\" and try again",
         ),
-        Error::Winapi(error) => Failure::failed(format!("the service {NAME}: {error}")),
-        error => Failure::failed(format!("the service {NAME}: {error}")),
+        Error::Winapi(error) => Failure::failed(format!("failed to control service {NAME}: {error}")),
+        error => Failure::failed(format!("failed to control service {NAME}: {error}")),
     }
 }
 

@@ -62,11 +62,14 @@ impl Collector {
             || is(get("OTEL_TRACES_EXPORTER"), "otlp") == Some(false);
         let Some(endpoint) = setting("ENDPOINT").filter(|_| !is_off) else { return Ok(None) };
         if is(setting("PROTOCOL"), "grpc") == Some(true) {
-            return Err("OTEL_EXPORTER_OTLP_PROTOCOL: gRPC is not supported; give http/protobuf and the collector's HTTP port, usually 4318".to_owned());
+            return Err("OTEL_EXPORTER_OTLP_PROTOCOL: gRPC is not supported; use http/protobuf with the \
+                collector's HTTP port (usually 4318)"
+                .to_owned());
         }
         let is_base = get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").is_none();
         let (endpoint, target) = parse_endpoint(&endpoint, is_base).ok_or(
-            "OTEL_EXPORTER_OTLP_ENDPOINT: expected a URL without user and password, such as http://localhost:4318",
+            "invalid OTEL_EXPORTER_OTLP_ENDPOINT: expected a URL without a username or password, \
+             such as http://localhost:4318",
         )?;
         let mut request = Request::new(Method::POST, endpoint.tcp.authority(), target)
             .header("Content-Type", "application/x-protobuf")
@@ -77,7 +80,7 @@ impl Collector {
             request = request.header("Content-Encoding", "gzip");
         }
         let request = with_headers(request, &setting("HEADERS").unwrap_or_default())
-            .ok_or("OTEL_EXPORTER_OTLP_HEADERS: expected NAME=VALUE, with commas between them")?;
+            .ok_or("invalid OTEL_EXPORTER_OTLP_HEADERS: expected NAME=VALUE pairs separated by commas")?;
         let timeout_ms = setting("TIMEOUT").and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
         let timeout = timeout_ms.map_or(EXPORT_TIMEOUT, Duration::from_millis);
         let tls = endpoint.is_tls.then(|| tls::config(setting)).transpose()?;
@@ -93,7 +96,7 @@ impl Collector {
         let mut backoff = FIRST_BACKOFF;
         loop {
             let answer = timeout(remaining(), Box::pin(self.exchange(&request, is_sealed))).await;
-            let (status, retry_after) = answer.map_err(|_| format!("{server} did not answer in time"))??;
+            let (status, retry_after) = answer.map_err(|_| format!("request to {server} timed out"))??;
             let jitter =
                 backoff.mul_f64(f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX));
             let wait = retry_after.max(backoff + jitter);
@@ -103,10 +106,11 @@ impl Collector {
                 429 | 502..=504 if wait < remaining() => sleep(wait).await,
                 404 => {
                     return Err(format!(
-                        "{server} answered {status}: /v1/traces is added to OTEL_EXPORTER_OTLP_ENDPOINT, but not to OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
+                        "{server} returned {status}; note that /v1/traces is appended to \
+                         OTEL_EXPORTER_OTLP_ENDPOINT, but not to OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
                     ));
                 }
-                _ => return Err(format!("{server} answered {status}")),
+                _ => return Err(format!("{server} returned {status}")),
             }
             backoff *= 2;
         }
@@ -119,7 +123,10 @@ impl Collector {
             stream = tls::handshake(config, &self.endpoint.host, stream).await?;
         }
         let response = http::send(stream, request).await.map_err(|error| {
-            format!("{}: {error}; is that the collector's port for HTTP?", self.endpoint.tcp.authority())
+            format!(
+                "request to {} failed: {error}; check that this is the collector's HTTP port",
+                self.endpoint.tcp.authority()
+            )
         })?;
         Ok((response.status, http::retry_after(&response.headers, SystemTime::now()).unwrap_or_default()))
     }
@@ -133,7 +140,7 @@ impl Endpoint {
         } else if self.is_tls {
             // The SDK would choose the proxy for plain HTTP.
             let connected = Dial::new(&self.host, self.port).connect(true).await;
-            let failed = |error| format!("{}: {error}", self.tcp.authority());
+            let failed = |error| format!("failed to connect to {}: {error}", self.tcp.authority());
             return connected.map(|connection| connection.stream).map_err(failed);
         } else {
             open_stream(&self.tcp, None, true).await

@@ -23,13 +23,16 @@ pub(super) fn config(setting: impl Fn(&str) -> Option<String>) -> Result<Arc<Cli
                 |_| "OTEL_EXPORTER_OTLP_CLIENT_KEY: expected a readable PEM file with an unencrypted key",
             )?;
             let identity = CertifiedKey::from_der(chain, key, config.crypto_provider()).map_err(|error| {
-                format!("OTEL_EXPORTER_OTLP_CLIENT_KEY: {error}; give the key of the client's certificate")
+                format!("OTEL_EXPORTER_OTLP_CLIENT_KEY: {error}; the key must match the client certificate")
             })?;
             config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
         }
         _ => {
-            return Err("give both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY"
-                .to_owned());
+            return Err(
+                "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY must be set \
+                 together"
+                    .to_owned(),
+            );
         }
     }
     Ok(Arc::new(config))
@@ -47,9 +50,13 @@ pub(super) async fn handshake(
     host: &str,
     tcp: Box<dyn ByteStream>,
 ) -> Result<Box<dyn ByteStream>, String> {
-    let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("{host}: {error}"))?;
+    let name = ServerName::try_from(host.to_owned())
+        .map_err(|error| format!("invalid TLS server name {host:?}: {error}"))?;
     let stream = TlsConnector::from(Arc::clone(config)).connect(name, tcp).await.map_err(|error| {
-format!("TLS to {host} failed: {error}; check the port, and name an authority of your own by OTEL_EXPORTER_OTLP_CERTIFICATE")
-})?;
+        format!(
+            "TLS handshake with {host} failed: {error}; check the port, and set \
+             OTEL_EXPORTER_OTLP_CERTIFICATE if the collector uses a private CA"
+        )
+    })?;
     Ok(Box::new(stream))
 }

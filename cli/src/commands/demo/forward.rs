@@ -36,7 +36,7 @@ async fn accept(listener: TcpListener, host: Host, http: SocketAddr) -> Infallib
                 connections.spawn(carry(browser, host.clone(), http));
             }
             Err(error) => {
-                tracing::warn!(target: target::DEMO_FORWARD, %error, "accepting a connection of the browser failed");
+                tracing::warn!(target: target::DEMO_FORWARD, %error, "failed to accept browser connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

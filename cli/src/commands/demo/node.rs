@@ -38,7 +38,7 @@ impl Node {
     pub(super) fn joined(&mut self, timeline: &Timeline) -> Result<(), Failure> {
         let event = self.event(timeline, "joined", |_| true)?;
         let [server, effective] = ["server", "effective"].map(|field| text(&event, field));
-        timeline.print(self.name, &format!("joined at {server}; the cluster is effectively {effective}"))
+        timeline.print(self.name, &format!("joined via {server} (effective cluster type: {effective})"))
     }
 
     pub(super) fn rejected(&mut self, timeline: &Timeline) -> Result<(), Failure> {
@@ -59,7 +59,10 @@ impl Node {
         let [peer, remote] = ["peer", "remote"].map(|field| text(&path, field));
         timeline.print(
             self.name,
-            &format!("introduced to {peer} at {remote}: direct in {} ms", path["elapsed_ms"]),
+            &format!(
+                "introduced to {peer} at {remote}; direct path established in {} ms",
+                path["elapsed_ms"]
+            ),
         )?;
         let echo = self.event(timeline, "echo", |_| true)?;
         timeline.print(

@@ -35,7 +35,7 @@ impl Server {
         let mut command = own_command(host.as_ref())?;
         command.arg("serve").arg("--data").arg(&data).args(flags);
         let mut process = Process::spawn("server", &mut command).map_err(Failure::failed)?;
-        let listener = timeline.wait_for(&mut process, "its address", |line| {
+        let listener = timeline.wait_for(&mut process, "the listen address", |line| {
             line.strip_prefix("listening http ")?.parse::<SocketAddr>().ok()
         })?;
         timeline.print("server", &format!("listening on {listener}"))?;
@@ -64,7 +64,7 @@ impl Server {
             .body(body);
         let response = self.send(&request)?;
         if !response.status.is_success() {
-            return Err(Failure::failed(format!("the seed was refused: {}", response.text())));
+            return Err(Failure::failed(format!("failed to register the seed: {}", response.text())));
         }
         timeline.print("server", &response.status.to_string())?;
         let answer: Value = serde_json::from_slice(&response.body).map_err(Failure::failed)?;
@@ -87,6 +87,6 @@ impl Server {
 
 fn read_token(file: &Path) -> Result<String, Failure> {
     let text = std::fs::read_to_string(file)
-        .map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
+        .map_err(|error| Failure::failed(format!("failed to read {}: {error}", file.display())))?;
     Ok(text.trim().to_owned())
 }

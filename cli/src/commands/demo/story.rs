@@ -43,15 +43,18 @@ impl Hosts {
 
 pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> Result<Processes, Failure> {
     output::print(format_args!(
-        "An office (alice, bob) and a home (carol) behind real NAT routers, in network namespaces.\n\
-         The server has the private address {SERVER_PRIVATE_ADDR} for the office, and the public address {PUBLIC_ADDR}."
+        "This demo runs an office (alice, bob) and a home (carol) behind real NAT routers in \
+         network namespaces.\n\
+         The server's private address is {SERVER_PRIVATE_ADDR} (reachable from the office), \
+         and its public address is {PUBLIC_ADDR}."
     ))?;
     let hosts = Hosts::build(lab).map_err(Failure::failed)?;
     measure_nat(timeline, lab, "office", &hosts.bob)?;
     measure_nat(timeline, lab, "home", &hosts.carol)?;
 
     output::print(
-        "\n1. With default settings the cluster is private: the office connects, the home is refused.",
+        "\n1. By default, the cluster is private: the office nodes connect, but the home \
+         node is rejected.",
     )?;
     let server = Server::start(timeline, Some(lab.server().clone()), data, &[])?;
     let mut nodes = connect_privately(timeline, &server, SERVER_PRIVATE_ADDR, Some(&hosts))?;
@@ -61,12 +64,12 @@ pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> 
     output::print("\n2. A REST request registers the server's public address as a seed.")?;
     server.put_seed(timeline, PUBLIC_ADDR, "")?;
 
-    output::print("\n3. The running nodes are upgraded: STUN finds their public addresses.")?;
+    output::print("\n3. The running nodes are upgraded and discover their public addresses using STUN.")?;
     for node in &mut nodes {
         node.reachable(timeline, "hole_punching")?;
     }
 
-    output::print("\n4. The node from outside joins, and connects through both NATs by hole punching.")?;
+    output::print("\n4. The home node joins and connects through both NATs using hole punching.")?;
     let mut carol = start_carol()?;
     carol.joined(timeline)?;
     carol.connected(timeline)?;
@@ -75,19 +78,25 @@ pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> 
 }
 
 pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processes, Failure> {
-    output::print("A server and two nodes on loopback.\n\n1. Without a public seed the cluster is private.")?;
+    output::print(
+        "This demo runs a server and two nodes on loopback.\n\n\
+         1. Without a public seed, the cluster is private.",
+    )?;
     let flags = ["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
     let server = Server::start(timeline, None, data, &flags)?;
     let nodes = connect_privately(timeline, &server, Ipv4Addr::LOCALHOST, None)?;
 
     output::print(
-        "\n2. A dry run asks what a public seed would do. It changes nothing, and does not contact the seed.",
+        "\n2. A dry run previews the effect of a public seed, without changing anything or \
+         contacting it.",
     )?;
     server.put_seed(timeline, PUBLIC_ADDR, "?dry_run=true")?;
     output::print(
-        "\nLoopback has no public address and no NAT, so this run does not show the next steps: the nodes are upgraded,\n\
-         and a node from outside connects by hole punching. For those, run `meetpoint demo` as root on Linux, with\n\
-         iproute2 and nftables.",
+        "\nLoopback has no public address or NAT, so this run skips the remaining steps: \
+         upgrading the nodes\n\
+         and connecting an external node using hole punching. To see them, run `meetpoint \
+         demo` as root on\n\
+         Linux with iproute2 and nftables installed.",
     )?;
     Ok(Processes { _nodes: nodes, server })
 }
@@ -114,7 +123,10 @@ fn connect_privately(
 fn measure_nat(timeline: &Timeline, lab: &Lab, site: &str, host: &Host) -> Result<(), Failure> {
     let found = probe::measure(lab.server(), host).map_err(Failure::failed)?;
     if found != NAT.promise() {
-        return Err(Failure::failed(format!("the NAT of the {site} is not port-restricted: {found:?}")));
+        return Err(Failure::failed(format!(
+            "expected a port-restricted NAT at the {site}, but measured {found:?}"
+        )));
     }
-    timeline.print(site, &format!("behind {}: port-restricted NAT, measured", host.public_addr()))
+    timeline
+        .print(site, &format!("detected a port-restricted NAT with public address {}", host.public_addr()))
 }

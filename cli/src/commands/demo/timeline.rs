@@ -54,7 +54,7 @@ impl Timeline {
 /// A command that runs this binary on a host of the lab, or else on this machine. It inherits none of the user's settings.
 pub(super) fn own_command(host: Option<&Host>) -> Result<Command, Failure> {
     let binary = std::env::current_exe()
-        .map_err(|error| Failure::failed(format!("failed to find this program's file: {error}")))?;
+        .map_err(|error| Failure::failed(format!("failed to locate the current executable: {error}")))?;
     let mut command = host.map_or_else(|| Command::new(&binary), |host| host.command(&binary));
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("MEETPOINT_"))
     {

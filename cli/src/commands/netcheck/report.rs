@@ -154,26 +154,29 @@ impl Findings {
     }
 
     fn ports_text(&self) -> String {
-        let Some(ports) = &self.ports else { return "unknown: the router could not be tested".to_owned() };
+        let Some(ports) = &self.ports else { return "unknown (failed to probe the router)".to_owned() };
         let protocols = [(ports.pcp, "PCP"), (ports.nat_pmp, "NAT-PMP"), (ports.upnp, "UPnP IGD")];
         let protocols: Vec<&str> =
             protocols.into_iter().filter(|(is_there, _)| *is_there).map(|(_, name)| name).collect();
         let protocols = protocols.join(", ");
         let router = ports.router.map_or_else(String::new, |ip| format!(" {ip}"));
         match (&*protocols, ports.external) {
-            ("", _) if ports.router.is_none() => "no port mapping: no router was found".to_owned(),
-            ("", _) => format!("no port mapping: the router{router} has neither PCP, NAT-PMP nor UPnP IGD"),
+            ("", _) if ports.router.is_none() => "port mapping unavailable: no router found".to_owned(),
+            ("", _) => {
+                format!("port mapping unavailable: router{router} does not support PCP, NAT-PMP or UPnP IGD")
+            }
             (_, Some(external)) if self.opens(ports) => format!(
-                "the router{router} ({external}) maps ports by {protocols}: a node here can become publicly reachable"
+                "router{router} ({external}) supports {protocols}, so a node on this network can \
+                 become publicly reachable"
             ),
             (_, Some(external)) if self.mapped.is_some() => format!(
-                "the router{router} maps ports by {protocols}, but its external address {external} is not the one that \
-                 the server sees"
+                "router{router} supports {protocols}, but its external address {external} differs \
+                 from the address seen by the server"
             ),
             (_, Some(external)) => {
-                format!("the router{router} maps ports by {protocols}; its external address is {external}")
+                format!("router{router} supports {protocols}; its external address is {external}")
             }
-            (_, None) => format!("the router{router} maps ports by {protocols}"),
+            (_, None) => format!("router{router} supports {protocols}"),
         }
     }
 
@@ -211,7 +214,7 @@ impl Findings {
             "address",
             match self.mapped {
                 Some(mapped) => format!("{local}, seen as {mapped}"),
-                None if self.any_answer() => format!("{local}, no answer over UDP"),
+                None if self.any_answer() => format!("{local} (no response over UDP)"),
                 None => local,
             },
         );
@@ -219,8 +222,8 @@ impl Findings {
             "nat",
             match self.behavior {
                 None if self.udp_blocked() == Some(true) => nat(self.known()).to_owned(),
-                None if self.any_answer() => "unknown: no answer over UDP".to_owned(),
-                None => "unknown: no server has answered".to_owned(),
+                None if self.any_answer() => "unknown (no response over UDP)".to_owned(),
+                None => "unknown (no server responded)".to_owned(),
                 Some(NatBehavior { mapping, filtering, .. }) => format!(
                     "{} (mapping {}, filtering {})",
                     nat(self.behavior),
@@ -230,16 +233,16 @@ impl Findings {
             },
         );
         if let Some(behavior) = self.behavior.filter(|behavior| behavior.mapping != Some(Mapping::None)) {
-            let silent = || "unknown: not all of the first routers answer".to_owned();
+            let silent = || "unknown (some of the nearest routers did not respond)".to_owned();
             line("depth", behavior.depth.map_or_else(silent, |depth| depth.to_string()));
         }
         for obstacle in self.servers.iter().flat_map(|server| &server.obstacles) {
-            line("obstacle", obstacle.clone());
+            line("problem", obstacle.clone());
         }
         line("ipv6", if self.has_ipv6 { "yes" } else { "no" }.to_owned());
         line("ports", self.ports_text());
         match self.class() {
-            Some(Ok(class)) => line("class", format!("{class}, judging by STUN alone")),
+            Some(Ok(class)) => line("class", format!("{class} (based on STUN only)")),
             Some(Err(code)) => line("class", format!("rejected by this cluster: {code}; {}", code.hint())),
             None => {}
         }
@@ -247,11 +250,11 @@ impl Findings {
             return lines.join("\n");
         }
         let meets = self.meets();
-        for how in [DIRECTLY, GUESSING, RELAYED, UNKNOWN] {
+        for (how, description) in PATH_DESCRIPTIONS {
             let peers: Vec<&str> =
                 meets.iter().filter(|(_, word)| *word == how).map(|(peer, _)| *peer).collect();
             if !peers.is_empty() {
-                line("connects", format!("{how}: to nodes behind {}", peers.join(", ")));
+                line("connects", format!("{description} to peers behind: {}", peers.join(", ")));
             }
         }
         lines.join("\n")
@@ -265,10 +268,19 @@ impl Findings {
     }
 }
 
+// The values of `how` in the JSON output, which must not change.
 const DIRECTLY: &str = "directly";
 const GUESSING: &str = "directly, if ports are guessed";
 const RELAYED: &str = "by a relay";
 const UNKNOWN: &str = "unknown";
+
+/// The wording of each value in the text output.
+const PATH_DESCRIPTIONS: [(&str, &str); 4] = [
+    (DIRECTLY, "directly"),
+    (GUESSING, "directly, using port prediction,"),
+    (RELAYED, "via a relay"),
+    (UNKNOWN, "over an unknown path"),
+];
 
 const fn word(prospect: Prospect) -> &'static str {
     match prospect {
@@ -313,7 +325,7 @@ impl ServerFindings {
         let parts = self.parts().into_iter().filter_map(|(name, reached)| {
             Some(match reached? {
                 Ok(rtt) => format!("{name} {:.1} ms", millis(*rtt)),
-                Err(error) => format!("{name} not reached ({error})"),
+                Err(error) => format!("{name} unreachable ({error})"),
             })
         });
         let status = self.status.as_ref().err().map(|error| format!("status unknown ({error})"));
@@ -354,7 +366,7 @@ mod tests {
             control: Ok(Duration::from_micros(12_345)),
             status: Ok(status),
             udp: [
-                Some(mapped.map(|_| Duration::from_millis(11)).ok_or_else(|| "no answer".to_owned())),
+                Some(mapped.map(|_| Duration::from_millis(11)).ok_or_else(|| "no response".to_owned())),
                 None,
             ],
             tcp: None,
@@ -376,13 +388,13 @@ mod tests {
         let mut found = findings("DYNAMIC", "PUBLIC", None, None);
         let server = &mut found.servers[0];
         (server.control, server.status) = (Err("refused".to_owned()), Err("no connection".to_owned()));
-        (server.udp, server.tls) = ([Some(Err("no answer".to_owned())), None], None);
+        (server.udp, server.tls) = ([Some(Err("no response".to_owned())), None], None);
         let expect = "\
-server     https://20.0.0.1:8080: control not reached (refused), udp not reached (no answer), status unknown (no connection)
+server     https://20.0.0.1:8080: control unreachable (refused), udp unreachable (no response), status unknown (no connection)
 address    10.0.1.2
-nat        unknown: no server has answered
+nat        unknown (no server responded)
 ipv6       no
-ports      the router 10.0.1.1 maps ports by NAT-PMP; its external address is 20.0.8.1";
+ports      router 10.0.1.1 supports NAT-PMP; its external address is 20.0.8.1";
         assert_eq!(found.text(), expect);
         let json = found.json();
         assert_eq!(
@@ -404,25 +416,26 @@ ports      the router 10.0.1.1 maps ports by NAT-PMP; its external address is 20
     fn port_mapping_table() {
         let none = PortMapping::default();
         for (ports, text, opens) in [
-            (Some(none), "no port mapping: no router was found", Some(false)),
+            (Some(none), "port mapping unavailable: no router found", Some(false)),
             (
                 Some(ports(false, false, "")),
-                "no port mapping: the router 10.0.1.1 has neither PCP, NAT-PMP nor UPnP IGD",
+                "port mapping unavailable: router 10.0.1.1 does not support PCP, NAT-PMP or UPnP IGD",
                 Some(false),
             ),
             (
                 Some(ports(true, true, "20.0.9.1")),
-                "the router 10.0.1.1 (20.0.9.1) maps ports by NAT-PMP, UPnP IGD: a node here can become publicly reachable",
+                "router 10.0.1.1 (20.0.9.1) supports NAT-PMP, UPnP IGD, so a node on this network \
+                 can become publicly reachable",
                 Some(true),
             ),
             (
                 Some(ports(false, true, "100.64.0.2")),
-                "the router 10.0.1.1 maps ports by UPnP IGD, but its external address 100.64.0.2 is not the one that the \
-                 server sees",
+                "router 10.0.1.1 supports UPnP IGD, but its external address 100.64.0.2 differs from \
+                 the address seen by the server",
                 Some(false),
             ),
-            (Some(ports(true, false, "")), "the router 10.0.1.1 maps ports by NAT-PMP", Some(false)),
-            (None, "unknown: the router could not be tested", None),
+            (Some(ports(true, false, "")), "router 10.0.1.1 supports NAT-PMP", Some(false)),
+            (None, "unknown (failed to probe the router)", None),
         ] {
             let found = Findings { ports, ..findings("DYNAMIC", "PUBLIC", Some("20.0.9.1:7000"), None) };
             assert_eq!(found.ports_text(), text);
@@ -453,16 +466,16 @@ ports      the router 10.0.1.1 maps ports by NAT-PMP; its external address is 20
         let nat = Some((Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent));
         let text = findings("DYNAMIC", "PUBLIC", Some("20.0.9.1:7000"), nat).text();
         let expect = "\
-server     https://20.0.0.1:8080: control 12.3 ms, udp 11.0 ms, tls not reached (refused)
+server     https://20.0.0.1:8080: control 12.3 ms, udp 11.0 ms, tls unreachable (refused)
 address    10.0.1.2, seen as 20.0.9.1:7000
 nat        a symmetric NAT (mapping address-and-port-dependent, filtering address-and-port-dependent)
-depth      unknown: not all of the first routers answer
+depth      unknown (some of the nearest routers did not respond)
 ipv6       no
-ports      the router 10.0.1.1 maps ports by NAT-PMP, but its external address 20.0.8.1 is not the one that the server sees
-class      Private, judging by STUN alone
-connects   directly: to nodes behind no NAT, a full-cone NAT, an address-restricted NAT
-connects   directly, if ports are guessed: to nodes behind a port-restricted NAT
-connects   by a relay: to nodes behind a symmetric NAT";
+ports      router 10.0.1.1 supports NAT-PMP, but its external address 20.0.8.1 differs from the address seen by the server
+class      Private (based on STUN only)
+connects   directly to peers behind: no NAT, a full-cone NAT, an address-restricted NAT
+connects   directly, using port prediction, to peers behind: a port-restricted NAT
+connects   via a relay to peers behind: a symmetric NAT";
         assert_eq!(text, expect);
         let json = findings("DYNAMIC", "PUBLIC", None, None).json();
         assert_eq!(json["refused"], "unreachable");
@@ -470,7 +483,7 @@ connects   by a relay: to nodes behind a symmetric NAT";
             (&json["udp_blocked"], &json["nat"]["kind"]),
             (&json!(true), &json!("an unknown NAT (no UDP between it and the server)"))
         );
-        assert_eq!(json["servers"][0]["udp"], json!({ "ok": false, "error": "no answer" }));
+        assert_eq!(json["servers"][0]["udp"], json!({ "ok": false, "error": "no response" }));
         assert!(json["meets"].as_array().unwrap().iter().all(|meets| meets["how"] == "by a relay"), "{json}");
     }
 }

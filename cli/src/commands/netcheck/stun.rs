@@ -84,7 +84,7 @@ pub(super) async fn by_udp(server: SocketAddr, min_len: u16) -> io::Result<Bindi
             }
         }
     }
-    Err(io::Error::new(io::ErrorKind::TimedOut, "no answer"))
+    Err(io::Error::new(io::ErrorKind::TimedOut, "no response"))
 }
 
 /// Sends a Binding over an open stream.
@@ -107,8 +107,8 @@ pub(super) async fn by_stream(
         Ok(message)
     };
     let message = timeout(ANSWER_TIMEOUT, exchange).await;
-    let message = message.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer"))??;
-    let no_answer = || io::Error::new(io::ErrorKind::InvalidData, "the response is not a Binding response");
+    let message = message.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no response"))??;
+    let no_answer = || io::Error::new(io::ErrorKind::InvalidData, "invalid STUN Binding response");
     let (mapped, other) = parse(&message, id).ok_or_else(no_answer)?;
     Ok(BindingResponse { mapped, other, rtt: started.elapsed() })
 }

@@ -52,5 +52,5 @@ pub(super) async fn keep(node: Arc<Node>, file: PathBuf) -> Result<(), Failure> 
 }
 
 fn failed(file: &Path, error: &std::io::Error) -> Failure {
-    Failure::usage(format!("--membership-file {}: {error}", file.display()))
+    Failure::usage(format!("failed to access --membership-file {}: {error}", file.display()))
 }

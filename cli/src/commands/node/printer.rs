@@ -54,10 +54,10 @@ impl EventPrinter {
                     let mapping = found.mapping.map_or("unknown", |mapping| mapping.as_str());
                     let filtering = found.filtering.map_or("unknown", |filtering| filtering.as_str());
                     let more = [
-                        found.lifetime_s.map(|s| format!(", idle mappings last {s} s")),
-                        found.double_nat.map(|is| {
-                            if is { ", behind another NAT" } else { ", not behind another NAT" }.to_owned()
-                        }),
+                        found.lifetime_s.map(|s| format!(", idle mapping lifetime {s} s")),
+                        found
+                            .double_nat
+                            .map(|is| if is { ", double NAT" } else { ", no double NAT" }.to_owned()),
                         found.depth.map(|depth| format!(", {depth}")),
                         found.udp_blocked.then(|| ", UDP is blocked".to_owned()),
                     ];
@@ -68,10 +68,10 @@ impl EventPrinter {
             Event::ClusterChanged { effective } => {
                 let fields = json!({ "effective": effective });
                 self.print("cluster_changed", fields, || {
-                    format!("the cluster is now effectively {effective}")
+                    format!("effective cluster type changed to {effective}")
                 });
             }
-            other => tracing::debug!(target: target::NODE_PRINTER, event = ?other),
+            other => tracing::debug!(target: target::NODE_PRINTER, event = ?other, "node event"),
         }
     }
 
@@ -102,7 +102,7 @@ impl EventPrinter {
         self.print("path", fields, || {
             let (rtt, elapsed) = (millis(path.rtt), millis(path.elapsed));
             format!(
-                "{} path to {peer} by {}, {rtt} ms round trip, after {elapsed} ms",
+                "{} path to {peer} via {} (RTT {rtt} ms, established after {elapsed} ms)",
                 path.kind.as_str(),
                 path.remote
             )

@@ -11,7 +11,7 @@ use crate::exit::Failure;
 /// Reads an answer. A missing field or a wrong type is an error.
 pub(crate) fn parse<'a, T: Deserialize<'a>>(answer: &'a Value) -> Result<T, Failure> {
     T::deserialize(answer)
-        .map_err(|error| Failure::failed(format!("the server's response is malformed: {error}")))
+        .map_err(|error| Failure::failed(format!("malformed response from the server: {error}")))
 }
 
 #[cfg(test)]
@@ -28,6 +28,6 @@ mod tests {
         }
         assert_eq!(parse::<Seed>(&json!({ "port": 1, "new": true })).unwrap().port, 1);
         let failure = parse::<Seed>(&json!({})).unwrap_err();
-        assert_eq!(failure.message(), "the server's response is malformed: missing field `port`");
+        assert_eq!(failure.message(), "malformed response from the server: missing field `port`");
     }
 }

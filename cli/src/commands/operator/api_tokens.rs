@@ -50,16 +50,16 @@ pub(super) async fn rotate(
         // The server shows the token only once, so it is printed here.
         let fate = match show(server, &made, || token) {
             Ok(()) => "the new token was printed instead",
-            Err(_) => "the new token is lost: replace it again",
+            Err(_) => "the new token could not be printed either, so rotate it again",
         };
-        return Err(Failure::failed(format!("{}: {error}; {fate}", file.display())));
+        return Err(Failure::failed(format!("failed to write {}: {error}; {fate}", file.display())));
     }
     let role = role.as_str();
     let result = json!({ "role": role, "file": file.display().to_string(), "before_until_unix_ms": until });
     show(server, &result, || match until {
         None => format!("wrote the new {role} token to {}", file.display()),
         Some(until) => format!(
-            "wrote the new {role} token to {}; the old one is accepted until {}",
+            "wrote the new {role} token to {}; the old token remains valid until {}",
             file.display(),
             date::utc(until)
         ),
@@ -70,7 +70,7 @@ pub(super) async fn rotate(
 pub(super) async fn drop_replaced(server: &ServerArgs, role: ApiRole) -> Result<(), Failure> {
     let role = role.as_str();
     Client::new(server, Access::Change)?.delete(&format!("/v1/api-tokens/{role}/before")).await?;
-    show(server, &json!({ "role": role, "dropped": true }), || format!("dropped the old {role} token"))
+    show(server, &json!({ "role": role, "dropped": true }), || format!("revoked the old {role} token"))
 }
 
 /// Writes the token with mode 0600, by renaming a complete file. The server has already written its own file.

@@ -14,6 +14,7 @@ use super::client::{Access, Client};
 use super::show;
 use crate::args::{AuditArgs, AuditCommand, ServerArgs};
 use crate::exit::Failure;
+use crate::output::plural;
 use crate::output::progress::Progress;
 
 /// Largest page the server gives.
@@ -50,16 +51,17 @@ pub(crate) async fn audit(args: AuditArgs) -> Result<(), Failure> {
     let head = whole.head;
     let answer =
         json!({ "intact": true, "entries": entries, "dropped": whole.dropped, "head": head.to_string() });
+    let entries = plural(entries, "entry", "entries");
     show(&server, &answer, || match whole.dropped {
-        0 => format!("intact: {entries} entries\nhead {head}"),
-        dropped => format!("intact: {entries} entries, after {dropped} that were dropped\nhead {head}"),
+        0 => format!("audit log is intact: {entries}\nhead {head}"),
+        dropped => format!("audit log is intact: {entries} (older entries removed: {dropped})\nhead {head}"),
     })
 }
 
 async fn verify_file(data: &Path, noted: Option<AuditHead>) -> Result<AuditExtent, Failure> {
     verify_audit(data, noted).await.map_err(|error| match error {
         AuditError::Broken(broken) => not_intact(broken),
-        error => Failure::failed(format!("--data {}: {error}", data.display())),
+        error => Failure::failed(format!("failed to verify the audit log in {}: {error}", data.display())),
     })
 }
 
@@ -72,16 +74,18 @@ pub(super) async fn verify_served(
     let client = Client::new(server, Access::Read)?;
     let mut page: AuditPage = parse(&client.get(&format!("/v1/audit?limit={PAGE_SIZE}")).await?)?;
     let dropped = page.dropped.as_deref().map_or(Ok(AuditHead::EMPTY), str::parse);
-    let dropped = dropped.map_err(|error| Failure::failed(format!("what was dropped: {error}")))?;
+    let dropped = dropped.map_err(|error| {
+        Failure::failed(format!("malformed response from the server: invalid `dropped` field: {error}"))
+    })?;
     let mut chain = AuditChain::new(dropped, noted);
     loop {
-        progress.tell("checking entry", chain.head().seq, 0);
+        progress.tell("verifying entry", chain.head().seq, 0);
         if page.items.is_empty() {
             return chain.finish().map_err(not_intact);
         }
         for item in &page.items {
             let (entry, hash) = entry(item).ok_or_else(|| {
-                Failure::failed(format!("the entry after {} is malformed", chain.head().seq))
+                Failure::failed(format!("malformed audit log entry after entry {}", chain.head().seq))
             })?;
             chain.check(&entry, hash).map_err(not_intact)?;
         }
@@ -90,7 +94,7 @@ pub(super) async fn verify_served(
 }
 
 fn not_intact(broken: AuditBroken) -> Failure {
-    Failure::failed(format!("the audit log is not intact: {broken}"))
+    Failure::failed(format!("audit log verification failed: {broken}"))
 }
 
 fn entry(item: &Value) -> Option<(AuditEntry, AuditHash)> {

@@ -18,7 +18,9 @@ use super::{print, show, size};
 use crate::args::{BackupArgs, RestoreArgs};
 use crate::exit::Failure;
 use crate::os::signals::Stop;
+use crate::output::plural;
 use crate::output::progress::Progress;
+use crate::output::table::LabeledList;
 
 /// The name of standard input and output.
 const PIPE: &str = "-";
@@ -35,7 +37,9 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     let is_piped = args.file == Path::new(PIPE);
     let target = match is_piped {
         true if io::stdout().is_terminal() => {
-            return Err(Failure::usage("a backup is no text for a terminal: name a FILE, or pipe it on"));
+            return Err(Failure::usage(
+                "refusing to write a binary backup to a terminal; specify a FILE or redirect stdout",
+            ));
         }
         true => args.file.clone(),
         false => target(&args.file, args.force)?,
@@ -43,7 +47,7 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     let client = Client::new(&args.server, Access::Change)?;
     let (info, bytes) = tokio::select! {
         outcome = fetch(&client, &target) => outcome?,
-        signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; nothing was written")),
+        signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; no backup was saved")),
     };
     if is_piped {
         return Ok(());
@@ -53,7 +57,10 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     (result["file"], result["bytes"]) = (json!(file), json!(bytes));
     show(&args.server, &result, || {
         format!(
-            "{file} is a verified backup, of {}.\n{}\nWhoever has it can be this server and its clusters: keep it like private keys.",
+            "Wrote and verified backup {file} ({}).\n\n\
+             {}\n\
+             Anyone with this file can impersonate the server and its clusters. Protect it like \
+             a private key.",
             size(bytes),
             text(&info)
         )
@@ -65,13 +72,13 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
 fn target(file: &Path, force: bool) -> Result<PathBuf, Failure> {
     let target = if file.is_symlink() { file.canonicalize() } else { Ok(file.to_owned()) };
     let why = match (&target, std::fs::metadata(file)) {
-        (Err(_), _) => "is a link to a file that is not there; is its disk mounted?",
-        (_, Ok(meta)) if meta.is_dir() => "is a directory; name a file in it",
-        (_, Ok(meta)) if !meta.is_file() => "is not a regular file; - is standard output",
+        (Err(_), _) => "is a broken symbolic link; check that the target disk is mounted",
+        (_, Ok(meta)) if meta.is_dir() => "is a directory; specify a file path",
+        (_, Ok(meta)) if !meta.is_file() => "is not a regular file; use - to write to stdout",
         (Ok(target), _) if is_of_server(target) => {
-            "belongs to a server, which would lose it; name a file elsewhere"
+            "is reserved for a server's own data; choose a different path"
         }
-        (_, Ok(_)) if !force => "exists already; use --force to overwrite it, or another FILE",
+        (_, Ok(_)) if !force => "already exists; use --force to overwrite it, or choose a different path",
         (Ok(target), _) => return Ok(target.clone()),
     };
     Err(Failure::usage(format!("{} {why}", file.display())))
@@ -87,7 +94,9 @@ fn piped_part() -> io::Result<AtomicFile> {
 async fn fetch(client: &Client, file: &Path) -> Result<(BackupInfo, u64), Failure> {
     let progress = Progress::new();
     progress.tell("waiting for the server", 0, 0);
-    let at = |error: io::Error| Failure::failed(format!("{}: {error}; nothing was written", file.display()));
+    let at = |error: io::Error| {
+        Failure::failed(format!("failed to write {}: {error}; no backup was saved", file.display()))
+    };
     let is_piped = file == Path::new(PIPE);
     let mut part =
         if is_piped { piped_part() } else { AtomicFile::create(file, "part", Mode::Private) }.map_err(at)?;
@@ -97,27 +106,27 @@ async fn fetch(client: &Client, file: &Path) -> Result<(BackupInfo, u64), Failur
     let (mut hasher, mut done) = (Sha256::new(), 0);
     loop {
         let piece = tokio::time::timeout(PIECE_TIMEOUT, answer.chunk()).await;
-        let piece = piece.map_err(|_| Failure::failed("the server stopped sending; nothing was written"))?;
+        let piece = piece.map_err(|_| Failure::failed("the download timed out; no backup was saved"))?;
         let broken =
-            |error| Failure::failed(format!("the download was interrupted: {error}; nothing was written"));
+            |error| Failure::failed(format!("the download was interrupted: {error}; no backup was saved"));
         let Some(piece) = piece.map_err(broken)? else { break };
         hasher.update(&piece);
         part.write_all(&piece).map_err(at)?;
         done += piece.len() as u64;
-        progress.tell("receiving", done, total);
+        progress.tell("downloading", done, total);
     }
     let expected = format!("sha-256=:{}:", BASE64.encode(&hasher.finalize()));
     if digest.as_deref() != Some(&*expected) || done != total {
-        return Err(Failure::failed("the backup was damaged in transit; nothing was written"));
+        return Err(Failure::failed("the backup was corrupted in transit; no backup was saved"));
     }
-    progress.tell("checking", 0, 0);
+    progress.tell("verifying", 0, 0);
     let info = verify_backup(part.path()).await.map_err(Failure::failed)?;
     if is_piped {
         let copied =
             std::fs::File::open(part.path()).and_then(|mut part| io::copy(&mut part, &mut io::stdout()));
         copied
             .and_then(|_| io::stdout().flush())
-            .map_err(|error| Failure::failed(format!("standard output: {error}")))?;
+            .map_err(|error| Failure::failed(format!("failed to write to stdout: {error}")))?;
     } else {
         part.commit().map_err(at)?;
     }
@@ -133,7 +142,8 @@ pub(crate) async fn restore_file(mut args: RestoreArgs) -> Result<(), Failure> {
             part = read_pipe() => part,
             signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; nothing was changed")),
         };
-        let part = part.map_err(|error| Failure::failed(format!("standard input: {error}")))?;
+        let part =
+            part.map_err(|error| Failure::failed(format!("failed to read the backup from stdin: {error}")))?;
         args.file = part.path().to_owned();
         piped = Some(part);
     }
@@ -155,14 +165,14 @@ async fn read_pipe() -> io::Result<AtomicFile> {
 async fn restore_from(args: &RestoreArgs, stop: &mut Stop) -> Result<(), Failure> {
     let progress = Progress::new();
     if args.verify {
-        progress.tell("checking", 0, 0);
+        progress.tell("verifying", 0, 0);
         let info = tokio::select! {
             outcome = verify_backup(&args.file) => outcome.map_err(Failure::failed)?,
-            signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted before the end of the check")),
+            signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted before verification finished")),
         };
         drop(progress);
         return print(args.json, &describe(&info), || {
-            format!("{} is intact.\n{}", args.file.display(), text(&info))
+            format!("Backup {} is intact.\n\n{}", args.file.display(), text(&info))
         });
     }
     let work =
@@ -178,10 +188,12 @@ async fn restore_from(args: &RestoreArgs, stop: &mut Stop) -> Result<(), Failure
     result["kept"] = json!(restored.kept.as_ref().map(|kept| kept.display().to_string()));
     print(args.json, &result, || {
         let further = match &restored.kept {
-            Some(kept) => format!("The old files are in {}.", kept.display()),
-            None => "Does the server run on that it was made of? Stop it first: both have the same keys and nodes.".to_owned(),
+            Some(kept) => format!("The previous files were moved to {}.", kept.display()),
+            None => "If the original server is still running, stop it before you start this one, because \
+                both use the same keys and nodes."
+                .to_owned(),
         };
-        format!("{data} is restored.\n{}\n{further}", text(info))
+        format!("Restored the backup to {data}.\n\n{}\n{further}", text(info))
     })
 }
 
@@ -213,18 +225,14 @@ fn text(info: &BackupInfo) -> String {
         let what = what.replace('_', " ");
         format!("{count} {}", if *count == 1 { what.trim_end_matches('s') } else { &what })
     };
-    let entries = match info.entries {
-        0 => None,
-        1 => Some("1 entry of a log or kept message".to_owned()),
-        entries => Some(format!("{entries} entries of logs and kept messages")),
-    };
+    let entries = (info.entries > 0)
+        .then(|| plural(info.entries, "log entry or stored message", "log entries and stored messages"));
     let counts: Vec<String> = counts.map(counted).chain(entries).collect();
-    format!(
-        "It was made at {} by meetpoint {}, and has {}.\nTo compare: certificate {}, audit log {}",
-        date::utc(info.made_unix_ms),
-        info.server_version,
-        counts.join(", "),
-        info.fingerprint,
-        info.audit_head,
-    )
+
+    let mut list = LabeledList::default();
+    list.add("Created", [format!("{} by meetpoint {}", date::utc(info.made_unix_ms), info.server_version)]);
+    list.add("Contents", [counts.join(", ")]);
+    list.add("Fingerprint", [info.fingerprint.clone()]);
+    list.add("Audit log head", [info.audit_head.to_string()]);
+    list.to_string()
 }

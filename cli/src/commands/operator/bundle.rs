@@ -41,24 +41,30 @@ pub(crate) async fn bundle(args: BundleArgs) -> Result<(), Failure> {
     let mut stop = Stop::new()?;
     let file = args.file.display().to_string();
     if args.file.exists() {
-        return Err(Failure::usage(format!("{file} exists already; use another FILE")));
+        return Err(Failure::usage(format!("{file} already exists; choose a different path")));
     }
     let parts = tokio::select! {
         parts = gather(&args) => parts,
         signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; nothing was written")),
     };
     let redactor = Redactor::new(&args.server);
-    write(&args.file, &parts, &redactor).map_err(|error| Failure::failed(format!("{file}: {error}")))?;
+    write(&args.file, &parts, &redactor)
+        .map_err(|error| Failure::failed(format!("failed to write {file}: {error}")))?;
     let (whole, missing): (Vec<_>, Vec<_>) = parts.iter().partition(|(_, part)| part.is_ok());
     let names = |parts: &[&(String, Result<String, Failure>)]| -> Vec<String> {
         parts.iter().map(|(name, _)| name.clone()).collect()
     };
     let (whole, missing) = (names(&whole), names(&missing));
     show(&args.server, &json!({ "file": file, "parts": whole, "missing": missing }), || {
-        let missing =
-            if missing.is_empty() { String::new() } else { format!("\nmissing: {}", missing.join(", ")) };
+        let missing = if missing.is_empty() {
+            String::new()
+        } else {
+            format!("\nCould not collect: {}", missing.join(", "))
+        };
         format!(
-            "{file}: {}{missing}\nTokens, passwords and keys are removed; names and addresses are not.",
+            "Wrote {file} with: {}{missing}\n\
+             Tokens, passwords and keys were redacted. The bundle still contains names and \
+             addresses.",
             whole.join(", ")
         )
     })
@@ -70,7 +76,7 @@ async fn gather(args: &BundleArgs) -> Parts {
     let mut parts: Parts = Vec::new();
     let mut add = |name: &str, part: Result<String, Failure>| {
         parts.push((name.to_owned(), part));
-        progress.tell("gathering", parts.len() as u64, total);
+        progress.tell("collecting", parts.len() as u64, total);
     };
     let server = &args.server;
     let version =
@@ -92,7 +98,8 @@ async fn gather(args: &BundleArgs) -> Parts {
     add("metrics.txt", metrics(server).await);
     for (at, log) in args.logs.iter().enumerate() {
         let name = log.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let tail = tail(log).map_err(|error| Failure::failed(format!("{}: {error}", log.display())));
+        let tail =
+            tail(log).map_err(|error| Failure::failed(format!("failed to read {}: {error}", log.display())));
         add(&format!("logs/{}-{name}", at + 1), tail);
     }
     parts
@@ -136,7 +143,9 @@ async fn metrics(server: &ServerArgs) -> Result<String, Failure> {
     while let Some(piece) = answer.chunk().await.map_err(Failure::failed)? {
         text.extend_from_slice(&piece);
         if text.len() > MAX_METRICS_BYTES {
-            return Err(Failure::failed("the metrics are too long"));
+            return Err(Failure::failed(format!(
+                "metrics response is too large (limit {MAX_METRICS_BYTES} bytes)"
+            )));
         }
     }
     Ok(String::from_utf8_lossy(&text).into_owned())

@@ -63,7 +63,7 @@ impl Client {
     /// Reads the token that the call needs.
     pub(crate) fn new(args: &ServerArgs, access: Access) -> Result<Self, Failure> {
         let server: ServerUrl = args.server.parse().map_err(|error| {
-            Failure::usage(format!("--server {}: {error}", without_passwords(&args.server)))
+            Failure::usage(format!("invalid --server {}: {error}", without_passwords(&args.server)))
         })?;
         let token = match (access, &args.viewer_token_file) {
             (Access::Public, _) => None,
@@ -177,7 +177,7 @@ impl Client {
         } else {
             let bad = |error| {
                 let failure = Failure::failed(format!(
-                    "the response of {} is not JSON ({status}): {error}",
+                    "the response from {} is not valid JSON ({status}): {error}",
                     self.server
                 ));
                 // A proxy has its own error page while the server restarts.
@@ -232,27 +232,29 @@ impl Client {
     async fn connect(&self) -> Result<ServerStream, Failure> {
         let stream = meetpoint::open_stream(&self.server, self.fingerprint, self.insecure_http).await;
         stream.map_err(|error| {
-            Failure::no_server(format!("{error} (use --server or MEETPOINT_SERVER for another server)"))
+            Failure::no_server(format!(
+                "{error} (to use a different server, set --server or MEETPOINT_SERVER)"
+            ))
         })
     }
 
     fn late(&self) -> Failure {
         Failure::no_server(format!(
-            "stopped waiting for a response from {} after {CALL_TIMEOUT:?}",
+            "timed out after {CALL_TIMEOUT:?} waiting for a response from {}",
             self.server
         ))
     }
 
     fn lost(&self, error: impl Display) -> Failure {
-        Failure::failed(format!("the connection to {} was lost: {error}", self.server)).temporary()
+        Failure::failed(format!("lost connection to {}: {error}", self.server)).temporary()
     }
 
     /// The failure for an error status. A 401 often means that the token belongs to a second server on this machine.
     fn refused(&self, status: StatusCode, value: &Value) -> Failure {
         match &self.token {
             Some(Token { file, .. }) if status == StatusCode::UNAUTHORIZED => Failure::failed(format!(
-                "{} does not accept the token in {}: name the server whose token it is with --server or MEETPOINT_SERVER, \
-                 or another token file",
+                "{} rejected the token in {}; if the token belongs to a different server, set \
+                 --server or MEETPOINT_SERVER, otherwise use a different token file",
                 self.server,
                 file.display()
             )),
@@ -293,7 +295,8 @@ fn ip_of(server: &ServerUrl) -> Option<IpAddr> {
 fn read_token(flag: &str, file: &Path) -> Result<Token, Failure> {
     let text = read_secret(file).map_err(|error| {
         Failure::usage(format!(
-            "{flag} {}: {error}; the tokens are in the server's data directory, in `admin-token` and `viewer-token`",
+            "failed to read {flag} {}: {error}; the server stores its tokens as `admin-token` \
+             and `viewer-token` in its data directory",
             secret_file(file)
         ))
     })?;

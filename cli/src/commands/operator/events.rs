@@ -117,7 +117,7 @@ async fn follow(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
             let event = match tokio::time::timeout(SILENCE_TIMEOUT, stream.next()).await {
                 Ok(Ok(event)) => event,
                 Ok(Err(error)) => break error,
-                Err(_) => break "the server is silent".to_owned(),
+                Err(_) => break format!("no data received for {SILENCE_TIMEOUT:?}"),
             };
             if let Some(id) = &event.id {
                 last_id = Some(id.clone());
@@ -126,7 +126,7 @@ async fn follow(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
                 print_event(args.server.json, client, &mut names, &event).await?;
             }
         };
-        output::warn(format_args!("the connection was lost ({broken}); reconnecting"));
+        output::warn(format_args!("connection lost ({broken}); reconnecting"));
         stream = reconnect(&query, client, last_id.as_deref()).await?;
     }
 }
@@ -170,12 +170,12 @@ impl Stream {
     /// Waits for the next event, and skips comments. Cancel safe: no event is lost if the future is dropped.
     async fn next(&mut self) -> Result<Event, String> {
         loop {
-            let event = self.0.next().await?.ok_or("the server closed it")?;
+            let event = self.0.next().await?.ok_or("the server closed the event stream")?;
             let event = String::from_utf8_lossy(&event);
             if let Some(data) = event.lines().find_map(|line| line.strip_prefix("data: ")) {
                 return serde_json::from_str(data)
                     .and_then(Event::from_json)
-                    .map_err(|error| format!("not an event: {error}"));
+                    .map_err(|error| format!("malformed event: {error}"));
             }
         }
     }

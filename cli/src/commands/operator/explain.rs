@@ -46,12 +46,12 @@ pub(crate) async fn explain(args: ExplainArgs) -> Result<(), Failure> {
         };
         let AccessExplanation { has_rules: true, rules } = parse(&answer)? else { break };
         if rules.is_empty() {
-            lines.push(format!("No rule lets {from} reach {to}."));
+            lines.push(format!("No rule allows {from} to reach {to}."));
         }
         for MatchingRule { index, name, allow } in rules {
             let name =
                 name.map(|name| format!(" ({})", name.replace(char::is_control, " "))).unwrap_or_default();
-            lines.push(format!("rules[{index}]{name} lets {from} reach {to}: {}", allow.join(", ")));
+            lines.push(format!("rules[{index}]{name} allows {from} to reach {to}: {}", allow.join(", ")));
         }
         whole.insert(field.to_owned(), answer);
     }

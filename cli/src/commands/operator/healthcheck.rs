@@ -26,7 +26,7 @@ pub(crate) async fn healthcheck(args: HealthcheckArgs) -> Result<(), Failure> {
     let verdict = match asked {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(failure)) => Err(failure.message().to_owned()),
-        Err(_) => Err(format!("{} did not answer in {:?}", server.server, args.timeout)),
+        Err(_) => Err(format!("no response from {} within {:?}", server.server, args.timeout)),
     };
     let printed = match (&verdict, args.json) {
         (_, true) => output::print(json!({ "ready": verdict.is_ok(), "reason": verdict.as_ref().err() })),

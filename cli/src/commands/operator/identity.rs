@@ -56,7 +56,7 @@ pub(crate) async fn secrets(args: ClusterSecretsArgs, settings: &[Setting]) -> R
         ClusterSecretsCommand::Remove { at: ClusterArgs { server, cluster }, id } => {
             let path = format!("{}/{}", path(&cluster, "secrets"), segment(&id));
             Client::new(&server, Access::Change)?.delete(&path).await?;
-            show(&server, &json!({ "id": id, "removed": true }), || format!("removed {id}"))?;
+            show(&server, &json!({ "id": id, "removed": true }), || format!("removed secret {id}"))?;
         }
     }
     Ok(())
@@ -74,7 +74,7 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
             if id.parse::<NodeId>().is_ok() {
                 let path = format!("{}/{}", path(&cluster, "nodes"), segment(&id));
                 Client::new(&server, Access::Change)?.delete(&path).await?;
-                return show(&server, &json!({ "id": id, "removed": true }), || format!("removed {id}"));
+                return show(&server, &json!({ "id": id, "removed": true }), || format!("removed node {id}"));
             }
             let locked = LockOut::new(&server, &cluster).await?.run(&id).await?;
             show(&server, &locked.json(&id), || locked.text(&id))?;
@@ -183,24 +183,29 @@ impl LockedOut {
 
     fn text(&self, word: &str) -> String {
         let tokens = if self.tokens.is_empty() {
-            ", but it came by no join token of this cluster that still holds".to_owned()
+            ", but no join token was revoked, because it did not join with a token that is still \
+             valid in this cluster"
+                .to_owned()
         } else {
-            format!(", and its join token {} admits nobody any more", self.tokens.join(", "))
+            let noun = if self.tokens.len() == 1 { "token" } else { "tokens" };
+            format!(" and revoked its join {noun} {}", self.tokens.join(", "))
         };
         let others = if self.others.is_empty() {
             String::new()
         } else {
             format!(
-                "\nThese have come by the same token. They stay, but log them in anew by `meetpoint invite`: {}",
+                "\nOther nodes joined with the same token: {}\n\
+                 They remain in the cluster, but you should log them in again using `meetpoint \
+                 invite`.",
                 self.others.join(", ")
             )
         };
         let aliases = if self.aliases.is_empty() {
             String::new()
         } else {
-            format!("\nIts other keys are locked out too: {}", self.aliases.join(", "))
+            format!("\nAlso locked out its other keys: {}", self.aliases.join(", "))
         };
-        format!("{word} is locked out{tokens}{aliases}{others}")
+        format!("locked out {word}{tokens}{aliases}{others}")
     }
 }
 
@@ -217,7 +222,7 @@ fn secret_table(secrets: Vec<Secret>) -> String {
 }
 
 fn revocation_table(revocations: Vec<Revocation>) -> String {
-    let mut table = Table::new(&["NAME", "REMOVED"]);
+    let mut table = Table::new(&["NAME", "REVOKED"]);
     for revocation in revocations {
         table.row([revocation.name, date::utc(revocation.revoked_unix_ms)]);
     }

@@ -65,7 +65,7 @@ pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
     };
     if let Err(error) = withdrawn {
         output::warn(format_args!(
-            "the invitation could not be revoked, and stays valid until it expires: {}",
+            "failed to revoke the invitation: {}; it remains valid until it expires",
             error.message()
         ));
     }
@@ -129,9 +129,9 @@ impl Inviter {
         tokio::select! {
             arrived = arrival => arrived,
             () = sleep(self.args.expires_in) => {
-                Err(Failure::failed("nobody has used the invitation, and it has expired: run `meetpoint invite` again"))
+                Err(Failure::failed("the invitation expired before it was used; run `meetpoint invite` again"))
             }
-            signal = stopped => Err(Failure::stopped(signal, "interrupted: the invitation is withdrawn")),
+            signal = stopped => Err(Failure::stopped(signal, "interrupted; invitation canceled")),
         }
     }
 
@@ -166,7 +166,8 @@ impl Inviter {
             tracing::warn!(
                 target: target::INVITE,
                 url = self.url,
-                "this machine can't reach the server at the invitation's URL, so the other one may need the server's relay (--relay-ip)"
+                "server is unreachable from this machine at the invitation URL; the invited machine \
+                 may need the server's relay (--relay-ip)"
             );
             joined = by(&near, JOIN_TIMEOUT).await;
         }
@@ -185,14 +186,21 @@ impl Inviter {
         let columns = terminal::size().map_or(usize::MAX, |(_, columns)| columns);
         let line = self.args.install.map_or_else(|| lines.login(), |shell| lines.install(shell));
         let until = spoken(self.args.expires_in);
-        let mut explanation =
-            format!("type this on the other machine. It works once, for {until}, while this command runs:");
+        let mut explanation = format!(
+            "run this command on the other machine.\n\
+             Keep this terminal open. The invitation works once and expires in {until}."
+        );
         if self.args.install.is_none() {
             let [sh, powershell] =
                 [Shell::Sh, Shell::Powershell].map(|shell| lines.install(shell).wrapped(columns));
             explanation = format!(
-                "paste one of these on the other machine. It works once, for {until}, while this command runs.\n\n\
-                 Linux and macOS:\n{sh}\n\nWindows, in PowerShell:\n{powershell}\n\nA machine that has the program:"
+                "run one of these commands on the other machine.\n\
+                 Keep this terminal open. The invitation works once and expires in {until}.\n\n\
+                 Linux and macOS:\n\
+                 {sh}\n\n\
+                 Windows (PowerShell):\n\
+                 {powershell}\n\n\
+                 If Meetpoint is already installed:"
             );
         }
         let shown = line.wrapped(columns);
@@ -211,7 +219,7 @@ impl Inviter {
         if let Err(error) = invitee.give(invitation, token.reveal()).await {
             self.revoke(&id).await?;
             return Err(Failure::failed(format!(
-                "{machine} has broken off: {error}; run `meetpoint invite` again"
+                "failed to send {machine} its join token: {error}; run `meetpoint invite` again"
             )));
         }
         self.report(machine.as_str(), &id)
@@ -220,7 +228,7 @@ impl Inviter {
     /// Prints which machine has joined, and the id of its token.
     fn report(&self, machine: &str, id: &str) -> Result<(), Failure> {
         let cluster = &self.args.at.cluster;
-        let joined = format!("{machine} has joined the cluster {cluster}, with the token {id}");
+        let joined = format!("{machine} joined cluster {cluster} with token {id}");
         if self.args.install.is_some() && !self.args.at.server.json {
             // A shell may read standard output.
             output::warn(joined);

@@ -44,7 +44,10 @@ pub(crate) async fn run(args: IssuersArgs) -> Result<(), Failure> {
             let path = format!("{path}/{}", segment(&name));
             let added = Client::new(server, Access::Change)?.put(&path, &body).await?;
             show_answer(server, &added, |added: IssuerView| {
-                format!("added {name}: its passes need iss {:?} and aud {:?}", added.issuer, added.audience)
+                format!(
+                    "added issuer {name}; its passes (JWTs) must have the claims iss={:?} and aud={:?}",
+                    added.issuer, added.audience
+                )
             })
         }
         IssuersCommand::List => {
@@ -53,7 +56,7 @@ pub(crate) async fn run(args: IssuersArgs) -> Result<(), Failure> {
         }
         IssuersCommand::Remove { name } => {
             Client::new(server, Access::Change)?.delete(&format!("{path}/{}", segment(&name))).await?;
-            show(server, &json!({ "name": name, "removed": true }), || format!("removed {name}"))
+            show(server, &json!({ "name": name, "removed": true }), || format!("removed issuer {name}"))
         }
     }
 }
@@ -65,16 +68,15 @@ fn read_keys(file: &Path) -> Result<(&'static str, Value), String> {
     let set = set.transpose().map_err(|error| error.to_string())?;
     // The member `d` is the private part of a JWK (RFC 7518, section 6).
     if text.contains("PRIVATE KEY") || set.as_ref().is_some_and(|set| set.to_string().contains(r#""d":"#)) {
-        return Err(
-            "the file has a private key; give only the public one, as `openssl pkey -pubout` prints it"
-                .to_owned(),
-        );
+        return Err("the file contains a private key; provide only the public key, which you can extract \
+            with `openssl pkey -pubout`"
+            .to_owned());
     }
     Ok(set.map_or_else(|| ("public_key", json!(text)), |set| ("jwks", set)))
 }
 
 fn table(issuers: Vec<IssuerView>) -> String {
-    let mut table = Table::new(&["NAME", "ISS", "AUD", "KEYS"]);
+    let mut table = Table::new(&["NAME", "ISSUER", "AUDIENCE", "KEYS"]);
     for view in &issuers {
         let keys: Vec<&str> = view.keys.iter().map(|key| key.algorithm.as_str()).collect();
         table.row([view.name.clone(), view.issuer.clone(), view.audience.clone(), keys.join(",")]);

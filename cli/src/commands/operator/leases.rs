@@ -32,7 +32,9 @@ pub(crate) async fn leases(args: LeasesArgs) -> Result<(), Failure> {
         Some(LeasesCommand::Break { name }) => {
             let path = format!("{path}/{}", segment(&name));
             Client::new(&server, Access::Change)?.delete(&path).await?;
-            show(&server, &json!({ "name": name, "broken": true }), || format!("broke {name}"))
+            show(&server, &json!({ "name": name, "broken": true }), || {
+                format!("forcibly released lease {name}")
+            })
         }
         None => {
             let list = Client::new(&server, Access::Read)?.list(&path, PAGE_SIZE).await?;
@@ -42,7 +44,7 @@ pub(crate) async fn leases(args: LeasesArgs) -> Result<(), Failure> {
 }
 
 fn table(leases: Vec<Lease>) -> String {
-    let mut table = Table::new(&["NAME", "HOLDER", "TOKEN", "TTL_MS", "STATE_BYTES"]);
+    let mut table = Table::new(&["NAME", "HOLDER", "TOKEN", "TTL (MS)", "STATE (BYTES)"]);
     for lease in leases {
         let ttl = or_dash(lease.holder.as_ref().map(|holder| holder.ttl_ms));
         let holder = or_dash(lease.holder.map(|holder| holder.name));

@@ -26,11 +26,11 @@ pub(crate) async fn run(args: LockoutsArgs) -> Result<(), Failure> {
         LockoutsCommand::Lock { user } => {
             let path = format!("{path}/{}", segment(&user));
             Client::new(server, Access::Change)?.call(Method::PUT, &path, None).await?;
-            show(server, &json!({ "owner": user, "locked": true }), || format!("{user} is locked out"))
+            show(server, &json!({ "owner": user, "locked": true }), || format!("locked out user {user}"))
         }
         LockoutsCommand::Unlock { user } => {
             Client::new(server, Access::Change)?.delete(&format!("{path}/{}", segment(&user))).await?;
-            show(server, &json!({ "owner": user, "locked": false }), || format!("{user} may join again"))
+            show(server, &json!({ "owner": user, "locked": false }), || format!("unlocked user {user}"))
         }
         LockoutsCommand::List => {
             let list = Client::new(server, Access::Read)?.list(&path, PAGE_SIZE).await?;

@@ -47,7 +47,11 @@ pub(super) async fn run(command: NodesCommand) -> Result<(), Failure> {
 
 /// A line about a waiting machine, for the list of nodes.
 pub(super) fn pending_sentence(machine: &PendingMachine) -> String {
-    format!("{} waits for approval: `meetpoint nodes approve {}`", described(machine), short_id(machine))
+    format!(
+        "{} is waiting for approval; to approve it, run `meetpoint nodes approve {}`",
+        described(machine),
+        short_id(machine)
+    )
 }
 
 async fn decide(at: &ClusterArgs, word: &str, action: &str, done: &str) -> Result<(), Failure> {
@@ -58,7 +62,7 @@ async fn decide(at: &ClusterArgs, word: &str, action: &str, done: &str) -> Resul
     let id = &machine.id;
     client.call(Method::POST, &format!("{pending}/{}/{action}", segment(id)), None).await?;
     let answer = json!({ "id": id, "name": machine.name, "status": done });
-    show(&at.server, &answer, || format!("{} is {done}", described(machine)))
+    show(&at.server, &answer, || format!("{done} {}", described(machine)))
 }
 
 /// The one waiting machine that has this name, or an id that begins so. Machines choose their names, so none of several is preferred.
@@ -71,10 +75,11 @@ fn waiting<'a>(list: &'a [PendingMachine], word: &str) -> Result<&'a PendingMach
     match list.iter().filter(is_meant).collect::<Vec<_>>()[..] {
         [machine] => Ok(machine),
         [] => Err(Failure::failed(format!(
-            "no machine called {word} waits for approval: `meetpoint nodes pending` lists those that do"
+            "no machine named {word} is waiting for approval; run `meetpoint nodes pending` to \
+             list pending machines"
         ))),
         ref several => Err(Failure::usage(format!(
-            "{} machines wait as {word}; give the id that the right one has printed: {}",
+            "{} pending machines match {word}: {}; specify the ID shown on the intended machine",
             several.len(),
             several.iter().map(|machine| described(machine)).collect::<Vec<_>>().join(", ")
         ))),
@@ -88,7 +93,7 @@ async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
     let Node { id, name, .. } = named(&list, word)?;
     client.call(Method::POST, &format!("{nodes}/{}/replace", segment(id)), None).await?;
     show(&at.server, &json!({ "id": id, "name": name, "replaced": true }), || {
-        format!("{name} is replaced: start `meetpoint up` on the new machine")
+        format!("{name} is ready to be replaced; run `meetpoint up` on the new machine")
     })
 }
 
@@ -115,13 +120,14 @@ async fn rename(at: &ClusterArgs, word: &str, name: &str) -> Result<(), Failure>
     let renamed = client.call(Method::PATCH, &path, Some(&json!({ "name": name }))).await?;
     show(&at.server, &renamed, || {
         format!(
-            "{former} is called {name} from now on: change the `--allow` lists and ssh settings that name {former}"
+            "renamed {former} to {name}; update any `--allow` lists and SSH settings that refer \
+             to {former}"
         )
     })
 }
 
 fn pending_table(machines: Vec<PendingMachine>) -> String {
-    let mut table = Table::new(&["NAME", "ID", "ADDRESS", "TOKEN", "SINCE"]);
+    let mut table = Table::new(&["NAME", "ID", "ADDRESS", "TOKEN", "WAITING SINCE"]);
     for machine in machines {
         let id = short_id(&machine);
         let token = if machine.token_label.is_empty() { machine.join_token } else { machine.token_label };

@@ -41,8 +41,8 @@ pub(super) async fn add(
     }
 
     output::warn(format_args!(
-        "ignoring {FORMER_SECRET_FILE}, which configures the replicated servers here, and generating a new secret. To add \
-         a secret of your own, use --secret-file"
+        "ignoring {FORMER_SECRET_FILE} because it holds the secret of the replicated \
+         servers; generating a new secret instead (use --secret-file to provide your own)"
     ));
     post(None).await
 }

@@ -63,9 +63,9 @@ impl Node {
         // A node that speaks only HTTP has no connection, and announces itself.
         let is_away = self.presence.is_none() && self.announced_unix_ms.is_none();
         match (is_away, self.refused.is_some()) {
-            (false, _) => "present",
-            (true, true) => "refused",
-            (true, false) => "away",
+            (false, _) => "online",
+            (true, true) => "rejected",
+            (true, false) => "offline",
         }
     }
 }
@@ -88,8 +88,6 @@ pub(super) fn named<'a>(nodes: &'a [Node], word: &str) -> Result<&'a Node, Failu
 /// The index of the node that [`named`] returns.
 pub(super) fn index_of(nodes: &[Node], word: &str) -> Result<usize, Failure> {
     nodes.iter().position(|node| is_id_or_name(word, &node.id, &node.name)).ok_or_else(|| {
-        Failure::failed(format!(
-            "no node is called {word}: `meetpoint nodes` lists those that are registered"
-        ))
+        Failure::failed(format!("node {word} not found; run `meetpoint nodes` to list registered nodes"))
     })
 }

@@ -42,7 +42,9 @@ pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
     if let Some(days) = args.forget_away {
         let path = format!("{path}/nodes?away_days={days}");
         let answer = Client::new(&server, Access::Change)?.call(Method::DELETE, &path, None).await?;
-        return show_answer(&server, &answer, |RemovedNodes { removed }| format!("forgot {removed} nodes"));
+        return show_answer(&server, &answer, |RemovedNodes { removed }| {
+            format!("removed {}", output::plural(removed, "offline node", "offline nodes"))
+        });
     }
     let client = Client::new(&server, Access::Read)?;
     let list = client.list(&format!("{path}/nodes"), PAGE_SIZE).await?;
@@ -73,7 +75,10 @@ fn node_text(list: &[Node]) -> String {
     let mut lines = vec![node_table(list)];
     for node in list {
         if let Some(Refusal { code, reason, remedy, source }) = &node.refused {
-            lines.push(format!("{} is refused from {source} ({code}): {reason}; {remedy}", node.name));
+            lines.push(format!(
+                "{} was rejected when joining from {source} ({code}): {reason}; {remedy}",
+                node.name
+            ));
         }
     }
     lines.join("\n")
@@ -104,7 +109,7 @@ fn details_text(details: NodeDetails) -> String {
         ("name", node.name),
         ("id", node.id),
         ("state", state.to_owned()),
-        ("reachable", reachability_text(node.reachability.as_deref())),
+        ("reachability", reachability_text(node.reachability.as_deref())),
         ("class", format!("{} ({})", or_dash(details.class), or_dash(details.evidence))),
         ("address", or_dash(node.observed)),
         ("version", details.version),
@@ -116,15 +121,14 @@ fn details_text(details: NodeDetails) -> String {
         lines.extend(value.map(|value| (what, value)));
     }
     if node.presence.as_ref().is_some_and(|presence| presence.long_polling) {
-        lines
-            .push(("channel", "HTTP long polling: no WebSocket passes between it and the server".to_owned()));
+        lines.push(("channel", "HTTP long polling (WebSockets to the server are blocked)".to_owned()));
     }
     for offer in node.presence.into_iter().flat_map(|presence| presence.offers) {
         let users = offer.used_by;
         let users = if users.is_empty() { String::new() } else { format!(", used by {}", users.join(", ")) };
         lines.push(("offers", format!("{}{users}", offer.name)));
     }
-    lines.iter().map(|(what, value)| format!("{what:<10} {value}")).collect::<Vec<_>>().join("\n")
+    lines.iter().map(|(what, value)| format!("{what:<12} {value}")).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -144,8 +148,8 @@ mod tests {
         let nodes = nodes.map(|node| parse::<Node>(&node).unwrap());
         let table = node_table(&nodes);
         let states: Vec<_> = table.lines().filter_map(|line| line.split_whitespace().nth(1)).collect();
-        assert_eq!(states, ["STATE", "present", "present", "away", "refused"]);
-        assert!(node_text(&nodes).ends_with("\nout is refused from 20.0.0.7 (c): r; do"));
+        assert_eq!(states, ["STATE", "online", "online", "offline", "rejected"]);
+        assert!(node_text(&nodes).ends_with("\nout was rejected when joining from 20.0.0.7 (c): r; do"));
     }
 
     #[test]

@@ -100,12 +100,12 @@ async fn users(command: UsersCommand) -> Result<(), Failure> {
             let body = json!({ "password": password });
             let set = Client::new(&server, Access::Change)?.put(&path, &body).await?;
             show_answer(&server, &set, |user: ChangedUser| {
-                user.password.unwrap_or_else(|| format!("set the password of {name}"))
+                user.password.unwrap_or_else(|| format!("set the password for user {name}"))
             })?;
         }
         UsersCommand::Remove { server, name } => {
             Client::new(&server, Access::Change)?.delete(&format!("{USERS}/{}", segment(&name))).await?;
-            show(&server, &json!({ "name": name, "removed": true }), || format!("removed {name}"))?;
+            show(&server, &json!({ "name": name, "removed": true }), || format!("removed user {name}"))?;
         }
     }
     Ok(())
@@ -125,7 +125,7 @@ async fn secrets(command: SecretsCommand, settings: &[Setting]) -> Result<(), Fa
         }
         SecretsCommand::Drop { server, id } => {
             Client::new(&server, Access::Change)?.delete(&format!("{SECRETS}/{}", segment(&id))).await?;
-            show(&server, &json!({ "id": id, "dropped": true }), || format!("dropped {id}"))?;
+            show(&server, &json!({ "id": id, "dropped": true }), || format!("removed secret {id}"))?;
         }
     }
     Ok(())
@@ -140,20 +140,21 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
             };
             let list = Client::new(&server, Access::Read)?.list_pages(SESSIONS, PAGE_SIZE, note).await?;
             for MissingRelay { relay, reason } in missing {
-                warn(format!("the list lacks the allocations of {relay}, which is {reason}"));
+                let reason = if reason == "silent" { "not responding" } else { reason.as_str() };
+                warn(format!("allocations on relay {relay} are not listed because it is {reason}"));
             }
             show_answer(&server, &list, session_table)?;
         }
         SessionsCommand::End { server, id } => {
             Client::new(&server, Access::Change)?.delete(&format!("{SESSIONS}/{}", segment(&id))).await?;
-            show(&server, &json!({ "id": id, "ended": true }), || format!("ended {id}"))?;
+            show(&server, &json!({ "id": id, "ended": true }), || format!("closed allocation {id}"))?;
         }
     }
     Ok(())
 }
 
 fn user_table(users: Vec<User>) -> String {
-    let mut table = Table::new(&["NAME", "CREATED", "CHANGED"]);
+    let mut table = Table::new(&["NAME", "CREATED", "UPDATED"]);
     for user in users {
         table.row([user.name, date::utc(user.created_unix_ms), date::utc(user.changed_unix_ms)]);
     }
@@ -161,7 +162,7 @@ fn user_table(users: Vec<User>) -> String {
 }
 
 fn secret_table(secrets: Vec<Secret>) -> String {
-    let mut table = Table::new(&["ID", "STATE", "CREATED", "ACCEPTED UNTIL"]);
+    let mut table = Table::new(&["ID", "STATE", "CREATED", "VALID UNTIL"]);
     for secret in secrets {
         let until = or_dash(secret.accepted_until_unix_ms.map(date::utc));
         table.row([secret.id, secret.state, date::utc(secret.created_unix_ms), until]);
@@ -175,9 +176,9 @@ fn session_table(sessions: Vec<Session>) -> String {
         "USER",
         "CLIENT",
         "RELAYED",
-        "LEFT_S",
-        "BYTES_TO_PEER",
-        "BYTES_TO_CLIENT",
+        "TTL (S)",
+        "BYTES TO PEER",
+        "BYTES TO CLIENT",
         "RELAY",
     ]);
     for session in sessions {

@@ -10,6 +10,7 @@ use super::client::{Access, Client};
 use super::{cluster_path, show};
 use crate::args::{RulesArgs, RulesCommand};
 use crate::exit::Failure;
+use crate::output::plural;
 
 /// `meetpoint rules`.
 pub(crate) async fn run(args: RulesArgs) -> Result<(), Failure> {
@@ -23,11 +24,12 @@ pub(crate) async fn run(args: RulesArgs) -> Result<(), Failure> {
         RulesCommand::Set { file } => {
             let document = read(&file)?;
             let stored = Client::new(server, Access::Change)?.put(&path, &json!(document)).await?;
-            show(server, &stored, || format!("set the rules {}", counts(&document)))
+            show(server, &stored, || format!("updated the access rules {}", counts(&document)))
         }
         RulesCommand::Check { file } => {
-            let rules = Rules::new(read(&file)?)
-                .map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
+            let rules = Rules::new(read(&file)?).map_err(|error| {
+                Failure::failed(format!("invalid access rules in {}: {error}", file.display()))
+            })?;
             show(server, &json!({ "valid": true }), || {
                 format!("{} is valid {}", file.display(), counts(rules.document()))
             })
@@ -35,7 +37,7 @@ pub(crate) async fn run(args: RulesArgs) -> Result<(), Failure> {
         RulesCommand::Remove => {
             Client::new(server, Access::Change)?.delete(&path).await?;
             show(server, &json!({ "removed": true }), || {
-                "removed the rules: every node may reach every other".to_owned()
+                "removed the access rules; all nodes can now reach each other".to_owned()
             })
         }
     }
@@ -43,10 +45,14 @@ pub(crate) async fn run(args: RulesArgs) -> Result<(), Failure> {
 
 /// Parses the file here, so that an error has the file's own line and column.
 fn read(file: &Path) -> Result<Document, Failure> {
-    let text = read_text(file).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
-    serde_json::from_str(&text).map_err(|error| Failure::failed(format!("{}: {error}", file.display())))
+    let text = read_text(file)
+        .map_err(|error| Failure::usage(format!("failed to read {}: {error}", file.display())))?;
+    serde_json::from_str(&text)
+        .map_err(|error| Failure::failed(format!("invalid access rules in {}: {error}", file.display())))
 }
 
 fn counts(document: &Document) -> String {
-    format!("(rules: {}, tests: {})", document.rules.len(), document.tests.len())
+    let rules = plural(document.rules.len() as u64, "rule", "rules");
+    let tests = plural(document.tests.len() as u64, "test", "tests");
+    format!("({rules}, {tests})")
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run(args: ScopedTokensArgs) -> Result<(), Failure> {
         }
         ScopedTokensCommand::Revoke { name } => {
             Client::new(server, Access::Change)?.delete(&format!("{TOKENS}/{}", segment(&name))).await?;
-            show(server, &json!({ "name": name, "revoked": true }), || format!("revoked {name}"))
+            show(server, &json!({ "name": name, "revoked": true }), || format!("revoked API token {name}"))
         }
     }
 }

@@ -79,7 +79,7 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
             });
             let body = with_placement(body, placement);
             let answer = send(&change, Method::PUT, seed.name.as_str(), Some(&body)).await?;
-            changed(&change, "put", &answer)?;
+            changed(&change, "registered", &answer)?;
         }
         SeedsCommand::Invite { at, placement, seed } => invite(&at, seed, placement).await?,
         SeedsCommand::Drain { at, wait, patience, name } => drain::begin(&at, &name, wait, patience).await?,
@@ -120,7 +120,8 @@ async fn send(
     let answer = Client::new(server, Access::Change)?.call(method, &path, body).await?;
     if change.dry_run && !parse::<SeedChanged>(&answer)?.dry_run {
         return Err(Failure::failed(
-            "the server is too old for --dry-run and has made the change: check `meetpoint seeds list`, and upgrade the server",
+            "the server does not support --dry-run and applied the change; check the result with \
+             `meetpoint seeds list`, and upgrade the server",
         ));
     }
     Ok(answer)
@@ -147,14 +148,18 @@ async fn invite(
     }
     let made: Invitation = parse(&made)?;
     output::print(made.docker.trim_end())?;
-    output::warn("run this line on the public machine; without Docker, run its last three words");
+    output::warn(
+        "run the command above on the public machine; without Docker, run only the final \
+         `meetpoint seed ...` part",
+    );
     if let Some(install) = made.install {
-        output::warn(format_args!("or install the program there, as a service: {install}"));
+        output::warn(format_args!("alternatively, install Meetpoint there as a service: {install}"));
     }
     if made.needs_address {
         output::warn(format_args!(
-            "this server is not public and has to dial the seed, so then give it the machine's address: \
-             meetpoint seeds put --cluster {cluster} {name}@HOST:8080"
+            "this server is not public, so it must connect to the seed; once the seed is \
+             running, register its address: meetpoint seeds put --cluster {cluster} \
+             {name}@HOST:8080"
         ));
     }
     Ok(())
@@ -170,7 +175,7 @@ fn changed(change: &SeedChangeArgs, what: &str, answer: &Value) -> Result<(), Fa
         let Seed { name, host, port, .. } = answer.seed;
         let prefix = if change.dry_run { "dry run: would have " } else { "" };
         let warning = answer.warning.map(|warning| format!("; {warning}")).unwrap_or_default();
-        let mut lines = vec![format!("{prefix}{what} {name}@{host}:{port}{warning}")];
+        let mut lines = vec![format!("{prefix}{what} seed {name}@{host}:{port}{warning}")];
         lines.extend(answer.effect.into_iter().flat_map(|effect| effect.summary));
         lines.join("\n")
     })
@@ -181,14 +186,15 @@ fn table(seeds: Vec<Seed>) -> String {
         "NAME", "HOST", "PORT", "PUBLIC", "APPROVED", "ORIGIN", "STATUS", "REASON", "REGION", "RELAY", "LOAD",
     ]);
     let notes: Vec<String> = seeds.iter().flat_map(notes).collect();
+    let yes_or_no = |value: bool| if value { "yes" } else { "no" }.to_owned();
     for seed in seeds {
         let capacity = seed.capacity.map(|capacity| format!("/{capacity}")).unwrap_or_default();
         table.row([
             seed.name,
             seed.host,
             seed.port.to_string(),
-            seed.public.to_string(),
-            seed.approved.to_string(),
+            yes_or_no(seed.public),
+            yes_or_no(seed.approved),
             seed.origin,
             seed.status,
             or_dash(seed.reason),
@@ -202,7 +208,7 @@ fn table(seeds: Vec<Seed>) -> String {
 
 /// The lines below the table that say why a seed is not up, and what to do.
 fn notes(seed: &Seed) -> impl Iterator<Item = String> {
-    let cause = seed.link_error.iter().map(|error| format!("seed {} has no link: {error}", seed.name));
+    let cause = seed.link_error.iter().map(|error| format!("seed {} is not connected: {error}", seed.name));
     let hint = seed.hint.iter().map(|hint| format!("seed {}: {hint}", seed.name));
     cause.chain(hint).map(|line| line.replace(char::is_control, " "))
 }

@@ -50,7 +50,7 @@ pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
         Some(ServersCommand::Remove { name }) => {
             let client = Client::new(&args.server, Access::Change)?;
             client.delete(&format!("/v1/servers/{}", segment(&name))).await?;
-            if args.server.json { Ok(()) } else { output::print(format_args!("removed {name}")) }
+            if args.server.json { Ok(()) } else { output::print(format_args!("removed server {name}")) }
         }
         Some(ServersCommand::Restart { delay, patience }) => {
             restart(&args.server, delay.unwrap_or_default(), patience).await
@@ -71,12 +71,17 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
     let client = Client::new(server, Access::Change)?;
     let mut servers = list(&client).await?;
     if servers.is_empty() {
-        return Err(Failure::usage("this server is the only one: restart it by whatever supervises it"));
+        return Err(Failure::usage(
+            "a rolling restart requires replicated servers; restart this standalone server using \
+             its service manager",
+        ));
     }
     servers.sort_by_key(|server| server.role == "leader");
     if let Some(away) = servers.iter().find(|server| server.behind.is_none()) {
         let name = &away.name;
-        return Err(Failure::failed(format!("{name} does not answer, so no other server is restarted")));
+        return Err(Failure::failed(format!(
+            "cannot start a rolling restart: server {name} is not responding"
+        )));
     }
     for before in servers {
         let name = &before.name;
@@ -91,14 +96,14 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
         while !is_back(&client, &before).await {
             if begun.elapsed() > patience {
                 return Err(Failure::failed(format!(
-                    "{name} is not back after {patience:?}, and no other server is restarted: look at its log, and whether its \
-                     supervisor starts it again"
+                    "rolling restart aborted: server {name} did not come back within {patience:?}; check \
+                     its log, and make sure that its service manager restarts it"
                 )));
             }
             sleep(POLL_INTERVAL).await;
         }
         if !server.json {
-            output::print(format_args!("{name} is back after {:.1} s", begun.elapsed().as_secs_f64()))?;
+            output::print(format_args!("restarted {name} in {:.1} s", begun.elapsed().as_secs_f64()))?;
         }
         sleep(delay).await;
     }
@@ -112,14 +117,14 @@ async fn wait_for_others(client: &Client, next: &str, patience: Duration) -> Res
     loop {
         let obstacle = match list(client).await {
             Ok(servers) => match servers.iter().find(|server| is_needed(server) && !server.is_caught_up()) {
-                Some(server) => format!("{} has not caught up", server.name),
+                Some(server) => format!("server {} has not caught up", server.name),
                 None => return Ok(()),
             },
             Err(failure) => failure.message().to_owned(),
         };
         if begun.elapsed() > patience {
             return Err(Failure::failed(format!(
-                "{next} was not restarted after waiting {patience:?}: {obstacle}"
+                "timed out after {patience:?} waiting to restart {next}: {obstacle}"
             )));
         }
         sleep(POLL_INTERVAL).await;
@@ -140,7 +145,7 @@ async fn list(client: &Client) -> Result<Vec<Server>, Failure> {
 
 fn table(servers: Vec<Server>) -> String {
     if servers.is_empty() {
-        return "this server is the only one".to_owned();
+        return "this is a standalone server (no replication)".to_owned();
     }
     let voters =
         servers.iter().filter(|server| matches!(server.role.as_str(), "leader" | "follower")).count();
@@ -150,13 +155,17 @@ fn table(servers: Vec<Server>) -> String {
         warnings.extend(server.warnings.iter().map(|warning| format!("warning: {}", warning.message)));
         let behind = match server.behind {
             Some(changes) => changes.to_string(),
-            None => "does not answer".to_owned(),
+            None => "not responding".to_owned(),
         };
         table.row([server.name, server.role, behind, server.raft_addr]);
     }
     match voters {
-        2 => warnings.push("with 2 servers, changes stop if either one fails: add a third".to_owned()),
-        4 => warnings.push("4 servers tolerate only one failure, as 3 do: add a fifth".to_owned()),
+        2 => warnings.push(
+            "warning: with 2 servers, writes fail if either one is down; add a third server".to_owned(),
+        ),
+        4 => warnings.push(
+            "warning: 4 servers tolerate only one failure, the same as 3; add a fifth server".to_owned(),
+        ),
         _ => {}
     }
     format!("{table}{}", warnings.join("\n"))

@@ -7,6 +7,8 @@ use super::client::{Access, Client};
 use super::show_answer;
 use crate::args::StatusArgs;
 use crate::exit::Failure;
+use crate::output::plural;
+use crate::output::table::LabeledList;
 
 #[derive(Deserialize)]
 pub(super) struct Status {
@@ -50,23 +52,52 @@ fn status_text(status: Status) -> String {
     let ports = [("UDP", Some(status.stun.udp)), ("TCP", status.stun.tcp), ("TLS", status.stun.tls)];
     let stun: Vec<String> =
         ports.into_iter().filter_map(|(kind, port)| Some(format!("{kind} {}", port?))).collect();
-    let mut lines = vec![
-        format!(
-            "Meetpoint {} runs since {}, for {}.",
-            status.version,
-            date::utc(status.now_unix_ms - status.uptime_ms),
-            date::span(status.uptime_ms / 1000)
-        ),
-        format!("It answers STUN at {}.", stun.join(", ")),
-    ];
-    for Cluster { name, kind, effective, nodes_present } in status.clusters {
-        lines.push(format!(
-            "Cluster {name} is {kind}, effectively {effective}; nodes present: {nodes_present}."
-        ));
+    let started = date::utc(status.now_unix_ms - status.uptime_ms);
+    let mut warnings: Vec<String> = status.warnings.into_iter().map(|warning| warning.message).collect();
+    if warnings.is_empty() {
+        warnings.push("none".to_owned());
     }
-    lines.push(format!("seed_key {}", status.seed_key));
-    for warning in status.warnings {
-        lines.push(format!("warning: {}", warning.message));
+
+    let mut list = LabeledList::default();
+    list.add("Version", [status.version]);
+    list.add("Uptime", [format!("{} (since {started})", date::span(status.uptime_ms / 1000))]);
+    list.add("Listeners", [format!("STUN on {}", stun.join(", "))]);
+    let label = if status.clusters.len() == 1 { "Cluster" } else { "Clusters" };
+    list.add(label, status.clusters.iter().map(cluster_text));
+    list.add("Seed key", [status.seed_key]);
+    list.add("Warnings", warnings);
+    list.to_string()
+}
+
+fn cluster_text(Cluster { name, kind, effective, nodes_present }: &Cluster) -> String {
+    format!("{name} ({kind}, effectively {effective}), {} online", plural(*nodes_present, "node", "nodes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn status_is_an_aligned_list() {
+        let status = json!({
+            "version": "0.1.0", "now_unix_ms": 6000, "uptime_ms": 6000, "seed_key": "abc",
+            "stun": { "udp": 3478, "tcp": null, "tls": 5349 },
+            "clusters": [{ "name": "default", "type": "DYNAMIC", "effective": "PRIVATE", "nodes_present": 1 }],
+            "warnings": [{ "message": "first" }, { "message": "second" }],
+        });
+        let expected = [
+            "Version    0.1.0",
+            "Uptime     6 s (since 1970-01-01 00:00:00 UTC)",
+            "Listeners  STUN on UDP 3478, TLS 5349",
+            "Cluster    default (DYNAMIC, effectively PRIVATE), 1 node online",
+            "Seed key   abc",
+            "Warnings   first",
+            "           second",
+        ];
+
+        let text = status_text(serde_json::from_value(status).unwrap());
+        assert_eq!(text.lines().collect::<Vec<_>>(), expected);
     }
-    lines.join("\n")
 }

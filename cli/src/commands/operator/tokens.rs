@@ -11,6 +11,7 @@ use super::node::RemovedNodes;
 use super::{PAGE_SIZE, api_tokens, or_dash, show, show_answer};
 use crate::args::{ApiRole, ClusterArgs, TokensArgs, TokensCommand};
 use crate::exit::Failure;
+use crate::output::plural;
 use crate::output::table::Table;
 
 /// A join token, without its secret.
@@ -92,12 +93,14 @@ async fn revoke(at: &ClusterArgs, with_nodes: bool, word: &str) -> Result<(), Fa
     let path = format!("{tokens}/{}", segment(&id));
     if !with_nodes {
         client.delete(&path).await?;
-        return show(server, &json!({ "id": id, "revoked": true }), || format!("revoked {id}"));
+        return show(server, &json!({ "id": id, "revoked": true }), || format!("revoked token {id}"));
     }
     let RemovedNodes { removed } =
         parse(&client.call(Method::DELETE, &format!("{path}/nodes"), None).await?)?;
     let answer = json!({ "id": id, "revoked": true, "removed": removed });
-    show(server, &answer, || format!("revoked {id}; removed {removed} nodes that had joined with it"))
+    show(server, &answer, || {
+        format!("revoked token {id} and removed {} that joined with it", plural(removed, "node", "nodes"))
+    })
 }
 
 /// The id of the token that a user names by its id or by its label.
@@ -112,7 +115,7 @@ fn token_id(tokens: &[Token], word: &str) -> Result<String, Failure> {
         // The server's error describes the format of an id.
         [] => Ok(word.to_owned()),
         several => Err(Failure::usage(format!(
-            "{} tokens have the label {word}: give the id of one: {}",
+            "{} tokens have the label {word}; specify one of these IDs: {}",
             several.len(),
             several.join(", ")
         ))),
@@ -124,7 +127,8 @@ pub(super) fn tokens_path(cluster: &str) -> String {
 }
 
 fn token_table(tokens: Vec<Token>) -> String {
-    let mut table = Table::new(&["ID", "LABEL", "SCOPE", "NAMES", "STATE", "USES", "MAX", "KIND"]);
+    let mut table =
+        Table::new(&["ID", "LABEL", "SCOPE", "NAME PATTERN", "STATE", "USES", "MAX USES", "KIND"]);
     for token in tokens {
         table.row([
             token.id,

@@ -51,7 +51,11 @@ async fn announce(args: AnnounceArgs, by: AnnounceBy, http: SocketAddr, controls
         };
         tokio::select! {
             Err(error) = announcing => {
-                tracing::warn!(target: target::SERVE_ANNOUNCE, ?by, %error, "the server can't be announced on the LAN");
+                let by = match by {
+                    AnnounceBy::Mdns => "mdns",
+                    AnnounceBy::Multicast => "multicast",
+                };
+                tracing::warn!(target: target::SERVE_ANNOUNCE, by, %error, "failed to announce server on the LAN");
                 return;
             }
             () = rekeyed => {}

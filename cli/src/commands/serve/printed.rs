@@ -1,81 +1,121 @@
 //! The lines that `meetpoint serve` prints to stdout.
 //!
-//! The lines that begin with `listening` and `fingerprint` are for programs, and never change. On a terminal the tokens follow, and last
-//! the dashboard's address and the next step, unless the log is JSON, whose reader expects nothing else in between. In journald and in the
-//! logs of a container, the log's line `serving` has the dashboard's address and the fingerprint.
+//! The lines that begin with `listening` and `fingerprint` are for scripts, and never change. On a
+//! terminal, they are followed by a summary with the dashboard URL, the token files and the commands
+//! that add a node. If the log format is JSON, the summary is reduced to the API docs URL, a new admin
+//! token and the join command. In journald and container logs, the `serving` log line contains the
+//! dashboard URL and the certificate fingerprint.
 
 use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use meetpoint_proto::shell;
-use meetpoint_server::{Info, ServeConfig};
+use meetpoint_server::{GivenToken, Info, ServeConfig};
 
 use crate::log::LogFormat;
+use crate::output;
+use crate::output::table::LabeledList;
 
 /// The defaults with which the operator's commands find a server and its admin token.
 const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
 const DEFAULT_DATA: &str = "meetpoint-data";
 /// Pairs of digits of the fingerprint in a line, so that it fits into a narrow terminal.
 const PAIRS_PER_LINE: usize = 16;
+/// Time allowed for the first check of the server's own seed, which is normally a local request.
+const SEED_CHECK_MARGIN: Duration = Duration::from_millis(500);
 
-/// The files that hold the tokens.
+/// The files that hold the tokens. A token that is configured as a value has no file.
 pub(super) struct TokenFiles {
-    admin: PathBuf,
-    viewer: PathBuf,
+    data: PathBuf,
+    admin: Option<PathBuf>,
+    viewer: Option<PathBuf>,
+    join: Option<PathBuf>,
 }
 
 impl TokenFiles {
     pub(super) fn of(config: &ServeConfig) -> Self {
-        let given = |token: &Option<meetpoint_server::GivenToken>| token.as_ref()?.file.clone();
+        let file = |token: &Option<GivenToken>, name: &str| match token {
+            Some(given) => given.file.clone(),
+            None => Some(config.data.join(name)),
+        };
         Self {
-            admin: given(&config.admin_token).unwrap_or_else(|| config.data.join("admin-token")),
-            viewer: given(&config.viewer_token).unwrap_or_else(|| config.data.join("viewer-token")),
+            data: config.data.clone(),
+            admin: file(&config.admin_token, "admin-token"),
+            viewer: file(&config.viewer_token, "viewer-token"),
+            join: config.join_token.is_none().then(|| config.data.join("join-token")),
         }
     }
 }
 
-/// The lines after the listening addresses: the fingerprint, and on a terminal the next steps.
-pub(super) fn notes(info: &Info, files: &TokenFiles, log: LogFormat) -> Vec<String> {
+/// The lines that directly follow the listening addresses.
+pub(super) fn notes(info: &Info, log: LogFormat) -> Vec<String> {
     let mut lines = vec![format!("fingerprint {}", info.fingerprint)];
-    if std::io::stdout().is_terminal() {
-        lines.extend(tokens(info));
-        if matches!(log, LogFormat::Text) {
-            lines.extend(next_steps(info, files));
-        }
+    if std::io::stdout().is_terminal() && matches!(log, LogFormat::Json) {
+        lines.push(format!("API docs: {}", docs_url(info)));
+        lines.extend(
+            info.new_admin_token.as_ref().map(|token| format!("New admin token: {}", token.reveal())),
+        );
+        lines.extend(join_step(info));
     }
     lines
 }
 
-fn tokens(info: &Info) -> Vec<String> {
-    let mut lines = vec![format!("API documentation: http://{}/docs", near(info.http))];
-    lines.extend(info.new_admin_token.as_ref().map(|token| format!("admin token: {}", token.reveal())));
-    lines.extend(info.join_token.as_ref().map(|token| {
-        let url = shell::word(&info.url);
-let token = shell::word(token.reveal());
-        format!(
-            "\nto join from another machine:\n  meetpoint node --rendezvous {url} --name NAME --join-token {token}"
-        )
-    }));
-    lines
-}
+/// The block that ends the startup output. `None` unless stdout is a terminal and the log is text.
+pub(super) fn summary(info: &Info, files: &TokenFiles, log: LogFormat) -> Option<String> {
+    if !std::io::stdout().is_terminal() || !matches!(log, LogFormat::Text) {
+        return None;
+    }
 
-/// The dashboard's address, and the command that adds a machine.
-fn next_steps(info: &Info, files: &TokenFiles) -> Vec<String> {
-    let mut lines = vec![
-        format!("\ndashboard, with the token in {}:\n  {}/", files.viewer.display(), info.url),
-        "the SHA-256 fingerprint of its certificate, to compare with the browser's:".to_owned(),
-    ];
     let pairs: Vec<&str> = info.certificate_sha256.split(':').collect();
-    lines.extend(pairs.chunks(PAIRS_PER_LINE).map(|part| format!("  {}", part.join(":"))));
-    // No other machine reaches a server that listens on loopback only.
+    let location = |file: &Option<PathBuf>| match file {
+        Some(file) => file.display().to_string(),
+        None => "none (the token is set in the configuration)".to_owned(),
+    };
+    let mut list = LabeledList::default();
+    list.add("Dashboard", [format!("{}/ (sign in with the viewer token)", info.url)]);
+    list.add("Certificate SHA-256", pairs.chunks(PAIRS_PER_LINE).map(|part| part.join(":")));
+    list.add("API docs", [docs_url(info)]);
+    list.add("Viewer token file", [location(&files.viewer)]);
+    list.add("Admin token file", [location(&files.admin)]);
+    list.add("Join token file", info.join_token.as_ref().map(|_| location(&files.join)));
+    list.add("New admin token", info.new_admin_token.as_ref().map(|token| token.reveal().to_owned()));
+
+    let mut lines = vec!["\nMeetpoint is running.\n".to_owned()];
+    lines.extend(list.to_string().lines().map(|line| format!("  {line}")));
+    lines.extend(join_step(info));
+    // Other machines cannot reach a server that listens only on loopback.
     if info.http_ips.iter().any(|ip| !ip.is_loopback()) {
-        lines.push(format!(
-            "\nto add a machine, in a second terminal:\n  {}",
-            invite(info.http, &info.fingerprint.to_string(), &files.admin)
-        ));
+        let admin_token = files.admin.clone().unwrap_or_else(|| files.data.join("admin-token"));
+        let command = invite(info.http, &info.fingerprint.to_string(), &admin_token);
+        lines.push(format!("\nTo invite another machine, run this in a second terminal:\n  {command}"));
     }
-    lines
+    Some(lines.join("\n"))
+}
+
+/// Prints the summary once the startup log is complete.
+///
+/// The server first checks its seeds after `seed_settle` and logs the result, which would otherwise
+/// appear below the summary.
+pub(super) async fn print_after_startup(summary: Option<String>, seed_settle: Duration) {
+    let Some(summary) = summary else { return };
+    tokio::time::sleep(seed_settle + SEED_CHECK_MARGIN).await;
+    // The server keeps running if the terminal has been closed.
+    let _ = output::print(summary);
+}
+
+fn docs_url(info: &Info) -> String {
+    format!("http://{}/docs", near(info.http))
+}
+
+/// The instructions for joining a node. `None` if the join token has been revoked.
+fn join_step(info: &Info) -> Option<String> {
+    let token = shell::word(info.join_token.as_ref()?.reveal());
+    let url = shell::word(&info.url);
+    Some(format!(
+        "\nTo join a node, run:\n  meetpoint node --rendezvous {url} --name NAME --join-token {token}"
+    ))
 }
 
 /// `meetpoint invite`, with the flags that it needs for this server.

@@ -34,7 +34,9 @@ impl Source {
     pub(super) async fn list(&self) -> Result<ProgramList, Failure> {
         let text = self.get("/programs", MAX_SMALL_FILE_BYTES, |_| ()).await?;
         let text = text.ok_or_else(|| {
-            Failure::failed("the server is of an earlier release, which hands out no programs")
+            Failure::failed(
+                "the server runs an older Meetpoint version that does not offer binaries for download",
+            )
         })?;
         serde_json::from_slice(&text).map_err(|error| self.failure(error))
     }
@@ -49,13 +51,13 @@ impl Source {
         let progress = Progress::new();
         let told = |done| progress.tell("downloading", done, program.bytes);
         let content = self.get(&path(&program.file), program.bytes.min(MAX_PROGRAM_BYTES), told).await?;
-        let content = content
-            .ok_or_else(|| self.failure(format_args!("its folder of programs lacks {}", program.file)))?;
+        let content = content.ok_or_else(|| {
+            self.failure(format_args!("{} is missing from the server's --programs directory", program.file))
+        })?;
         if HEXLOWER.encode(&Sha256::digest(&content)) != program.sha256 {
-            return Err(self.failure(format_args!(
-                "{} is not the file that the list names: nothing is changed",
-                program.file
-            )));
+            return Err(
+                self.failure(format_args!("checksum mismatch for {}; nothing was changed", program.file))
+            );
         }
         Ok(content)
     }
@@ -67,15 +69,19 @@ impl Source {
         match response.status {
             StatusCode::OK => {}
             StatusCode::NOT_FOUND => return Ok(None),
-            status => return Err(self.failure(format_args!("{path}: {status}: try again later"))),
+            status => {
+                return Err(
+                    self.failure(format_args!("failed to download {path}: HTTP {status}; try again later"))
+                );
+            }
         }
         let mut body = Vec::new();
         while let Some(chunk) = self.in_time(response.chunk()).await? {
             body.extend_from_slice(&chunk);
             if body.len() as u64 > max_bytes {
-                return Err(
-                    self.failure(format_args!("{path} is longer than it should be: nothing is changed"))
-                );
+                return Err(self.failure(format_args!(
+                    "{path} is larger than expected (limit {max_bytes} bytes); nothing was changed"
+                )));
             }
             told(body.len() as u64);
         }
@@ -84,7 +90,7 @@ impl Source {
 
     async fn in_time<T>(&self, step: impl Future<Output = Result<T, http::Error>>) -> Result<T, Failure> {
         let outcome =
-            timeout(STALL_TIMEOUT, step).await.map_err(|_| self.failure("the download has stalled"))?;
+            timeout(STALL_TIMEOUT, step).await.map_err(|_| self.failure("the download timed out"))?;
         outcome.map_err(|error| self.failure(error))
     }
 

@@ -37,7 +37,8 @@ pub(crate) fn sudo_remedy() -> Option<String> {
     let config = user.dir.join(".config");
     config.join("meetpoint/login.json").exists().then(|| {
         format!(
-            "{} is logged in, but sudo has changed HOME: begin the command with `sudo XDG_CONFIG_HOME={}`",
+            "user {} is logged in to Meetpoint, but sudo changed HOME; prefix the command with \
+             `sudo XDG_CONFIG_HOME={}`",
             user.name,
             shell::path(&config)
         )
@@ -70,18 +71,25 @@ pub(crate) fn give_socket(socket: &Path) -> io::Result<()> {
 pub(crate) fn unusable(file: &Path, error: &io::Error) -> String {
     let found = file.ancestors().find_map(|path| Some((path, fs::symlink_metadata(path).ok()?.uid())));
     let Some((path, owner)) = found.filter(|_| error.kind() == io::ErrorKind::PermissionDenied) else {
-        return format!("{}: {error}", file.display());
+        return format!("failed to access {}: {error}", file.display());
     };
     let name = |id| User::from_uid(id).ok().flatten().map_or_else(|| id.to_string(), |user| user.name);
     let (own, owner) = (Uid::effective(), Uid::from_raw(owner));
     let home = User::from_uid(own).ok().flatten().map(|user| user.dir);
     let remedy = match home.filter(|home| home.is_dir()) {
         Some(home) if path.starts_with(&home) => {
-            format!("as root, run `chown -R {own} {}`", shell::path(path))
+            format!("run `chown -R {own} {}` as root", shell::path(path))
         }
         // For example after `sudo -E -u`.
-        Some(home) => format!("this command runs as {} with another HOME than {}", name(own), home.display()),
-        None => format!("set HOME or XDG_CONFIG_HOME to a folder of {}", name(own)),
+        Some(home) => {
+            format!("this command is running as {}, but HOME is not set to {}", name(own), home.display())
+        }
+        None => format!("set HOME or XDG_CONFIG_HOME to a directory owned by {}", name(own)),
     };
-    format!("{}: {error}; {} belongs to {}: {remedy}", file.display(), path.display(), name(owner))
+    format!(
+        "failed to access {}: {error} ({} is owned by {}); {remedy}",
+        file.display(),
+        path.display(),
+        name(owner)
+    )
 }

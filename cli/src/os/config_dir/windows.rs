@@ -43,5 +43,5 @@ pub(crate) fn give_socket(_socket: &Path) -> io::Result<()> {
 
 /// The message for a file of the user that can't be used.
 pub(crate) fn unusable(file: &Path, error: &io::Error) -> String {
-    format!("{}: {error}", file.display())
+    format!("failed to access {}: {error}", file.display())
 }

@@ -26,8 +26,9 @@ pub(super) fn replace(new: &Path, target: &Path) -> io::Result<()> {
     }
     let names = (0..MAX_FORMER_PROGRAMS).map(|number| target.with_added_extension(format!("{number}.old")));
     let free: Vec<_> = names.filter(|name| remove_if_exists(name).is_ok() && !name.exists()).collect();
-    let aside =
-        free.first().ok_or_else(|| io::Error::other("too many former versions are running: end them"))?;
+    let aside = free.first().ok_or_else(|| {
+        io::Error::other("too many old versions of Meetpoint are still running; stop them and try again")
+    })?;
     rename(target, aside)?;
     rename(new, target).or_else(|error| rename(aside, target).and(Err(error)))
 }

@@ -17,8 +17,10 @@ pub(crate) struct Stop {
 
 impl Stop {
     pub(crate) fn new() -> Result<Self, Failure> {
-        let hook =
-            |kind| signal(kind).map_err(|error| Failure::failed(format!("no signal handler: {error}")));
+        let hook = |kind| {
+            signal(kind)
+                .map_err(|error| Failure::failed(format!("failed to install signal handler: {error}")))
+        };
         let (interrupt, terminate) = (hook(SignalKind::interrupt())?, hook(SignalKind::terminate())?);
         Ok(Self { interrupt, terminate, hangups: None })
     }
@@ -52,7 +54,8 @@ pub(crate) struct Hangups {
 impl Hangups {
     pub(crate) fn new() -> Result<Self, Failure> {
         let hook = signal(SignalKind::hangup());
-        let signal = hook.map_err(|error| Failure::failed(format!("no signal handler: {error}")))?;
+        let signal =
+            hook.map_err(|error| Failure::failed(format!("failed to install signal handler: {error}")))?;
         Ok(Self { signal, has_terminal: std::io::stdin().is_terminal() })
     }
 

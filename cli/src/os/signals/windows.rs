@@ -28,7 +28,8 @@ pub(crate) struct Stop {
 impl Stop {
     pub(crate) fn new() -> Result<Self, Failure> {
         let hook = || Ok(Self { interrupt: ctrl_c()?, broken: ctrl_break()?, closed: ctrl_close()? });
-        hook().map_err(|error: io::Error| Failure::failed(format!("no handler for Ctrl-C: {error}")))
+        hook()
+            .map_err(|error: io::Error| Failure::failed(format!("failed to install Ctrl-C handler: {error}")))
     }
 
     /// Windows ends every process whose console is closed, so this does not differ from [`Self::new`].

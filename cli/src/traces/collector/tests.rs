@@ -41,10 +41,10 @@ fn variables_name_the_collector() {
         (&[BASE, "HEADERS=x=1%0D%0Ay: 2"], "expected NAME=VALUE"),
         (&[BASE, "COMPRESSION=gzip"], "Content-Encoding: gzip"),
         (&["ENDPOINT=https://c", "CERTIFICATE=missing.pem"], "OTLP_CERTIFICATE: expected"),
-        (&["ENDPOINT=https://c", "CLIENT_KEY=key.pem"], "give both"),
+        (&["ENDPOINT=https://c", "CLIENT_KEY=key.pem"], "must be set together"),
         (&[BASE, "PROTOCOL=grpc"], "4318"),
         (&["ENDPOINT=c:4318"], "expected a URL"),
-        (&["ENDPOINT=http://user:word@c"], "without user and password"),
+        (&["ENDPOINT=http://user:word@c"], "without a username or password"),
     ];
     for (variables, expect) in cases {
         let found = match named_by(variables) {

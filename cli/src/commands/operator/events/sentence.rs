@@ -107,41 +107,43 @@ fn sentence(event: &Event, names: &Names) -> String {
     let Ok(known) = parse(&event.json) else { return format!("{} {}", event.kind, event.data) };
     let because = |reason: Option<String>| reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     match known {
-        Known::NodeAnnounce { node } => format!("{} has joined", names.of(&node)),
-        Known::NodeLeave { node, graceful: true } => format!("{} has left", names.of(&node)),
-        Known::NodeLeave { node, graceful: false } => format!("{} is gone without a word", names.of(&node)),
+        Known::NodeAnnounce { node } => format!("{} joined", names.of(&node)),
+        Known::NodeLeave { node, graceful: true } => format!("{} left", names.of(&node)),
+        Known::NodeLeave { node, graceful: false } => {
+            format!("{} disconnected unexpectedly", names.of(&node))
+        }
         Known::NodeClass { node, class, observed, reachability } => {
             let seen = observed.map(|addr| format!(", seen as {addr}")).unwrap_or_default();
             let reachability = reachability_text(reachability.as_deref());
-            format!("{} is classified {class}{seen}; reachability: {reachability}", names.of(&node))
+            format!("{} classified as {class}{seen}; reachability: {reachability}", names.of(&node))
         }
         Known::NodeStatus { node, status, peer, .. } if status == "introduced" => {
-            format!("{} asks for a path to {}", names.of(&node), names.of(&or_dash(peer)))
+            format!("{} requested a connection to {}", names.of(&node), names.of(&or_dash(peer)))
         }
         Known::NodeStatus { node, status, reason, .. } => {
             format!("{} is {}{}", names.of(&node), status.replace('_', " "), because(reason))
         }
         Known::NodeApproval { node, status } if status == "pending" => {
-            format!("{} waits for approval", names.of(&node))
+            format!("{} is waiting for approval", names.of(&node))
         }
-        Known::NodeApproval { node, status } => format!("{} is {status}", names.of(&node)),
-        Known::NodeRename { node, former } => format!("{former} is called {} from now on", names.of(&node)),
+        Known::NodeApproval { node, status } => format!("{} was {status}", names.of(&node)),
+        Known::NodeRename { node, former } => format!("{former} was renamed to {}", names.of(&node)),
         Known::PathChange { nodes, path, rtt_ms } => {
-            let rtt = rtt_ms.map(|ms| format!(", {ms:.0} ms")).unwrap_or_default();
+            let rtt = rtt_ms.map(|ms| format!(" (RTT {ms:.0} ms)")).unwrap_or_default();
             let how = match path.as_str() {
                 "direct" => "are connected directly",
-                "relay" => "are connected by the relay",
-                _ => "found no path to each other",
+                "relay" => "are connected via the relay",
+                _ => "failed to connect to each other",
             };
             format!("{} {how}{rtt}", names.of_pair(&nodes))
         }
-        Known::PathEnd { nodes } => format!("{} have closed their connection", names.of_pair(&nodes)),
+        Known::PathEnd { nodes } => format!("{} closed their connection", names.of_pair(&nodes)),
         Known::SeedStatus { name, host, port, status, reason } => {
-            format!("the seed {name} at {host}:{port} is {status}{}", because(reason))
+            format!("seed {name} at {host}:{port} is {status}{}", because(reason))
         }
-        Known::SeedRelay { name, state } => format!("the seed {name} is {state}"),
+        Known::SeedRelay { name, state } => format!("seed {name} is {state}"),
         Known::ClusterState { effective, reason } => {
-            format!("the cluster is effectively {effective}{}", because(reason))
+            format!("effective cluster type is {effective}{}", because(reason))
         }
         Known::SystemGap { from, to, reason } => {
             format!("events {from} to {to} are missing{}", because(reason))
@@ -160,12 +162,12 @@ mod tests {
         let names = [("a1", "home"), ("b2", "laptop")].map(|(id, name)| (id.to_owned(), name.to_owned()));
         let names = Names(HashMap::from(names));
         for (kind, data, expect) in [
-            ("node:announce", json!({ "node": "a1" }), "home has joined"),
-            ("node:leave", json!({ "node": "b2", "graceful": false }), "laptop is gone without a word"),
+            ("node:announce", json!({ "node": "a1" }), "home joined"),
+            ("node:leave", json!({ "node": "b2", "graceful": false }), "laptop disconnected unexpectedly"),
             (
                 "node:class",
                 json!({ "node": "a1", "class": "Private", "observed": "20.0.0.7:4000", "reachability": "hole_punching" }),
-                "home is classified Private, seen as 20.0.0.7:4000; reachability: hole punching",
+                "home classified as Private, seen as 20.0.0.7:4000; reachability: hole punching",
             ),
             (
                 "node:status",
@@ -175,7 +177,7 @@ mod tests {
             (
                 "path:change",
                 json!({ "nodes": ["a1", "b2"], "path": "relay", "rtt_ms": 12.4 }),
-                "home and laptop are connected by the relay, 12 ms",
+                "home and laptop are connected via the relay (RTT 12 ms)",
             ),
             (
                 "system:gap",
@@ -189,6 +191,6 @@ mod tests {
             assert_eq!(line(&event, &names), format!("1970-01-01 00:00:00 UTC  {expect}"));
         }
         let elsewhere = json!({ "type": "node:announce", "cluster": "lab", "data": { "node": "c3" } });
-        assert_eq!(line(&Event::from_json(elsewhere).unwrap(), &names), "c3 has joined (cluster lab)");
+        assert_eq!(line(&Event::from_json(elsewhere).unwrap(), &names), "c3 joined (cluster lab)");
     }
 }

@@ -35,14 +35,15 @@ pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failu
     }
     let url = near(client).await.ok_or_else(|| {
         Failure::usage(
-            "other machines can't reach the server at the addresses that it knows of itself, which are those of this machine only: give \
-             its address by --url https://HOST:PORT, and let it listen there by `meetpoint serve --http`",
+            "the server has no known address that other machines can reach; specify one with \
+             --url https://HOST:PORT, and make sure that the server listens on it (`meetpoint \
+             serve --http`)",
         )
     })?;
     if CONTAINER_MARKS.iter().any(|file| Path::new(file).exists()) {
         output::warn(format_args!(
-            "the server runs in a container: if other machines can't reach {url}, give the address of the container's host by \
-             --url https://HOST:PORT"
+            "running in a container; if other machines cannot reach {url}, specify the address \
+             of the container host with --url https://HOST:PORT"
         ));
     }
     Ok(url)

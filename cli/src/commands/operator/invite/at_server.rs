@@ -63,7 +63,7 @@ impl Inviter {
             }
             if state != "open" {
                 return Err(Failure::failed(format!(
-                    "the invitation is {state}: run `meetpoint invite` again"
+                    "the invitation is no longer valid ({state}); run `meetpoint invite` again"
                 )));
             }
         }

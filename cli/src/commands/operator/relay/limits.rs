@@ -50,13 +50,13 @@ pub(super) async fn quotas(command: QuotasCommand) -> Result<(), Failure> {
             let path = format!("{QUOTAS}/{}", segment(&user));
             Client::new(&server, Access::Change)?.put(&path, &json!({ "bytes_per_day": bytes })).await?;
             show(&server, &json!({ "user": user, "bytes_per_day": bytes }), || {
-                format!("set the quota of {user} to {} a day", size(bytes))
+                format!("set the quota for {user} to {} per day", size(bytes))
             })
         }
         QuotasCommand::Remove { server, user } => {
             Client::new(&server, Access::Change)?.delete(&format!("{QUOTAS}/{}", segment(&user))).await?;
             show(&server, &json!({ "user": user, "removed": true }), || {
-                format!("removed the quota of {user}")
+                format!("removed the quota for {user}")
             })
         }
     }
@@ -77,7 +77,7 @@ fn usage_table(days: Vec<Usage>) -> String {
 }
 
 fn quota_table(quotas: Vec<Quota>) -> String {
-    let mut table = Table::new(&["USER", "PER DAY"]);
+    let mut table = Table::new(&["USER", "DAILY QUOTA"]);
     for quota in quotas {
         table.row([quota.user, size(quota.bytes_per_day)]);
     }

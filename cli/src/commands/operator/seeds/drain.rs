@@ -30,19 +30,19 @@ pub(super) async fn begin(
     let path = path(cluster, name);
     let answer = client.call(Method::PUT, &format!("{path}/drain"), None).await?;
     if !wait {
-        return show_answer(server, &answer, |seed: Seed| format!("{} is draining", seed.name));
+        return show_answer(server, &answer, |seed: Seed| format!("seed {} is draining", seed.name));
     }
     if let Some(count @ 1..) = parse::<Seed>(&answer)?.allocations {
-        output::warn(format_args!("waiting for {name} to become empty; allocations: {count}"));
+        output::warn(format_args!("waiting for seed {name} to drain (active allocations: {count})"));
     }
     let answer = wait_until_empty(&client, &path, name, patience).await?;
-    show_answer(server, &answer, |seed: Seed| format!("{} is empty", seed.name))
+    show_answer(server, &answer, |seed: Seed| format!("seed {} is drained", seed.name))
 }
 
 pub(super) async fn end(ClusterArgs { server, cluster }: &ClusterArgs, name: &str) -> Result<(), Failure> {
     let path = path(cluster, name) + "/drain";
     let answer = Client::new(server, Access::Change)?.call(Method::DELETE, &path, None).await?;
-    show_answer(server, &answer, |seed: Seed| format!("{} is no longer draining", seed.name))
+    show_answer(server, &answer, |seed: Seed| format!("seed {} is no longer draining", seed.name))
 }
 
 async fn wait_until_empty(
@@ -62,7 +62,9 @@ async fn wait_until_empty(
         };
         let seed: Option<Seed> = parse(&answer)?;
         if seed.as_ref().is_some_and(|seed| !seed.draining) {
-            return Err(Failure::failed(format!("{name} was undrained meanwhile: see `meetpoint audit`")));
+            return Err(Failure::failed(format!(
+                "draining of seed {name} was canceled while waiting; see the audit log for details"
+            )));
         }
         let allocations = seed.and_then(|seed| seed.allocations);
         match allocations {
@@ -70,7 +72,8 @@ async fn wait_until_empty(
             Some(_) => last_known = Instant::now(),
             None if last_known.elapsed() >= MAX_UNKNOWN_TIME => {
                 return Err(Failure::failed(format!(
-                    "{name} is draining, but reports no load: it is down, or of an earlier release; see `meetpoint seeds list`"
+                    "seed {name} is draining but does not report its load; it may be down or running an \
+                     older Meetpoint version (check `meetpoint seeds list`)"
                 )));
             }
             None => {}
@@ -79,7 +82,8 @@ async fn wait_until_empty(
             last_busy = Instant::now();
             if patience.is_some_and(|patience| begun.elapsed() > patience) {
                 return Err(Failure::failed(format!(
-                    "{name} is not empty yet, and goes on draining: `meetpoint relay sessions` lists its clients"
+                    "timed out waiting for seed {name}, which is still draining; run `meetpoint relay \
+                     sessions` to list its remaining clients"
                 )));
             }
         }

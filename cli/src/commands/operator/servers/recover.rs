@@ -18,9 +18,11 @@ pub(super) async fn run(data: &Path, yes: bool) -> Result<(), Failure> {
     let newest = survivor.newest_ms().map_or_else(|| "at an unknown time".to_owned(), ago);
     let others = survivor.others().join(", ");
     output::warn(format_args!(
-        "the newest change that this server has was made {newest}.\n\
-         LATER CHANGES ARE LOST, also those that the other servers have: {others}.\n\
-         Those servers exit when they next reach this one. They can rejoin with empty data directories: on each, {}.",
+        "the most recent change on this server was made {newest}.\n\
+         ALL LATER CHANGES WILL BE LOST, even if they exist on the other servers \
+         ({others}).\n\
+         Those servers will exit the next time they connect to this one. They can rejoin \
+         with an empty data directory. On each of them, {}.",
         MoveAside("the data directory")
     ));
     if !yes {
@@ -29,21 +31,27 @@ pub(super) async fn run(data: &Path, yes: bool) -> Result<(), Failure> {
     let left_out = survivor.go_on_alone().await.map_err(refused)?;
     if !left_out.is_empty() {
         output::warn(format_args!(
-            "left out, because it does not fit the rest:\n  {}",
+            "skipped the following changes because they are inconsistent with the recovered data:\n  {}",
             left_out.join("\n  ")
         ));
     }
-    output::print("this server is the only one now: start it with the flags that it had")
+    output::print(
+        "recovery complete; this is now the only server, and you can start it with the same \
+         flags as before",
+    )
 }
 
 fn confirm() -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
-        return Err(Failure::usage("nothing was changed; use --yes to go on"));
+        return Err(Failure::usage(
+            "confirmation required, but stdin is not a terminal; use --yes to continue (nothing \
+             was changed)",
+        ));
     }
-    output::warn("type `yes` to go on");
+    output::warn("type `yes` to continue");
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).map_err(Failure::failed)?;
-    if answer.trim() == "yes" { Ok(()) } else { Err(Failure::failed("nothing was changed")) }
+    if answer.trim() == "yes" { Ok(()) } else { Err(Failure::failed("aborted; nothing was changed")) }
 }
 
 /// How long ago a time in milliseconds since 1970 was.
@@ -53,6 +61,6 @@ fn ago(at_ms: i64) -> String {
     match (minutes / (24 * 60), minutes / 60 % 24, minutes % 60) {
         (0, 0, 0) => "less than a minute ago".to_owned(),
         (0, hours, minutes) => format!("{hours} h {minutes} min ago"),
-        (days, hours, _) => format!("{days} days {hours} h ago"),
+        (days, hours, _) => format!("{} {hours} h ago", output::plural(days, "day", "days")),
     }
 }
