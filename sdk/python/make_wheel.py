@@ -25,7 +25,7 @@ METADATA = """\
 Metadata-Version: 2.4
 Name: meetpoint
 Version: {version}
-Summary: Join a cluster, and talk to its members directly, through NATs
+Summary: Peer-to-peer connections and clustering with NAT traversal
 License-Expression: MIT OR Apache-2.0
 License-File: LICENSE-APACHE
 License-File: LICENSE-MIT
@@ -98,18 +98,18 @@ def build_wheel(wheel_directory: str, config_settings: Optional[dict] = None, me
 
 def build_sdist(sdist_directory: str, config_settings: Optional[dict] = None) -> str:
     """PEP 517 wants this function."""
-    raise NotImplementedError("the package is built from the whole repository: install it from a clone, or build a wheel")
+    raise NotImplementedError("source distributions are not supported; install from a clone of the repository, or build a wheel")
 
 
 def main() -> None:
     """The command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("directory", type=Path, help="where the wheel is written")
-    parser.add_argument("--library", type=Path, help="the native part, if it is built already")
-    parser.add_argument("--platform", metavar="TAG", help="the platform tag of a --library for another system, such as win_amd64")
+    parser.add_argument("directory", type=Path, help="output directory for the wheel")
+    parser.add_argument("--library", type=Path, help="use this prebuilt native library")
+    parser.add_argument("--platform", metavar="TAG", help="platform tag for a cross-compiled --library, such as win_amd64")
     arguments = parser.parse_args()
     if arguments.platform and not arguments.library:
-        parser.error("--platform needs --library")
+        parser.error("--platform requires --library")
     arguments.directory.mkdir(parents=True, exist_ok=True)
     print(arguments.directory / build(arguments.directory, arguments.library or build_library(), arguments.platform))
 

@@ -317,10 +317,10 @@ impl Driver {
 
     /// Ends the node because a task has failed. The agent is not asked: the panic may have been its own.
     fn fail(&mut self, failure: TaskFailure) {
-        tracing::error!(%failure, "the node ends");
+        tracing::error!(%failure, "shutting down after a task failure");
         self.parts.shared.publish(Event::TaskFailed(failure));
         self.parts.cancel.cancel();
-        self.abort_connections("the node has failed");
+        self.abort_connections("the node shut down after an internal error");
     }
 
     /// Closes all connections without lingering, and tells the peers why.
@@ -443,7 +443,7 @@ impl Driver {
                 let is_intercepted = error.as_ref().is_some_and(OpenError::is_foreign);
                 self.set_failure(Some(match error {
                     Some(error) => {
-                        tracing::debug!(%error, "no control channel");
+                        tracing::debug!(%error, "failed to open control channel");
                         ConnectFailure::Open(Arc::new(error))
                     }
                     None => ConnectFailure::Broke,
@@ -461,7 +461,12 @@ impl Driver {
             ServerMessage::Seeds { seeds } if self.parts.agent.is_at_home() => self.replace_servers(seeds),
             ServerMessage::Redirect { seeds } => self.follow_redirect(seeds),
             ServerMessage::PassRefused(refusal) => {
-                tracing::warn!(?refusal, "the server has refused the next pass");
+                tracing::warn!(
+                    refusal = %refusal.code,
+                    hint = refusal.hint.as_str(),
+                    detail = refusal.detail.as_deref(),
+                    "server rejected the renewed pass"
+                );
             }
             ServerMessage::Introduction(introduction) => {
                 let peer = introduction.certificate.node_id;
@@ -523,7 +528,7 @@ impl Driver {
     fn report_interfaces(&mut self) {
         let mut list = match interfaces::list() {
             Ok(list) => list,
-            Err(error) => return tracing::warn!(%error, "cannot list this machine's addresses"),
+            Err(error) => return tracing::warn!(%error, "failed to list local addresses"),
         };
         let nat64 = &self.parts.egress.nat64;
         if nat64.is_active() {
@@ -553,7 +558,7 @@ impl Driver {
             let source = route.0;
             self.route = route;
             self.is_websocket_mute = false;
-            tracing::info!(?source, "the way to the server has changed");
+            tracing::info!(source = source.map(tracing::field::display), "route to server changed");
             if let Some(portmap) = &self.portmap {
                 portmap.recheck_gateway();
             }
@@ -563,7 +568,7 @@ impl Driver {
 
     /// The machine has slept, or its clock was set.
     fn clock_set(&mut self) {
-        tracing::info!("this machine has slept, or its clock was set: the server's time is asked for");
+        tracing::info!("system resumed from sleep or clock changed; requesting server time");
         self.refresh_interfaces();
         self.feed(Input::ClockSet);
     }
@@ -574,7 +579,7 @@ impl Driver {
             self.feed(Input::DataLost { peer, loss: DataLoss::Heavy });
         }
         for (peer, activity) in usage.read(&self.parts.mux.paths().flows()) {
-            tracing::trace!(%peer, ?activity, "the flow of data has changed");
+            tracing::trace!(%peer, ?activity, "path activity changed");
             match activity {
                 PathActivity::Busy => self.feed(Input::Busy { peer }),
                 PathActivity::Unheard => self.feed(Input::Unheard { peer }),

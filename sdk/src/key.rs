@@ -36,10 +36,10 @@ const NON_OWNER_BITS: u32 = 0o077;
 #[non_exhaustive]
 pub enum KeyError {
     /// The operating system gave no randomness.
-    #[error("no randomness for a new key: {0}")]
+    #[error("failed to generate a random key: {0}")]
     Random(getrandom::Error),
     /// The file could not be read or made.
-    #[error("cannot {action} the key file {}: {source}", secret_file(path))]
+    #[error("failed to {action} key file {}: {source}", secret_file(path))]
     Io {
         /// The operation that failed.
         action: &'static str,
@@ -50,7 +50,7 @@ pub enum KeyError {
     },
     /// Others may read the file.
     #[error(
-        "the key file {} can be read by others (mode {mode:04o}); run: chmod 600 {}",
+        "key file {} is accessible by other users (mode {mode:04o}); run: chmod 600 {}",
         path.display(), meetpoint_proto::shell::path(path)
     )]
     Exposed {
@@ -61,8 +61,8 @@ pub enum KeyError {
     },
     /// The file does not contain such a key.
     #[error(
-        "{} is not an Ed25519 private key in PEM (PKCS#8); name a file that does not exist yet to have \
-         one made",
+        "{} is not a PEM-encoded Ed25519 private key (PKCS#8); to generate a new key, specify a path that \
+         does not exist yet",
         path.display()
     )]
     Malformed {
@@ -71,7 +71,8 @@ pub enum KeyError {
     },
     /// The text is not such a key.
     #[error(
-        "the key is not an Ed25519 private key in PEM (PKCS#8); give the whole text, with its BEGIN and END lines"
+        "the key is not a PEM-encoded Ed25519 private key (PKCS#8); provide the full text, including the \
+         BEGIN and END lines"
     )]
     MalformedText,
 }
@@ -284,10 +285,10 @@ mod tests {
             (RFC_8410, 0o644, "chmod 600"),
             (RFC_8410, 0o640, "mode 0640"),
             (RFC_8410, 0o602, "chmod 600"),
-            ("", 0o600, "not an Ed25519 private key"),
-            ("garbage", 0o600, "not an Ed25519 private key"),
-            (&RFC_8410[..70], 0o600, "not an Ed25519 private key"),
-            (rsa, 0o600, "not an Ed25519 private key"),
+            ("", 0o600, "not a PEM-encoded Ed25519 private key"),
+            ("garbage", 0o600, "not a PEM-encoded Ed25519 private key"),
+            (&RFC_8410[..70], 0o600, "not a PEM-encoded Ed25519 private key"),
+            (rsa, 0o600, "not a PEM-encoded Ed25519 private key"),
         ];
         for (content, mode, expect) in cases {
             let folder = Folder::new();

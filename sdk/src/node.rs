@@ -155,7 +155,7 @@ impl Node {
     /// [`StartError`] if one is not a secret, if there are more than eight, or if the node has ended. Then nothing has changed.
     pub async fn set_cluster_secrets(&self, secrets: &[String]) -> Result<(), StartError> {
         let secrets = parse_secrets(secrets)?;
-        let ended = |_| StartError::Io("this node has ended; start a new one".to_owned());
+        let ended = |_| StartError::Io("this node has shut down; start a new one".to_owned());
         self.commands().send(Command::Secrets(secrets)).await.map_err(ended)
     }
 

@@ -110,10 +110,10 @@ enum MapError {
     #[error(transparent)]
     Blocked(#[from] Blocked),
     /// The machine has no known default gateway.
-    #[error("no default router is known")]
+    #[error("no default gateway found")]
     NoGateway,
     /// Nothing answered.
-    #[error("no answer")]
+    #[error("request timed out")]
     TimedOut,
     /// By PCP and NAT-PMP.
     #[error(transparent)]
@@ -173,9 +173,11 @@ impl Lease {
             }
         };
         match timeout(REMOVAL_TIMEOUT, removal).await {
-            Ok(Ok(())) => tracing::debug!(%addr, "took the port mapping back"),
-            Ok(Err(error)) => tracing::debug!(%addr, %error, "the port mapping ends with its lease"),
-            Err(_) => tracing::debug!(%addr, "the port mapping ends with its lease: no answer"),
+            Ok(Ok(())) => tracing::debug!(%addr, "port mapping removed"),
+            Ok(Err(error)) => {
+                tracing::debug!(%addr, %error, "failed to remove port mapping; leaving it to expire")
+            }
+            Err(_) => tracing::debug!(%addr, "timed out removing port mapping; leaving it to expire"),
         }
     }
 }
@@ -237,7 +239,7 @@ impl Task {
                     self.keep(lease).await
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "no port mapping");
+                    tracing::debug!(%error, "failed to create port mapping");
                     self.rest(retry.next_delay()).await
                 }
             };
@@ -250,7 +252,7 @@ impl Task {
     /// Renews a mapping until it fails or the driver's request changes. Returns false if the driver is gone.
     async fn keep(&mut self, mut lease: Lease) -> bool {
         let addr = lease.addr();
-        tracing::info!(%addr, "the router has mapped a port");
+        tracing::info!(%addr, "port mapping created");
         // A driver that is gone is noticed below.
         let _ = self.reports.send(Some(addr)).await;
         loop {
@@ -262,11 +264,12 @@ impl Task {
                     return changed.is_ok();
                 }
                 () = sleep(renewal) => {}
-                () = lease.lost() => tracing::debug!(%addr, "the router has lost its mappings"),
+                () = lease.lost() => tracing::debug!(%addr, "router lost its port mappings"),
             }
             let renewed = lease.renew().await;
             if renewed.is_err() || lease.addr() != addr {
-                tracing::info!(%addr, error = ?renewed.err(), "the port mapping is lost");
+                let error = renewed.err().map(|error| error.to_string());
+                tracing::info!(%addr, error, "port mapping lost");
                 let _ = self.reports.send(None).await;
                 return true;
             }
@@ -305,7 +308,7 @@ async fn find(
         lease = &mut pmp => match lease {
             Ok(lease) => return Ok(lease),
             Err(error) => {
-                tracing::debug!(%error, "neither PCP nor NAT-PMP");
+                tracing::debug!(%error, "PCP and NAT-PMP are unavailable");
                 upnp.await?
             }
         },

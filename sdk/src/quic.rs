@@ -140,13 +140,13 @@ pub(crate) const DATAGRAM_BUFFER_LEN: usize = 1 << 20;
 #[non_exhaustive]
 pub(crate) enum EndpointError {
     /// TLS refused the key or the settings.
-    #[error("cannot set up TLS: {0}")]
+    #[error("failed to set up TLS: {0}")]
     Tls(#[from] rustls::Error),
     /// The cryptography provider lacks what QUIC needs.
-    #[error("cannot set up QUIC: {0}")]
+    #[error("failed to set up QUIC: {0}")]
     Cipher(#[from] NoInitialCipherSuite),
     /// No runtime to run on.
-    #[error("cannot start QUIC: {0}")]
+    #[error("failed to start QUIC endpoint: {0}")]
     Io(#[from] std::io::Error),
 }
 
@@ -225,7 +225,7 @@ impl Quic {
         }
         let config = self.client_config(peer, rtt, protocol, liveness).map_err(|error| {
             // These settings worked at the endpoint's start, so this is a bug.
-            tracing::error!(%error, "no client configuration");
+            tracing::error!(%error, "failed to build QUIC client configuration");
             ConnectError::Closing
         })?;
         let addr = SyntheticAddr::of(peer).socket_addr();

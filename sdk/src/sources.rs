@@ -63,11 +63,11 @@ pub use multicast::{Multicast, MulticastGroup, ParseGroupError};
 pub use text::SeedTextError;
 
 /// The former name of [`HttpList`].
-#[deprecated(note = "use HttpList: the registry is the server's own record")]
+#[deprecated(note = "renamed to `HttpList`")]
 pub type Registry = HttpList;
 
 /// The former name of [`HttpListError`].
-#[deprecated(note = "use HttpListError")]
+#[deprecated(note = "renamed to `HttpListError`")]
 pub type RegistryError = HttpListError;
 
 #[cfg(all(feature = "fuzzing", feature = "mdns"))]
@@ -347,9 +347,9 @@ async fn ask(source: Arc<dyn SeedSource>, seeds: Seeds, failures: Failures) {
         }
         let known = failures.lock().insert(seeds.label.clone(), error.clone());
         if known.as_ref() == Some(&error) {
-            tracing::debug!(source = %seeds.label, error, "no servers from there");
+            tracing::debug!(source = %seeds.label, error, "server discovery failed");
         } else {
-            tracing::info!(source = %seeds.label, error, "no servers from there; asking again");
+            tracing::info!(source = %seeds.label, error, "server discovery failed; retrying");
         }
         sleep(wait).await;
         begun = Instant::now();

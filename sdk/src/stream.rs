@@ -86,7 +86,10 @@ impl Node {
         match Protocol::with_backlog(&protocol_of(service)?, BACKLOG, self.dialer().clone()) {
             Ok(protocol) => Ok(Listener { protocol, node: self.clone() }),
             Err(ProtocolError::InUse) => {
-                let text = format!("this node listens for {service:?} already; drop that listener first");
+                let text = format!(
+                    "this node is already listening for service {service:?}; drop the existing listener \
+                     first"
+                );
                 Err(io::Error::new(io::ErrorKind::AddrInUse, text))
             }
             Err(error) => Err(io::Error::other(error)),
@@ -105,7 +108,7 @@ impl Node {
             let cause = self
                 .server_error()
                 .unwrap_or_else(|| "the connection to the server is not open yet".to_owned());
-            let text = format!("no connection within {} s: {cause}", DIAL_TIMEOUT.as_secs());
+            let text = format!("connection timed out after {} s: {cause}", DIAL_TIMEOUT.as_secs());
             return Err(io::Error::new(io::ErrorKind::TimedOut, text));
         };
         let connection = connected.map_err(|error| io::Error::new(kind_of(&error), error))?;
@@ -115,7 +118,7 @@ impl Node {
 
 fn protocol_of(service: &str) -> io::Result<String> {
     if service.is_empty() || service.len() > MAX_SERVICE_LEN {
-        let text = format!("a service's name has 1 to {MAX_SERVICE_LEN} bytes");
+        let text = format!("invalid service name {service:?}: must be 1 to {MAX_SERVICE_LEN} bytes long");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
     }
     Ok(format!("{STREAM_PREFIX}{service}"))

@@ -36,7 +36,7 @@ pub(crate) type SyncBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + S
 
 /// The unexpected end of a background task, without which a node or a cluster member cannot go on. It indicates a bug in this library.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("the task \"{task}\" {reason}")]
+#[error("task \"{task}\" {reason}")]
 #[non_exhaustive]
 pub struct TaskFailure {
     /// The task's name.
@@ -92,7 +92,7 @@ impl Tasks {
         self.spawn(name, async move {
             task.await;
             if timeout(SHUTDOWN_NOTICE_TIMEOUT, owner.shutting_down.cancelled()).await.is_err() {
-                tracing::error!(task = name, "a task has returned early");
+                tracing::error!(task = name, "task exited unexpectedly");
                 owner.fail(TaskFailure { task: name, reason: "returned early".to_owned() });
             }
         });
@@ -203,7 +203,7 @@ impl Owner {
 pub async fn catch_panic<T>(name: &'static str, task: impl Future<Output = T>) -> Result<T, TaskFailure> {
     AssertUnwindSafe(task).catch_unwind().await.map_err(|panic| {
         let reason = panic_message(&*panic);
-        tracing::error!(task = name, reason, "a task has panicked");
+        tracing::error!(task = name, reason, "task panicked");
         TaskFailure { task: name, reason: format!("panicked: {reason}") }
     })
 }

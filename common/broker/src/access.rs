@@ -40,7 +40,7 @@ impl Broker {
             && let Some(rules) = &cluster.access.rules
             && !rules.allows_at_server(&presence.access.standing.subject, action)
         {
-            return Err(Refusal::new(Code::AccessDenied).detail(format!("no rule allows {action}")));
+            return Err(Refusal::new(Code::AccessDenied).detail(format!("no access rule allows {action}")));
         }
         Ok(())
     }

@@ -38,7 +38,8 @@ impl Broker {
     }
 
     pub(crate) fn full_refusal(&self) -> Refusal {
-        let detail = format!("the limit is {} nodes; the operator can raise --max-nodes", self.limits.nodes);
+        let detail =
+            format!("node limit of {} reached; the operator can raise --max-nodes", self.limits.nodes);
         Refusal::new(Code::ServerFull).retry_after_ms(FULL_RETRY_MS).detail(detail)
     }
 

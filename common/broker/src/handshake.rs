@@ -55,14 +55,17 @@ impl Broker {
     /// Checks all that can be checked without cryptography.
     fn check_hello(&self, conn: ConnId, hello: &Hello) -> Result<ValidatedHello, Refusal> {
         if hello.protocol != PROTOCOL_VERSION {
-            let detail =
-                format!("this server speaks version {PROTOCOL_VERSION}, the node {}", hello.protocol);
+            let detail = format!(
+                "the server uses protocol version {PROTOCOL_VERSION}, but the node uses version {}",
+                hello.protocol
+            );
             return Err(Refusal::new(Code::ProtocolVersion).detail(detail));
         }
         let name = hello.name.parse::<NodeName>();
         let name = name.map_err(|error| Refusal::new(Code::BadName).detail(error))?;
         if hello.version.len() > MAX_TEXT_LEN || hello.version.chars().any(char::is_control) {
-            return Err(Refusal::new(Code::BadMessage).detail("version: at most 64 printable characters"));
+            return Err(Refusal::new(Code::BadMessage)
+                .detail("invalid version: expected at most 64 printable characters"));
         }
         let capabilities = hello.profile.check();
         let capabilities = capabilities.map_err(|error| Refusal::new(Code::BadMessage).detail(error))?;
@@ -76,7 +79,9 @@ impl Broker {
         let source = self.conns.get(&conn).map(|state| state.source.ip());
         let source = source.ok_or_else(|| Refusal::new(Code::OutOfOrder))?;
         match Ruling::new(&cluster.config, source, &Claims::from(hello)).verdict {
-            Admission::Reject(code) => Err(Refusal::new(code).detail(format!("the server sees {source}"))),
+            Admission::Reject(code) => {
+                Err(Refusal::new(code).detail(format!("the node is connecting from {source}")))
+            }
             Admission::Admit { .. } | Admission::Discover(_) => {
                 Ok(ValidatedHello { cluster: cluster_name, name, capabilities })
             }
@@ -230,7 +235,7 @@ impl Broker {
             refusal = refusal.detail(detail);
         }
         if let Some(cause) = refusal.detail.as_ref().filter(|_| code == Code::Storage) {
-            refusal.hint = format!("the server cannot admit a new node now ({cause}); try again later");
+            refusal.hint = format!("the server cannot accept new nodes right now ({cause}); try again later");
         }
         if code == Code::ApprovalPending {
             refusal = refusal.retry_after_ms(APPROVAL_RETRY_MS);
@@ -393,7 +398,7 @@ struct ValidatedHello {
 /// Checks the credentials that a hello names. A hello without any may be from a registered node: the registry knows.
 fn check_shown(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refusal> {
     if hello.secrets.len() > MAX_SECRETS {
-        let detail = format!("secrets: at most {MAX_SECRETS}");
+        let detail = format!("too many cluster secrets (limit {MAX_SECRETS})");
         return Err(Refusal::new(Code::BadMessage).detail(detail));
     }
     if cluster.home.is_some() && hello.certificate.is_none() {
@@ -406,7 +411,9 @@ fn check_shown(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refusal> {
 fn claims(joining: &Joining, proof: Proof) -> Result<Option<AdmissionProof>, Refusal> {
     let Hello { token, resume, secrets, .. } = &joining.hello;
     if secrets.len() != proof.secrets.len() {
-        return Err(Refusal::new(Code::BadMessage).detail("secrets: one proof for each that hello names"));
+        return Err(
+            Refusal::new(Code::BadMessage).detail("expected one proof for each secret listed in `hello`")
+        );
     }
     let token = token.zip(proof.admission).map(|(token, signature)| TokenProof { token, signature });
     let secrets = secrets.iter().zip(proof.secrets).map(|(&secret, mac)| SecretProof { secret, mac });
@@ -436,7 +443,7 @@ fn check_visitor(joining: &Joining, home: &PublicKey, now_unix_s: u64) -> Result
     if is_its_own {
         Ok(certificate.not_after_unix_s)
     } else {
-        let detail = "the membership certificate is for another cluster, key or name";
+        let detail = "the membership certificate was issued for a different cluster, key or name";
         Err(Refusal::new(Code::BadCertificate).detail(detail))
     }
 }

@@ -49,7 +49,7 @@ impl Broker {
             names.try_for_each(|name| self.authorize(conn, Action::Lease(name)))?;
         }
         if presence.lease_requests.contains_key(&request) {
-            return Err(Refusal::new(Code::BadMessage).detail("the number of this request is in use"));
+            return Err(Refusal::new(Code::BadMessage).detail("the request ID is already in use"));
         }
         if presence.lease_requests.len() >= MAX_LEASE_REQUESTS {
             return Err(Refusal::new(Code::TooManyLeases));
@@ -68,7 +68,7 @@ impl Broker {
                 Some(LeaseAct::Renew { token })
             }
             LeaseOperation::Write { state, .. } if state.0.len() > MAX_LEASE_STATE_BYTES => {
-                return Err(Refusal::new(Code::BadMessage).detail("the state of a lease is too long"));
+                return Err(Refusal::new(Code::BadMessage).detail("the lease state is too large"));
             }
             LeaseOperation::Write { token, state } if leases.is_held(now, &name, node, token) => {
                 Some(LeaseAct::Write { token, state })
@@ -78,7 +78,9 @@ impl Broker {
                 return Err(Refusal::new(Code::LeaseLost));
             }
             LeaseOperation::Take { .. } | LeaseOperation::End { .. } | LeaseOperation::Unknown => {
-                return Err(Refusal::new(Code::BadMessage).detail("not a request for a lease, or a bad TTL"));
+                return Err(
+                    Refusal::new(Code::BadMessage).detail("unsupported lease operation or invalid TTL")
+                );
             }
         };
         if let Some(presence) = self.presence_mut(conn) {
@@ -276,14 +278,14 @@ fn decide(
 ) -> Result<LeaseAct, Refusal> {
     let refused = |detail| Refusal::new(Code::BadMessage).detail(detail);
     if more.len() >= MAX_DECISIONS_AT_ONCE || forget.len() > MAX_FORGOTTEN {
-        return Err(refused("too many decisions at once"));
+        return Err(refused("too many decisions in one request"));
     }
     let mut wanted = vec![(name.clone(), value)];
     for (name, value) in more {
         wanted.push((name.parse().map_err(|error| Refusal::new(Code::BadName).detail(error))?, value));
     }
     if wanted.iter().any(|(_, value)| value.0.len() > MAX_DECISION_BYTES) {
-        return Err(refused("the value of a decision is too long"));
+        return Err(refused("the decision value is too large"));
     }
     // A text that is no name was never decided.
     let forget = forget.iter().filter_map(|name| name.parse().ok()).collect();

@@ -14,7 +14,8 @@ const BUSY_RETRY_MS: u64 = 1_000;
 
 pub(crate) fn check_length(pass: &Pass) -> Result<(), Refusal> {
     if pass.0.len() > MAX_PASS_BYTES {
-        return Err(Refusal::new(Code::BadPass).detail(format!("a pass has at most {MAX_PASS_BYTES} bytes")));
+        return Err(Refusal::new(Code::BadPass)
+            .detail(format!("the pass is too large (limit {MAX_PASS_BYTES} bytes)")));
     }
     Ok(())
 }
@@ -30,7 +31,7 @@ impl Broker {
         let Some(presence) = self.presence_mut(conn) else { return Ok(()) };
         check_length(&pass)?;
         if presence.access.standing.pass.is_none() {
-            return Err(Refusal::new(Code::BadPass).detail("the node has not joined by a pass"));
+            return Err(Refusal::new(Code::BadPass).detail("the node did not join with a pass"));
         }
         let limited = |ms| Refusal::new(Code::RateLimited).retry_after_ms(ms);
         if presence.renewing {

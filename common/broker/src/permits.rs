@@ -69,7 +69,7 @@ impl Broker {
 
     pub(crate) fn watch_permits(&mut self, now: Instant, conn: ConnId, peers: Vec<NodeId>) {
         if peers.len() > PEERS_PER_MESSAGE {
-            let detail = format!("peers: at most {PEERS_PER_MESSAGE}");
+            let detail = format!("too many peers in one message (limit {PEERS_PER_MESSAGE})");
             return self.refuse(now, conn, Refusal::new(Code::BadMessage).detail(detail));
         }
         self.may_have_peers(conn);

@@ -207,9 +207,9 @@ impl Broker {
         let Some(node) = self.only_node_without_address(now, conn, peer) else { return refusal };
 
         let has_relay = self.relays(conn).any(|relay| !relay.ips.is_empty());
-        let alternative = if has_relay { "let it reach the relay" } else { "start a relay" };
+        let alternative = if has_relay { "allow it to reach the relay" } else { "start a relay" };
         let hint = format!(
-            "the server has observed no address of {}; allow UDP from that node to the server's STUN \
+            "the server has not observed an address for {}; allow UDP from that node to the server's STUN \
              port, or {alternative}",
             node.name
         );

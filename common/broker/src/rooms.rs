@@ -86,7 +86,7 @@ impl Broker {
         }
         presence.access.entries.take(now).map_err(|next| {
             Refusal::new(Code::RateLimited)
-                .detail("the node enters rooms too often")
+                .detail("the node is entering rooms too frequently")
                 .retry_after_ms(millis(next - now))
         })
     }
@@ -196,7 +196,7 @@ impl Broker {
 }
 
 fn forbidden(room: &str) -> Refusal {
-    Refusal::new(Code::AccessDenied).detail(format!("neither a pass nor a rule allows room:{room}"))
+    Refusal::new(Code::AccessDenied).detail(format!("no pass or access rule allows room:{room}"))
 }
 
 fn frame(room: &str, update: RoomUpdate) -> Arc<str> {

@@ -48,7 +48,7 @@ impl Broker {
 
     /// Ends the connection of a member whose clock is wrong. It joins anew within a second, and gets the time by its welcome.
     pub(crate) fn rejoin(&mut self, now: Instant, conn: ConnId) {
-        self.have_join_anew(now, conn, "the server's clock was set: join anew");
+        self.have_join_anew(now, conn, "the server's clock changed, so the node must rejoin");
     }
 
     /// Ends the connection of a member, which joins anew within a second.

@@ -39,22 +39,25 @@ const NAT64_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The host name has no usable address.
-    #[error("cannot resolve the host name: {0}; check the name and this machine's DNS")]
+    #[error("failed to resolve host name: {0}; check the name and this machine's DNS settings")]
     Resolve(io::Error),
     /// The look-up did not finish in time.
-    #[error("the DNS look-up did not finish within {0:.0?}; check this machine's DNS")]
+    #[error("DNS lookup timed out after {0:.0?}; check this machine's DNS settings")]
     ResolveTimeout(Duration),
     /// Connecting to this port failed at every address.
-    #[error("no connection to port {0}: {1}")]
+    #[error("failed to connect to port {0}: {1}")]
     Connect(u16, io::Error),
     /// No TCP handshake with this port finished in time.
     #[error(
-        "no connection to port {0} within {1:.0?}; check the address and any firewall, and set HTTPS_PROXY if \
-         this network requires a proxy"
+        "connection to port {0} timed out after {1:.0?}; check the address and any firewalls, and set \
+         HTTPS_PROXY if this network requires a proxy"
     )]
     ConnectTimeout(u16, Duration),
     /// The host has only IPv4, this machine has only IPv6, and no NAT64 translates between them.
-    #[error("this machine has no IPv4, and no NAT64 led to the host; give the host an IPv6 address")]
+    #[error(
+        "this machine has no IPv4 connectivity and could not reach the host through NAT64; give the host an \
+         IPv6 address"
+    )]
     NoIpv4,
     /// The proxy did not open a tunnel. The error names the proxy.
     #[error("{0}")]

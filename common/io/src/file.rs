@@ -53,7 +53,8 @@ pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     file.read_to_end(&mut bytes)?;
     if file.limit() == 0 {
         let reason = format!(
-            "the file has more than {MAX_SETTINGS_MIB} MiB, too much for this setting: check its name"
+            "file is too large for this setting (limit {MAX_SETTINGS_MIB} MiB); check that the path is \
+             correct"
         );
         return Err(io::Error::new(ErrorKind::FileTooLarge, reason));
     }

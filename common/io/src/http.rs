@@ -37,7 +37,7 @@ pub enum Error {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// Nothing was sent, because a character would have changed the structure of the request.
-    #[error("the path or a header of the request has a character that HTTP does not allow")]
+    #[error("request path or header contains a character that is not allowed in HTTP")]
     InvalidRequest,
     /// The server closed the connection too early.
     #[error("the connection was closed before the response was complete")]
@@ -46,7 +46,7 @@ pub enum Error {
     #[error("the response is not valid HTTP/1")]
     Malformed,
     /// The body exceeds the caller's limit, which is given in bytes.
-    #[error("the response is longer than {0} bytes")]
+    #[error("response is too large (limit {0} bytes)")]
     TooLong(usize),
 }
 

@@ -30,12 +30,15 @@ impl Listener {
     /// [`ErrorKind::AddrInUse`] if another process answers there, or the file can't be created.
     pub async fn bind(path: PathBuf) -> io::Result<Self> {
         if connect(&path).await.is_ok() {
-            return Err(io::Error::new(ErrorKind::AddrInUse, "another process answers there"));
+            return Err(io::Error::new(
+                ErrorKind::AddrInUse,
+                "another process is already listening on this socket",
+            ));
         }
         if system::is_socket_file(&path) {
             std::fs::remove_file(&path)?;
         } else if path.exists() {
-            return Err(io::Error::new(ErrorKind::AlreadyExists, "another kind of file has this name"));
+            return Err(io::Error::new(ErrorKind::AlreadyExists, "path already exists and is not a socket"));
         }
         Ok(Self { acceptor: system::bind(&path)?, path })
     }

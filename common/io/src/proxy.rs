@@ -111,7 +111,9 @@ pub struct Proxy {
 
 /// A text that is no proxy's URL. The text is not repeated, because it may contain a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("expected a proxy as http://[USER:PASSWORD@]HOST:PORT, or the same with https or socks5")]
+#[error(
+    "invalid proxy URL: expected SCHEME://[USER:PASSWORD@]HOST:PORT, where SCHEME is http, https or socks5"
+)]
 pub struct InvalidProxy;
 
 impl FromStr for Proxy {

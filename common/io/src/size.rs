@@ -8,7 +8,8 @@ use std::num::NonZeroU64;
 /// A text that names the allowed values.
 pub fn parse_size(text: &str) -> Result<u64, String> {
     parse_rate(text).map(NonZeroU64::get).map_err(|_| {
-        "expected bytes, at least 1, with no unit but k, M or G, for example 500M or 20G".to_owned()
+        "expected a positive number of bytes with an optional k, M or G suffix, such as 500M or 20G"
+            .to_owned()
     })
 }
 
@@ -32,7 +33,8 @@ pub fn parse_rate(text: &str) -> Result<NonZeroU64, String> {
     });
     let value = value.flatten().and_then(NonZeroU64::new);
     value.ok_or_else(|| {
-        "expected bytes per second, at least 1, with no unit but k, M or G, for example 500k, 12.5M or 1G"
+        "expected a positive number of bytes per second with an optional k, M or G suffix, such as 500k, \
+         12.5M or 1G"
             .to_owned()
     })
 }

@@ -81,7 +81,7 @@ impl Tasks {
             if let Some(name) = stop.run_until_cancelled(exit).await
                 && !stop.is_cancelled()
             {
-                error!(task = name, "a task of the server has ended unexpectedly");
+                error!(task = name, "server task exited unexpectedly");
                 ended.send_modify(|first| *first = first.or(Some(name)));
             }
         });
@@ -113,7 +113,7 @@ impl Tasks {
 
 async fn run(name: &'static str, abort: CancellationToken, task: BoxFuture<'static, ()>) {
     if let Some(Err(_)) = abort.run_until_cancelled(AssertUnwindSafe(task).catch_unwind()).await {
-        error!(task = name, "a task of the server has panicked");
+        error!(task = name, "server task panicked");
     }
 }
 

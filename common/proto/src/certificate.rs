@@ -45,14 +45,15 @@ pub struct Certificate {
 #[non_exhaustive]
 pub enum CertificateError {
     /// A field that does not parse.
-    #[error("the membership certificate has a bad field: {0}")]
+    #[error("invalid field in membership certificate: {0}")]
     BadField(&'static str),
     /// Not signed by this cluster.
     #[error("the membership certificate is not signed by this cluster's key")]
     BadSignature,
     /// The certificate has expired.
     #[error(
-        "the membership certificate expired {ago_s} s ago by this clock: the node was away for too long, or the clock is wrong"
+        "the membership certificate expired {ago_s} s ago according to the local clock; either the node was \
+         offline for too long or the clock is wrong"
     )]
     Expired {
         /// How long ago, in seconds.
@@ -60,7 +61,8 @@ pub enum CertificateError {
     },
     /// The certificate is not valid yet.
     #[error(
-        "the membership certificate begins in {ahead_s} s by this clock: this clock or the home server's is wrong by at least as much"
+        "the membership certificate is not valid for another {ahead_s} s; check the clocks on this machine \
+         and on the home server"
     )]
     NotYetValid {
         /// The time until it becomes valid, in seconds.
@@ -183,7 +185,7 @@ pub struct MembershipCertificate {
 /// The text is no membership certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "not a membership certificate: expected the cluster's key and a certificate in one line, as a member saves them"
+    "expected the cluster key and a membership certificate on one line, as saved by a node that has joined"
 )]
 pub struct ParseMembershipCertificateError;
 

@@ -46,13 +46,13 @@ pub struct BlockId(String);
 #[non_exhaustive]
 pub enum BlockIdError {
     /// Empty, or longer than [`MAX_BLOCK_ID_LEN`].
-    #[error("the id of a block has 1 to {MAX_BLOCK_ID_LEN} bytes, this one has {len}")]
+    #[error("invalid block ID: must be 1 to {MAX_BLOCK_ID_LEN} bytes long, got {len}")]
     Length {
         /// The text's length in bytes.
         len: usize,
     },
     /// The text has control characters, which could change how other text is displayed.
-    #[error("the id of a block has no control characters")]
+    #[error("invalid block ID: must not contain control characters")]
     Control,
 }
 
@@ -130,7 +130,7 @@ pub struct Metadata {
 #[non_exhaustive]
 pub enum BlockTimeError {
     /// The directory would forget the block at once.
-    #[error("expires: {0} is in the past; it is a time in milliseconds since 1970")]
+    #[error("expires: {0} is in the past; expected a Unix timestamp in milliseconds")]
     Expired(u64),
     /// The creation time seems to be in seconds: as milliseconds it is a day of early 1970.
     #[error("created: {0}")]
@@ -247,16 +247,18 @@ pub struct Signed {
 #[non_exhaustive]
 pub enum SignedError {
     /// No node has such an id.
-    #[error("{0:?} is not the id of a node")]
+    #[error("invalid node ID {0:?}")]
     NodeId(String),
     /// Another text, key or time was signed.
     #[error(
-        "the signature does not fit: sign \"meetpoint/v1/signed\", the time stamp, the node's id and the payload, with line feeds between them, by the node's key"
+        "invalid signature; use the node's key to sign \"meetpoint/v1/signed\", the timestamp, the node ID \
+         and the payload, separated by line feeds"
     )]
     Signature,
     /// The clocks differ, or the message is old.
     #[error(
-        "the time stamp differs from this server's clock by {skew_s} seconds: it is in milliseconds since 1970, by a clock that is set right"
+        "the timestamp differs from the server's clock by {skew_s} seconds; send a Unix timestamp in \
+         milliseconds, and check that your clock is correct"
     )]
     Clock {
         /// The difference in seconds; negative: the time stamp is in the past.

@@ -40,10 +40,12 @@ impl BlackHole {
     pub const fn explanation(self) -> &'static str {
         match self {
             Self::LongPackets => {
-                "a path over UDP drops packets of 1,200 bytes, so they prefer any other, also a relay: raise the MTU of the tunnel or filter between them"
+                "a UDP path drops 1,200-byte packets, so the nodes prefer any other path, including a relay \
+                 (raise the MTU of the tunnel or filter between them)"
             }
             Self::Data => {
-                "a path over UDP passes checks and loses their data, so they prefer any other, also a relay: look for a firewall that blocks QUIC or throttles UDP"
+                "a UDP path passes connectivity checks but drops data, so the nodes prefer any other path, \
+                 including a relay (check for a firewall that blocks QUIC or throttles UDP)"
             }
         }
     }
@@ -197,11 +199,11 @@ pub fn nat(behavior: Option<NatBehavior>) -> &'static str {
         (Some(Mapping::EndpointIndependent), Some(Filtering::AddressAndPortDependent)) => {
             "a port-restricted NAT"
         }
-        (Some(Mapping::EndpointIndependent), None) => "a NAT with one mapping for all destinations",
-        (Some(Mapping::AddressDependent), _) => "a NAT with another mapping for each address",
+        (Some(Mapping::EndpointIndependent), None) => "a NAT with endpoint-independent mapping",
+        (Some(Mapping::AddressDependent), _) => "a NAT with address-dependent mapping",
         (Some(Mapping::AddressAndPortDependent), _) => match allocator {
-            Some(Allocator::Sequential { .. }) => "a symmetric NAT that gives out ports in a row",
-            Some(Allocator::Block { .. }) => "a symmetric NAT with a block of ports",
+            Some(Allocator::Sequential { .. }) => "a symmetric NAT with sequential ports",
+            Some(Allocator::Block { .. }) => "a symmetric NAT with port block allocation",
             Some(Allocator::Random) => "a symmetric NAT with random ports",
             Some(Allocator::Preserving) | None => "a symmetric NAT",
         },
@@ -209,19 +211,20 @@ pub fn nat(behavior: Option<NatBehavior>) -> &'static str {
     }
 }
 
-fn place(party: &Party<'_>) -> &'static str {
+fn place(party: &Party<'_>) -> String {
+    let has_no_nat = party.behavior.is_some_and(|nat| nat.mapping == Some(Mapping::None));
+    let is_udp_blocked = party.behavior.is_some_and(|nat| nat.udp_blocked);
     match party.class {
-        Some(NetworkClass::Loopback) => "on the server's machine",
-        Some(NetworkClass::Unreachable) => "no UDP gets through",
-        Some(NetworkClass::PublicReachable) => "reachable by everybody",
-        Some(NetworkClass::PublicOpen) => "open to everybody",
+        Some(NetworkClass::Loopback) => "is on the same machine as the server".to_owned(),
+        Some(NetworkClass::Unreachable) => "has no UDP connectivity".to_owned(),
+        Some(NetworkClass::PublicReachable) => "is publicly reachable".to_owned(),
+        Some(NetworkClass::PublicOpen) => "accepts unsolicited traffic from the internet".to_owned(),
         // Such a node may well be behind a NAT, which it shares with the server.
-        Some(NetworkClass::Private)
-            if party.behavior.is_some_and(|nat| nat.mapping == Some(Mapping::None)) =>
-        {
-            "no NAT between it and the server"
+        Some(NetworkClass::Private) if has_no_nat => "reaches the server without a NAT".to_owned(),
+        Some(NetworkClass::Private | NetworkClass::PublicUndefined) | None => {
+            let verb = if has_no_nat && !is_udp_blocked { "has" } else { "is behind" };
+            format!("{verb} {}", nat(party.behavior))
         }
-        Some(NetworkClass::Private | NetworkClass::PublicUndefined) | None => nat(party.behavior),
     }
 }
 
@@ -235,31 +238,36 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
     let _ = match (path, attempts.first()) {
         (Some(CurrentPath { rtt_ms, detour: Some((carrier, instead_of_ms)), .. }), _) => write!(
             text,
-            "they speak through {carrier}, which takes {rtt_ms} ms instead of {instead_of_ms} ms"
+            "they are connected through {carrier}, which reduces the RTT from {instead_of_ms} ms to {rtt_ms} \
+             ms"
         ),
         (Some(CurrentPath { kind, rtt_ms, .. }), first) => {
             let met = first.and_then(|first| match first.outcome {
                 Outcome::Direct { elapsed_ms } => Some(elapsed_ms),
                 Outcome::Pending | Outcome::Relayed | Outcome::Failed => None,
             });
-            let after = met.map_or_else(String::new, |met| format!(", found after {met} ms"));
-            write!(text, "they speak by a {kind} path of {rtt_ms} ms{after}")
+            let after = met.map_or_else(String::new, |met| format!(", established in {met} ms"));
+            write!(text, "they are connected over a {kind} path (RTT {rtt_ms} ms{after})")
         }
-        (None, None) => write!(text, "they were not introduced lately"),
+        (None, None) => write!(text, "they have not tried to connect recently"),
         (None, Some(Attempt { ago_ms, outcome })) => match outcome {
             Outcome::Direct { elapsed_ms } => {
-                write!(text, "they met directly {} ago, after {elapsed_ms} ms", span(*ago_ms))
+                write!(text, "they established a direct path {} ago (in {elapsed_ms} ms)", span(*ago_ms))
             }
             Outcome::Pending if attempts.get(1).is_some_and(|last| last.outcome == Outcome::Relayed) => {
-                write!(text, "they were connected through the relay, and are looking for a direct path")
+                write!(text, "they connected through the relay and are looking for a direct path")
             }
-            Outcome::Pending => write!(text, "they were introduced {} ago", span(*ago_ms)),
-            Outcome::Relayed => write!(text, "they were connected through the relay {} ago", span(*ago_ms)),
+            Outcome::Pending => write!(text, "they started connecting {} ago", span(*ago_ms)),
+            Outcome::Relayed => write!(text, "they connected through the relay {} ago", span(*ago_ms)),
             Outcome::Failed if failed == 1 => {
-                write!(text, "an introduction {} ago found no direct path", span(*ago_ms))
+                write!(text, "a connection attempt {} ago found no direct path", span(*ago_ms))
             }
             Outcome::Failed => {
-                write!(text, "{failed} introductions found no direct path, the last {} ago", span(*ago_ms))
+                write!(
+                    text,
+                    "{failed} connection attempts found no direct path, most recently {} ago",
+                    span(*ago_ms)
+                )
             }
         },
     };
@@ -270,9 +278,9 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
 }
 
 fn side(party: &Party<'_>) -> String {
-    let away = if party.present { "" } else { ", not present" };
-    let polls = if party.present && party.polls { ", joined by HTTP long polling" } else { "" };
-    format!("{}: {}{away}{polls}", party.name, place(party))
+    let away = if party.present { "" } else { " (offline)" };
+    let polls = if party.present && party.polls { " (using HTTP long polling)" } else { "" };
+    format!("{}{away}{polls} {}", party.name, place(party))
 }
 
 /// Why the nodes do not meet directly, or would not.
@@ -285,25 +293,27 @@ fn reason(evidence: &Evidence<'_>, failed: usize) -> Option<&'static str> {
     }
     match prospect(a, b) {
         Prospect::Direct if failed > 0 => {
-            Some("their NATs allow one, so a firewall between them or lost packets keep it away")
+            Some("their NATs allow a direct path, so the likely cause is a firewall or packet loss")
         }
         Prospect::Direct => None,
         Prospect::Guess => Some(
-            "one NAT uses another port for each destination, and the other lets in only packets from where its node has \
-             sent to, so a port has to be guessed",
+            "one NAT uses a different port for each destination and the other filters by address and port, \
+             so hole punching has to guess the port",
         ),
         Prospect::GuessBoth => Some(
-            "both NATs use another port for each destination, but the ports can be predicted, so both nodes have to guess",
+            "both NATs use a different but predictable port for each destination, so hole punching has to \
+             guess ports on both sides",
         ),
         Prospect::TooFewPorts => Some(
-            "both NATs use another port for each destination, and one has few ports, each for one destination only, \
-             which would be used up before a guess hits; that takes a relay",
+            "both NATs use a different port for each destination, and one would run out of ports before hole \
+             punching guesses the right one, so a relay is required",
         ),
         Prospect::Relay => Some(
-            "both NATs use another port for each destination, so neither can know where to send; that takes a relay",
+            "both NATs use a different port for each destination and the ports cannot be predicted, so a \
+             relay is required",
         ),
-        Prospect::NoUdp => Some("without UDP there is no direct path; that takes a relay over TCP"),
-        Prospect::Unknown => (failed > 0).then_some("what NATs are between is not known"),
+        Prospect::NoUdp => Some("a direct path requires UDP, so they have to use a relay over TCP"),
+        Prospect::Unknown => (failed > 0).then_some("the NAT type of at least one node is unknown"),
     }
 }
 
@@ -393,82 +403,110 @@ mod tests {
         assert_eq!(prospect(&reachable, &blocked), Prospect::NoUdp);
     }
 
+    type Case<'a> = (Option<NatBehavior>, Party<'a>, &'a [Attempt], Option<CurrentPath<'a>>, &'a str);
+
+    fn check_sentences(cases: &[Case<'_>]) {
+        for (own, bob, attempts, path, expect) in cases {
+            let alice = party("alice", *own);
+            let evidence = Evidence { parties: [alice, *bob], attempts, path: *path };
+            let expect = format!("alice is behind {}; {expect}", nat(*own));
+            assert_eq!(sentence(&evidence), expect);
+        }
+    }
+
     #[test]
-    fn sentences_table() {
+    fn sentences_for_connected_nodes() {
         let direct = Attempt { ago_ms: 90_000, outcome: Outcome::Direct { elapsed_ms: 84 } };
         let failed = |ago_ms| Attempt { ago_ms, outcome: Outcome::Failed };
-        let pending = Attempt { ago_ms: 10, outcome: Outcome::Pending };
         let path = |kind| Some(CurrentPath { kind, rtt_ms: 31, detour: None });
         let detour = Some(CurrentPath { kind: "detour", rtt_ms: 31, detour: Some(("carol", 170)) });
-        let blocked = Party { class: Some(NetworkClass::Unreachable), ..party("bob", None) };
-        let away = Party { present: false, ..party("bob", None) };
-        let open = Party { class: Some(NetworkClass::PublicOpen), ..party("bob", None) };
         let bob = |behavior| party("bob", behavior);
-        type Case<'a> = (Option<NatBehavior>, Party<'a>, &'a [Attempt], Option<CurrentPath<'a>>, &'a str);
-        let cases: &[Case<'_>] = &[
+        check_sentences(&[
             (
                 PORT,
                 bob(CONE),
                 &[direct],
                 None,
-                "bob: a full-cone NAT; they met directly 90 s ago, after 84 ms",
+                "bob is behind a full-cone NAT; they established a direct path 90 s ago (in 84 ms)",
             ),
             (
                 PORT,
                 bob(CONE),
                 &[direct],
                 path("direct"),
-                "bob: a full-cone NAT; they speak by a direct path of 31 ms, found after 84 ms",
+                "bob is behind a full-cone NAT; they are connected over a direct path (RTT 31 ms, \
+                 established in 84 ms)",
             ),
             (
                 PORT,
                 bob(CONE),
                 &[failed(500)],
                 detour,
-                "bob: a full-cone NAT; they speak through carol, which takes 31 ms instead of 170 ms",
-            ),
-            (
-                PORT,
-                bob(SYMMETRIC),
-                &[failed(500), failed(60_000)],
-                None,
-                "bob: a symmetric NAT; 2 introductions found no direct path, the last 500 ms ago: one NAT uses \
-                 another port for each destination, and the other lets in only packets from where its node has sent to, so \
-                 a port has to be guessed",
+                "bob is behind a full-cone NAT; they are connected through carol, which reduces the RTT from \
+                 170 ms to 31 ms",
             ),
             (
                 SYMMETRIC,
                 bob(SYMMETRIC),
                 &[failed(7_200_000), direct],
                 path("relayed"),
-                "bob: a symmetric NAT; they speak by a relayed path of 31 ms: both NATs use another port for each \
-                 destination, so neither can know where to send; that takes a relay",
+                "bob is behind a symmetric NAT; they are connected over a relayed path (RTT 31 ms): both \
+                 NATs use a different port for each destination and the ports cannot be predicted, so a \
+                 relay is required",
+            ),
+        ]);
+    }
+
+    #[test]
+    fn sentences_for_unconnected_nodes() {
+        let direct = Attempt { ago_ms: 90_000, outcome: Outcome::Direct { elapsed_ms: 84 } };
+        let failed = |ago_ms| Attempt { ago_ms, outcome: Outcome::Failed };
+        let pending = Attempt { ago_ms: 10, outcome: Outcome::Pending };
+        let blocked = Party { class: Some(NetworkClass::Unreachable), ..party("bob", None) };
+        let away = Party { present: false, ..party("bob", None) };
+        let open = Party { class: Some(NetworkClass::PublicOpen), ..party("bob", None) };
+        let bob = |behavior| party("bob", behavior);
+        check_sentences(&[
+            (
+                PORT,
+                bob(SYMMETRIC),
+                &[failed(500), failed(60_000)],
+                None,
+                "bob is behind a symmetric NAT; 2 connection attempts found no direct path, most recently \
+                 500 ms ago: one NAT uses a different port for each destination and the other filters by \
+                 address and port, so hole punching has to guess the port",
             ),
             (
                 CONE,
                 bob(CONE),
                 &[failed(180_000), direct],
                 None,
-                "bob: a full-cone NAT; an introduction 3 min ago found no direct path: their NATs allow one, so a \
-                 firewall between them or lost packets keep it away",
+                "bob is behind a full-cone NAT; a connection attempt 3 min ago found no direct path: their \
+                 NATs allow a direct path, so the likely cause is a firewall or packet loss",
             ),
             (
                 CONE,
                 blocked,
                 &[],
                 None,
-                "bob: no UDP gets through; they were not introduced lately: without UDP there is no direct path; that \
-                 takes a relay over TCP",
+                "bob has no UDP connectivity; they have not tried to connect recently: a direct path \
+                 requires UDP, so they have to use a relay over TCP",
             ),
-            (CONE, away, &[], None, "bob: an unknown NAT, not present; they were not introduced lately"),
-            (CONE, open, &[pending], None, "bob: open to everybody; they were introduced 10 ms ago"),
-        ];
-        for (own, bob, attempts, path, expect) in cases {
-            let alice = party("alice", *own);
-            let evidence = Evidence { parties: [alice, *bob], attempts, path: *path };
-            let expect = format!("alice: {}; {expect}", nat(*own));
-            assert_eq!(sentence(&evidence), expect);
-        }
+            (
+                CONE,
+                away,
+                &[],
+                None,
+                "bob (offline) is behind an unknown NAT; they have not tried to connect recently",
+            ),
+            (
+                CONE,
+                open,
+                &[pending],
+                None,
+                "bob accepts unsolicited traffic from the internet; they started connecting 10 ms ago",
+            ),
+        ]);
     }
 
     #[test]
@@ -480,8 +518,8 @@ mod tests {
         let text =
             sentence(&Evidence { parties: [party("alice", CONE), bob], attempts: &attempts, path: None });
 
-        let expected = "bob: no NAT between it and the server; they were connected through the relay, and are looking \
-                        for a direct path";
+        let expected = "bob reaches the server without a NAT; they connected through the relay and are \
+                        looking for a direct path";
         assert!(text.ends_with(expected), "{text}");
     }
 

@@ -25,7 +25,7 @@ pub(crate) static BASE32: LazyLock<Encoding> = LazyLock::new(|| {
 #[non_exhaustive]
 pub enum ParseIdError {
     /// Not base32 of the expected number of bytes.
-    #[error("expected {expected} characters of lower-case base32 (a-z, 2-7)")]
+    #[error("expected {expected} lowercase base32 characters (a-z, 2-7)")]
     Malformed {
         /// Length of a correct text, in characters.
         expected: usize,

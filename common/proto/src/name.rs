@@ -20,17 +20,18 @@ pub const MAX_NAME_LEN: usize = 63;
 #[non_exhaustive]
 pub enum NameError {
     /// The text is empty.
-    #[error("a name can't be empty")]
+    #[error("name must not be empty")]
     Empty,
     /// Longer than [`MAX_NAME_LEN`].
-    #[error("a name has at most {MAX_NAME_LEN} characters, this one has {len}")]
+    #[error("name is too long: {len} characters (limit {MAX_NAME_LEN})")]
     TooLong {
         /// The text's length in characters.
         len: usize,
     },
     /// A character outside letters, digits, `.`, `_` and `-`.
     #[error(
-        "a name has only ASCII letters, digits, '.', '_' and '-', and starts with a letter or digit; the character at position {} is none of these",
+        "unexpected character at position {}; names must start with a letter or digit and contain only ASCII \
+         letters, digits, '.', '_' and '-'",
         position + 1
     )]
     BadCharacter {

@@ -207,20 +207,16 @@ impl fmt::Display for NatDepth {
     /// The number and its reason, for people.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.at_most, self.proven) {
-            (1, true) => {
-                f.write_str("one address translator: the first router answers from the public address")
-            }
-            (1, false) => {
-                f.write_str("likely one address translator: behind the first router lies the internet")
-            }
+            (1, true) => f.write_str("one NAT (the first router responds from the public address)"),
+            (1, false) => f.write_str("probably one NAT (the hop after the first router is on the internet)"),
             (most, true) => write!(
                 f,
-                "{most} address translators at most: the router {most} hops away answers from the public address"
+                "at most {most} NATs (the router {most} hops away responds from the public address)"
             ),
             (most, false) => write!(
                 f,
-                "likely {most} address translators, at most: the first {most} routers have private addresses, which is a \
-                 hint and no proof"
+                "probably at most {most} NATs (estimated because the first {most} routers have private \
+                 addresses)"
             ),
         }
     }

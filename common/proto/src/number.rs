@@ -13,7 +13,7 @@ const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 
 /// A time that is meant in seconds since 1970, as `time()` gives it in many languages. As milliseconds it would be a day of early 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("{0} is in seconds; it is a time in milliseconds since 1970")]
+#[error("{0} appears to be in seconds; expected a Unix timestamp in milliseconds")]
 pub struct InSeconds(pub u64);
 
 /// Checks the unit of a time.
@@ -52,7 +52,11 @@ fn fit<T: TryFrom<u64>, E: Error>(number: &Number) -> Result<T, E> {
     let exact = |float: &f64| float.fract() == 0.0 && (0.0..=MAX_EXACT).contains(float);
     let whole = number.as_u64().or_else(|| number.as_f64().filter(exact).map(|float| float as u64));
     let fitting = whole.and_then(|whole| T::try_from(whole).ok());
-    fitting.ok_or_else(|| E::custom(format_args!("{number} is no number that is allowed here")))
+    fitting.ok_or_else(|| {
+        E::custom(format_args!(
+            "invalid number {number}: expected a non-negative integer within the allowed range"
+        ))
+    })
 }
 
 #[cfg(test)]

@@ -48,10 +48,10 @@ pub struct SecretKey([u8; 32]);
 #[non_exhaustive]
 pub enum ParseSecretError {
     /// The text is something else.
-    #[error("a cluster secret starts with {PREFIX}; `meetpoint secrets create` makes one")]
+    #[error("expected a secret that starts with {PREFIX}; create one with `meetpoint secrets create`")]
     NotASecret,
     /// A part is missing or wrong.
-    #[error("the cluster secret is incomplete or has a typing error; copy all of it again")]
+    #[error("the secret is incomplete or mistyped; copy the entire secret again")]
     Damaged,
 }
 

@@ -40,42 +40,43 @@ pub enum Host {
 #[non_exhaustive]
 pub enum ParseSeedError {
     /// No `name@`.
-    #[error("the name is missing: write NAME@{rest}")]
+    #[error("missing seed name; use NAME@{rest}")]
     MissingName {
         /// The text that was given.
         rest: String,
     },
     /// `name:host:port`: a colon where `@` belongs.
-    #[error("'@' is missing between name and host: write {fixed}")]
+    #[error("missing '@' between the name and the host; use {fixed}")]
     MissingAt {
         /// The likely meaning.
         fixed: String,
     },
     /// No `:port`.
-    #[error("the port is missing: write {given}:PORT")]
+    #[error("missing port; use {given}:PORT")]
     MissingPort {
         /// The text that was given.
         given: String,
     },
     /// Nothing between `@` and `:`.
-    #[error("the host is missing: write NAME@HOST:PORT")]
+    #[error("missing host; use NAME@HOST:PORT")]
     MissingHost,
     /// Not a port.
-    #[error("the port '{given}' is not a number from 1 to 65535")]
+    #[error("invalid port '{given}': expected a number from 1 to 65535")]
     BadPort {
         /// The port that was given.
         given: String,
     },
     /// Not a host.
     #[error(
-        "the host '{given}' is neither an IP address nor a DNS name (IPv6 goes in brackets: NAME@[2001:db8::1]:8080)"
+        "invalid host '{given}': expected an IP address or DNS name (put IPv6 addresses in brackets, as in \
+         NAME@[2001:db8::1]:8080)"
     )]
     BadHost {
         /// The host that was given.
         given: String,
     },
     /// Not a name.
-    #[error("the seed's name is not allowed: {0}")]
+    #[error("invalid seed name: {0}")]
     BadName(NameError),
 }
 
@@ -196,19 +197,19 @@ mod tests {
         check("seed1@192.168.1.10:4369", Ok("seed1@192.168.1.10:4369"));
         check("a@Example.ORG:80", Ok("a@example.org:80"));
         check("a@[2001:db8::1]:80", Ok("a@[2001:db8::1]:80"));
-        check("seed1@192.168.1.10", Err("port is missing: write seed1@192.168.1.10:PORT"));
-        check("192.168.1.10:4369", Err("name is missing: write NAME@192.168.1.10:4369"));
-        check("seed1:192.168.1.10:4369", Err("write seed1@192.168.1.10:4369"));
-        check("@h:1", Err("name is missing"));
-        check("a@:1", Err("host is missing"));
+        check("seed1@192.168.1.10", Err("missing port; use seed1@192.168.1.10:PORT"));
+        check("192.168.1.10:4369", Err("missing seed name; use NAME@192.168.1.10:4369"));
+        check("seed1:192.168.1.10:4369", Err("use seed1@192.168.1.10:4369"));
+        check("@h:1", Err("missing seed name"));
+        check("a@:1", Err("missing host"));
         check("a@h:0", Err("1 to 65535"));
-        check("a@h:x", Err("'x' is not a number"));
+        check("a@h:x", Err("invalid port 'x'"));
         check("a@h:70000", Err("1 to 65535"));
         check("a@2001:db8::1:80", Err("brackets"));
-        check("a@[2001:db8::1]", Err("port is missing"));
-        check("a@256.1.1.1:80", Err("neither an IP address"));
-        check("a@-x:80", Err("neither"));
-        check("a b@h:80", Err("name is not allowed"));
-        check("", Err("name is missing"));
+        check("a@[2001:db8::1]", Err("missing port"));
+        check("a@256.1.1.1:80", Err("expected an IP address"));
+        check("a@-x:80", Err("invalid host"));
+        check("a b@h:80", Err("invalid seed name"));
+        check("", Err("missing seed name"));
     }
 }

@@ -15,7 +15,7 @@ const MIN_SECRET_LEN: usize = 16;
 pub fn secret_file(path: &Path) -> Cow<'_, str> {
     let name = path.to_string_lossy();
     if may_be_secret(&name) {
-        return "(hidden, because it looks like the secret itself: name a file that has it)".into();
+        return "(hidden because it looks like a secret; specify the path of a file that contains it)".into();
     }
     name
 }

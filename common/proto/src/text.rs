@@ -12,7 +12,7 @@ const BYTE_ORDER_MARK: char = '\u{FEFF}';
 
 /// The bytes are neither UTF-8 nor UTF-16.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not a text file: neither UTF-8 nor UTF-16")]
+#[error("file is not valid UTF-8 or UTF-16 text")]
 pub struct NotText;
 
 /// Decodes the bytes of a file, and removes the byte order mark. UTF-16 is recognised by its mark, or by the zero byte in

@@ -68,7 +68,7 @@ impl fmt::Display for TokenScope {
 
 /// The text is no scope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("expected node or seed")]
+#[error("expected `node` or `seed`")]
 pub struct ParseScopeError;
 
 impl FromStr for TokenScope {
@@ -88,24 +88,25 @@ impl FromStr for TokenScope {
 #[non_exhaustive]
 pub enum ParseTokenError {
     /// Too short to be safe.
-    #[error("a join token has at least {MIN_GIVEN_LEN} characters, this one has {len}")]
+    #[error("the token is too short: {len} characters (minimum {MIN_GIVEN_LEN})")]
     TooShort {
         /// The text's length in bytes.
         len: usize,
     },
     /// Longer than any token.
-    #[error("a join token has at most {MAX_GIVEN_LEN} characters, this one has {len}")]
+    #[error("the token is too long: {len} characters (limit {MAX_GIVEN_LEN})")]
     TooLong {
         /// The text's length in bytes.
         len: usize,
     },
     /// White space or control characters.
     #[error(
-        "a join token has only visible ASCII characters, this one has a space, a line break or another character"
+        "the token contains a space, line break or other invalid character; only visible ASCII characters \
+         are allowed"
     )]
     BadCharacter,
     /// The text begins like a minted token, and a part is missing or wrong.
-    #[error("the join token is incomplete or has a typing error; copy all of it again")]
+    #[error("the token is incomplete or mistyped; copy the entire token again")]
     Damaged,
 }
 

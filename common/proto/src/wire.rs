@@ -602,13 +602,13 @@ pub struct PeerInfo {
 #[non_exhaustive]
 pub enum DecodeError {
     /// Larger than [`MAX_FRAME_BYTES`].
-    #[error("the frame has {len} bytes, more than {MAX_FRAME_BYTES}")]
+    #[error("frame is too large: {len} bytes (limit {MAX_FRAME_BYTES})")]
     TooLarge {
         /// The frame's size in bytes.
         len: usize,
     },
     /// Not JSON, or not a message.
-    #[error("not a control message: {0}")]
+    #[error("invalid control message: {0}")]
     Malformed(String),
 }
 

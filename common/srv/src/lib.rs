@@ -38,14 +38,14 @@ const MAX_TARGETS: usize = 32;
 #[non_exhaustive]
 pub enum LookUpError {
     /// No answer.
-    #[error("{SERVICE}: {0}")]
+    #[error("failed to look up {SERVICE}: {0}")]
     Dns(#[from] NetError),
     /// The domain has no such record.
-    #[error("no records found: {0} has no SRV record {SERVICE}.{0}")]
+    #[error("no SRV records found for {SERVICE}.{0}")]
     NoRecords(String),
     /// The domain has a record that says that it does not offer the service (RFC 2782: the target is a lone dot), or
     /// none of its targets is a host name.
-    #[error("{SERVICE}: the domain has no seeds")]
+    #[error("the domain's {SERVICE} records do not list any seeds")]
     NotOffered,
 }
 

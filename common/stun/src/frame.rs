@@ -17,7 +17,7 @@ const STUN_PREFIX_LEN: usize = 8;
 
 /// The stream has to be closed: its sender uses another protocol, or has sent a wrong length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("neither a STUN message nor ChannelData begins here")]
+#[error("expected a STUN or ChannelData message")]
 pub struct FrameError;
 
 /// The length of the frame that `buffer` begins with, padding included, as soon as its first bytes

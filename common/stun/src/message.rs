@@ -78,10 +78,10 @@ pub enum ParseError {
     #[error("not a STUN message")]
     NotStun,
     /// The lengths do not add up, or an attribute is where it must not be.
-    #[error("a STUN message whose lengths or attribute order are wrong")]
+    #[error("malformed STUN message: invalid length or attribute order")]
     Malformed,
     /// FINGERPRINT is there and does not match.
-    #[error("the FINGERPRINT does not match the message")]
+    #[error("FINGERPRINT attribute does not match the message")]
     Fingerprint,
 }
 

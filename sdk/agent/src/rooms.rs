@@ -134,7 +134,8 @@ impl Rooms {
             // During an upgrade the next leader may have rooms again.
             Some(false) => {
                 for room in self.rooms.extract_if(.., |room| !room.was_entered) {
-                    let hint = "the server is of an earlier release and has no rooms; upgrade it".to_owned();
+                    let hint =
+                        "the server runs an older version that does not support rooms; upgrade it".to_owned();
                     room.tell(
                         env,
                         RoomNews::Refused(Refusal { hint, ..Refusal::new(Code::ProtocolVersion) }),

@@ -58,7 +58,7 @@ impl Failure {
     #[must_use]
     pub fn panicked(panic: &(dyn Any + Send)) -> Self {
         let text = meetpoint::tasks::panic_message(panic);
-        Self::new(Kind::Internal, format_args!("a mistake in this library: {text}"))
+        Self::new(Kind::Internal, format_args!("internal error in the Meetpoint library: {text}"))
     }
 
     /// Adds the reason for which this side has closed the connection, if that is the error.

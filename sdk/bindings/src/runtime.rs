@@ -12,7 +12,7 @@ static RUNTIME: LazyLock<Result<(Runtime, u32), Failure>> = LazyLock::new(|| {
     let mut builder = Builder::new_multi_thread();
     builder.enable_all().thread_name("meetpoint").on_thread_start(leave_signals_to_the_program);
     let runtime = builder.build();
-    let failed = |error| Failure::new(Kind::Start, format_args!("no threads for the node: {error}"));
+    let failed = |error| Failure::new(Kind::Start, format_args!("failed to start runtime: {error}"));
     runtime.map(|runtime| (runtime, process::id())).map_err(failed)
 });
 
@@ -26,8 +26,8 @@ pub fn runtime() -> Result<&'static Runtime, Failure> {
     if *process == process::id() {
         return Ok(runtime);
     }
-    let reason =
-        "this process was forked from one that has used meetpoint; fork before that, or start a new program";
+    let reason = "cannot use Meetpoint in a process that was forked after Meetpoint started; fork earlier, \
+                  or spawn a new process instead";
     Err(Failure::new(Kind::Start, reason))
 }
 
@@ -36,6 +36,6 @@ pub fn runtime() -> Result<&'static Runtime, Failure> {
 fn leave_signals_to_the_program() {
     #[cfg(unix)]
     if let Err(error) = nix::sys::signal::SigSet::all().thread_block() {
-        tracing::debug!(%error, "signals may reach this thread");
+        tracing::debug!(%error, "failed to block signals on runtime thread");
     }
 }

@@ -61,7 +61,7 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
         "linger" => builder.linger(seconds(name, value)?),
         "datagram_max_age" => builder.datagram_max_age(seconds(name, value)?),
         "detours" => builder.detours(seconds(name, value)?),
-        _ => return Err(Failure::new(Kind::Argument, format_args!("there is no setting {name:?}"))),
+        _ => return Err(Failure::new(Kind::Argument, format_args!("unknown setting {name:?}"))),
     })
 }
 
@@ -76,7 +76,7 @@ fn read<T: FromStr<Err: Display>>(name: &str, value: &str) -> Result<T, Failure>
 fn seconds(name: &str, value: &str) -> Result<Duration, Failure> {
     let seconds: f64 = read(name, value)?;
     if !(0.0..=MAX_SECONDS).contains(&seconds) {
-        return Err(wrong(name, "expected seconds, at most a year"));
+        return Err(wrong(name, "expected a duration in seconds, between 0 and one year"));
     }
     Ok(Duration::from_secs_f64(seconds))
 }

@@ -100,7 +100,7 @@ impl Sender {
 /// The task of a sending half ends before its orders only if the process ends.
 impl From<RecvError> for Failure {
     fn from(_: RecvError) -> Self {
-        Self::new(Kind::Stream, "the process ends")
+        Self::new(Kind::Stream, "the process is exiting")
     }
 }
 

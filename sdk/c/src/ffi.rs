@@ -76,7 +76,7 @@ impl<'a> Text<'a> {
         // SAFETY: the pointer is not null, and the header wants a text with a zero byte at its end, which stays as it is during
         // the call.
         let text = unsafe { CStr::from_ptr(self.0) };
-        text.to_str().map_err(|_| Failure::new(Kind::Argument, format_args!("{name} is not UTF-8")))
+        text.to_str().map_err(|_| Failure::new(Kind::Argument, format_args!("{name} is not valid UTF-8")))
     }
 }
 
@@ -100,7 +100,7 @@ impl<'a> Pairs<'a> {
             if name.0.is_null() {
                 return Ok(pairs);
             }
-            let name = name.read("the name of a setting")?;
+            let name = name.read("setting name")?;
             // SAFETY: the entry before it is no null pointer, so there is this one.
             let value = unsafe { &*self.0.add(2 * pairs.len() + 1) };
             pairs.push((name, value.read(name)?));
@@ -144,7 +144,7 @@ impl<'a> Buffer<'a> {
 fn check(pointer: *const u8, length: usize, name: &str) -> Result<(), Failure> {
     given((!pointer.is_null()).then_some(()), name)?;
     if length == 0 || isize::try_from(length).is_err() {
-        return Err(Failure::new(Kind::Argument, format_args!("{name} can't have {length} bytes")));
+        return Err(Failure::new(Kind::Argument, format_args!("invalid length for {name}: {length} bytes")));
     }
     Ok(())
 }

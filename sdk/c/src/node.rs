@@ -112,7 +112,7 @@ fn connect(
 extern "C" fn meetpoint_node_accept(node: Option<&Node>, connection: Out<'_, *mut Connection>) -> Status {
     enter(|| {
         let (node, out) = (given(node, "node")?, given(connection, "connection")?);
-        let ended = || Failure::new(Kind::NodeEnded, "this node has ended; start a new one");
+        let ended = || Failure::new(Kind::NodeEnded, "this node has shut down; start a new one");
         let accepted = wait(async { node.endpoint.accept().await.ok_or_else(ended) })?;
         out.write(handle(Connection::new(accepted)));
         Ok(())

@@ -32,7 +32,7 @@ impl Callback {
         let mut buffer = vec![0_u8; PASS_SIZE + 1];
         let status = (self.fetch)(self.context, key.as_ptr(), buffer.as_mut_ptr().cast(), PASS_SIZE);
         if status != 0 {
-            return Err(format!("the function returned {status}"));
+            return Err(format!("the pass callback returned {status}"));
         }
         Ok(CStr::from_bytes_until_nul(&buffer).unwrap_or_default().to_string_lossy().into_owned())
     }
@@ -62,7 +62,7 @@ async fn fetch(callback: Arc<Mutex<Option<Callback>>>, key: NodeId) -> Result<St
     // The lock comes first, so a function that hangs occupies only one thread.
     let callback = callback.lock_owned().await;
     let called = spawn_blocking(move || callback.as_ref().map(|callback| callback.call(key))).await;
-    called.ok().flatten().unwrap_or_else(|| Err("the node has ended".to_owned()))
+    called.ok().flatten().unwrap_or_else(|| Err("the node has shut down".to_owned()))
 }
 
 #[unsafe(no_mangle)]
@@ -72,7 +72,7 @@ extern "C" fn meetpoint_new_key(buffer: Buffer<'_>, size: usize) -> Status {
         if size <= key.len() {
             return Err(Failure::new(
                 Kind::Argument,
-                "the buffer is too small; give MEETPOINT_KEY_SIZE bytes",
+                "the buffer is too small; provide at least MEETPOINT_KEY_SIZE bytes",
             ));
         }
         buffer.clear(size)?[..key.len()].copy_from_slice(key.as_bytes());

@@ -13,7 +13,7 @@ thread_local! {
 /// Waits for the end of `work`, or until the thread's time is over; then `work` is dropped.
 pub(crate) fn wait<T, E: Into<Failure>>(work: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
     let late = |limit: Duration| {
-        Failure::new(Kind::Timeout, format_args!("not done within {} ms", limit.as_millis()))
+        Failure::new(Kind::Timeout, format_args!("timed out after {} ms", limit.as_millis()))
     };
     let done = runtime()?.block_on(async {
         match TIMEOUT.get() {

@@ -48,7 +48,7 @@ class Received:
 
     def _own_reply(self) -> _native.Reply:
         if self._reply is None:
-            raise ArgumentError("this is a copy: answer the request in the process that has received it")
+            raise ArgumentError("cannot respond to a copy of a request; respond in the process that received it")
         return self._reply
 
 
@@ -99,5 +99,5 @@ async def handle(received: Received, handler: Handler) -> None:
         raise
     except Exception as error:
         received.fail(f"{type(error).__name__}: {error}")
-        context = {"message": f"the handler of {received.name!r} has failed", "exception": error}
+        context = {"message": f"unhandled exception in the handler for {received.name!r}", "exception": error}
         asyncio.get_running_loop().call_exception_handler(context)

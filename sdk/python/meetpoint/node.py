@@ -90,7 +90,7 @@ class Node(Protocol):
     ) -> None:
         given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
         if fetch_pass is not None and not callable(fetch_pass):
-            raise ArgumentError("fetch_pass has to be a function that returns a pass for a node's id")
+            raise ArgumentError("fetch_pass must be a callable that takes a node ID and returns a pass (JWT)")
         self._fetch_pass = fetch_pass
         self._settings = list(pairs(given))
         self._name = name

@@ -38,6 +38,6 @@ async def _answer(fetch: FetchPass, node_id: str, reply: _native.Reply) -> None:
         if isinstance(given, str):
             reply.answer(given.encode())
         else:
-            reply.fail(f"fetch_pass has to return a str, not {type(given).__name__}")
+            reply.fail(f"fetch_pass must return a str, not {type(given).__name__}")
     except Exception as error:  # noqa: BLE001 - The node reports it, and asks again.
         reply.fail(f"{type(error).__name__}: {error}")

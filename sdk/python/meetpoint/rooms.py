@@ -58,7 +58,7 @@ class Room(AsyncIterator[RoomEvent]):
             event, is_new = read
             if is_new and (fields := self._native.member(event.member.id)):
                 return RoomMember(*fields)
-        raise NodeEnded("this node has left the room or has ended; enter again with a running node")
+        raise NodeEnded("this node has left the room or shut down; enter the room again from a running node")
 
     async def _read(self) -> tuple[RoomEvent, bool] | None:
         """The next event, and whether its member is new to the reader."""

@@ -18,7 +18,7 @@ class NotStarted:
         self._what = what
 
     def __getattr__(self, attribute: str) -> NoReturn:
-        raise StartError(f"the {self._what} has not started: call `await {self._what}.start()`, or use `async with`")
+        raise StartError(f"the {self._what} has not been started; call `await {self._what}.start()`, or use `async with`")
 
 
 def pairs(settings: Mapping[str, object]) -> Iterable[tuple[str, str]]:

@@ -94,12 +94,12 @@ class RecvStream:
         while len(self._buffer) <= limit:
             if not await self._more():
                 return self._take(limit)
-        raise ValueError(f"the stream has more than {limit} bytes")
+        raise ValueError(f"stream exceeds the limit of {limit} bytes")
 
     async def readexactly(self, n: int) -> bytes:
         """Exactly `n` bytes. Raises `asyncio.IncompleteReadError`, with the rest, if the stream ends before."""
         if n < 0:
-            raise ValueError("a number of bytes can't be negative")
+            raise ValueError(f"n must not be negative, got {n}")
         while len(self._buffer) < n:
             if not await self._more():
                 raise IncompleteReadError(self._take(n), n)
@@ -117,7 +117,7 @@ class RecvStream:
                 return self._take(limit)
         if not 0 <= end < limit:
             del self._buffer[: end + 1 or None]
-            raise ValueError(f"the line has more than {limit} bytes")
+            raise ValueError(f"line exceeds the limit of {limit} bytes")
         return self._take(end + 1)
 
     def __aiter__(self) -> RecvStream:

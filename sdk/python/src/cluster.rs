@@ -56,9 +56,7 @@ type Keep = (Option<f64>, Option<String>);
 fn kept(message: Message, keep: Keep) -> Result<Message, Exception> {
     match keep {
         (None, None) => Ok(message),
-        (None, Some(_)) => {
-            Err(Exception::new("ArgumentError", "only a kept message has an id: give `keep` too"))
-        }
+        (None, Some(_)) => Err(Exception::new("ArgumentError", "`id` can only be used together with `keep`")),
         (Some(seconds), id) => Ok(id.into_iter().fold(message.keep(exact_duration(seconds)?), Message::id)),
     }
 }

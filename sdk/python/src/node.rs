@@ -28,7 +28,7 @@ pub(crate) fn duration(py: Python<'_>, seconds: f64) -> PyResult<Duration> {
 
 /// A time in Python that must not be shortened, such as how long data is kept.
 pub(crate) fn exact_duration(seconds: f64) -> Result<Duration, Exception> {
-    let wrong = |_| Exception::new("ArgumentError", format_args!("{seconds} is no number of seconds"));
+    let wrong = |_| Exception::new("ArgumentError", format_args!("invalid duration: {seconds} seconds"));
     Duration::try_from_secs_f64(seconds).map_err(wrong)
 }
 

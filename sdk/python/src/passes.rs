@@ -23,6 +23,6 @@ pub(crate) async fn fetch(backend: Arc<Py<PyAny>>, key: NodeId) -> Result<String
         let _ = backend.call1(py, (key.to_string(), reply));
     }));
     let given = (&mut answer.given).await;
-    let pass = given.map_err(|_| "the event loop that started the node has ended".to_owned())??;
+    let pass = given.map_err(|_| "the event loop that started the node has stopped".to_owned())??;
     Ok(String::from_utf8_lossy(&pass).into_owned())
 }

@@ -87,7 +87,11 @@ impl Logs {
     pub async fn open_with(&self, name: &str, settings: Settings) -> Result<Log, LogError> {
         let (log, info) = self.open_or_create(name, &settings).await?;
         if info.settings != settings.0 {
-            tracing::warn!(log = name, has = ?info.settings, "the log exists with other settings; `configure` changes them");
+            tracing::warn!(
+                log = name,
+                has = %serde_json::to_string(&info.settings).unwrap_or_default(),
+                "log already exists with different settings; call `configure` to change them"
+            );
         }
         Ok(log)
     }

@@ -226,7 +226,8 @@ impl Connection {
         self.state.ended.cancelled().await;
     }
 
-    /// The reason behind [`ConnectionError::LocallyClosed`], such as "no path is left" or "the node was dropped".
+    /// The reason behind [`ConnectionError::LocallyClosed`], such as "all paths to the peer were
+    /// lost" or "the node was dropped".
     #[must_use]
     pub fn local_close_reason(&self) -> Option<&str> {
         self.state.local_close_reason()

@@ -38,24 +38,25 @@ pub struct Lease {
 #[non_exhaustive]
 pub enum LeaseError {
     /// The lease's name is invalid.
-    #[error("the lease's name: {0}")]
+    #[error("invalid lease name: {0}")]
     Name(NameError),
     /// The TTL is out of bounds.
-    #[error("the TTL of a lease has to be from 1 second to 1 hour")]
+    #[error("invalid lease TTL: must be between 1 second and 1 hour")]
     Ttl,
     /// The state is too long.
-    #[error("the state of a lease has at most {MAX_LEASE_STATE_BYTES} bytes, this one has {len}")]
+    #[error("lease state is too large: {len} bytes (limit {MAX_LEASE_STATE_BYTES})")]
     State {
         /// The state's length in bytes.
         len: usize,
     },
     /// The value of a decision is too long, or too many are to be forgotten at once.
     #[error(
-        "a decision has at most {MAX_DECISION_BYTES} bytes, and at most {MAX_FORGOTTEN} others are forgotten with it"
+        "the decision value is too large (limit {MAX_DECISION_BYTES} bytes), or the list of decisions to \
+         forget is too long (limit {MAX_FORGOTTEN})"
     )]
     Decision,
     /// Another node holds the lease, or this node by another [`Lease`].
-    #[error("the node {name} holds the lease")]
+    #[error("the lease is held by node {name}")]
     Held {
         /// The holder's key.
         id: NodeId,
@@ -69,7 +70,7 @@ pub enum LeaseError {
     #[error("{}: {}", .0.code, .0.hint)]
     Refused(Refusal),
     /// This node has left, or was rejected.
-    #[error("this node has ended; start a new one")]
+    #[error("this node has shut down; start a new one")]
     NodeEnded,
 }
 

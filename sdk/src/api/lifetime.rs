@@ -272,8 +272,8 @@ impl Supervisor {
         };
         match timeout(node.settings.linger, flushed).await {
             Ok(true) => End::Flushed(reason),
-            Ok(false) => End::Lost("the last data was not acknowledged: the peer does not answer"),
-            Err(_) => End::Lost("the last data was not acknowledged within the linger time"),
+            Ok(false) => End::Lost("the peer stopped responding before it acknowledged all data"),
+            Err(_) => End::Lost("the linger timeout expired before the peer acknowledged all data"),
         }
     }
 
@@ -308,7 +308,7 @@ impl Supervisor {
 impl Drop for Supervisor {
     fn drop(&mut self) {
         // Calls from another runtime would wait for ever.
-        self.state.close(CLOSE_LOST, "the node's runtime has ended");
+        self.state.close(CLOSE_LOST, "the node's runtime shut down");
         self.state.ended.cancel();
     }
 }

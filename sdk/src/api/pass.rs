@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 /// The limit on one call. A backend that starts on demand takes some seconds.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
-pub(crate) const NO_ANSWER: &str = "the backend did not answer in time";
+pub(crate) const NO_ANSWER: &str = "the backend did not respond in time";
 
 /// The function of [`Builder::pass`](crate::Builder::pass).
 pub(crate) type Backend = Arc<dyn Fn(NodeId) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
@@ -25,7 +25,7 @@ pub(crate) async fn fetch(backend: &Backend, key: NodeId) -> Result<Pass, String
     let mut call = Mutex::new(backend(key));
     let answer = timeout(FETCH_TIMEOUT, poll_fn(move |cx| call.get_mut().as_mut().poll(cx))).await;
     let pass = answer.unwrap_or_else(|_| Err(NO_ANSWER.to_owned())).and_then(|text| parse(trim(&text)));
-    pass.inspect_err(|error| tracing::warn!(%error, "no pass, so the node asks again"))
+    pass.inspect_err(|error| tracing::warn!(%error, "failed to fetch pass; retrying"))
 }
 
 /// Refuses what is no JWT at all, such as an error page. The server's refusal would end the node.
@@ -34,6 +34,8 @@ fn parse(text: &str) -> Result<Pass, String> {
     if is_encoded && text.len() <= MAX_PASS_BYTES && text.split('.').count() == 3 {
         Ok(Pass(text.to_owned()))
     } else {
-        Err(format!("the backend has to answer with a bare JWT of at most {MAX_PASS_BYTES} bytes"))
+        Err(format!(
+            "invalid response from the backend: expected a bare JWT of at most {MAX_PASS_BYTES} bytes"
+        ))
     }
 }

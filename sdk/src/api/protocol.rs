@@ -141,7 +141,7 @@ pub enum ConnectError {
     #[error(transparent)]
     Handshake(#[from] QuicError),
     /// This node has left, was rejected, or has failed ([`Node::task_failure`](crate::Node::task_failure)).
-    #[error("this node has ended; start a new one")]
+    #[error("this node has shut down; start a new one")]
     NodeEnded,
 }
 
@@ -319,7 +319,7 @@ impl Dialer {
     ) -> Result<watch::Receiver<Permit>, ConnectError> {
         let permit = self.shared.permit(peer).ok_or(QuicError::NoPath)?;
         if !allows(&permit.borrow(), direction, protocol) {
-            let detail = format!("no rule allows the protocol {protocol} at this peer");
+            let detail = format!("no access rule allows protocol {protocol} with this peer");
             return Err(ConnectError::Refused(Refusal::new(Code::AccessDenied).detail(detail)));
         }
         Ok(permit)

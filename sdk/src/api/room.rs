@@ -56,19 +56,19 @@ pub enum RoomEvent {
 #[non_exhaustive]
 pub enum RoomError {
     /// The room's name is invalid.
-    #[error("room name: {0}")]
+    #[error("invalid room name: {0}")]
     Name(NameError),
     /// The metadata exceeds its limits.
     #[error("{0}")]
     Metadata(ProfileError),
     /// Another handle of this node has the room.
-    #[error("this node is in the room already: use that handle, or drop it first")]
+    #[error("this node is already in the room; use the existing handle, or drop it first")]
     InUse,
     /// The node may not enter, or not stay.
     #[error("{}: {}", .0.code, .0.hint)]
     Refused(Refusal),
     /// This node has ended.
-    #[error("this node has ended; start a new one")]
+    #[error("this node has shut down; start a new one")]
     NodeEnded,
 }
 

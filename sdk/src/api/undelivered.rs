@@ -6,7 +6,7 @@ use thiserror::Error;
 
 /// A connection that has ended before the peer acknowledged all of its streams, from [`Node::undelivered`](crate::Node::undelivered).
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{peer_name} may not have received all data of the protocol {protocol}: {reason}")]
+#[error("{peer_name} may not have received all data sent on protocol {protocol}: {reason}")]
 #[non_exhaustive]
 pub struct Undelivered {
     /// The peer's key.

@@ -110,7 +110,7 @@ impl WebRtcConn {
         if target == self.remote() {
             return Ok(());
         }
-        let text = format!("a flow leads to its peer alone, which is {}, and not to {target}", self.remote());
+        let text = format!("cannot send to {target}: this flow is connected to {}", self.remote());
         Err(io::Error::new(io::ErrorKind::InvalidInput, text).into())
     }
 

@@ -185,18 +185,19 @@ impl Driver {
         };
         if let Err(error) = sent {
             // As if lost in the network: the agent repeats what matters.
-            tracing::trace!(%to, %error, "datagram not sent");
+            tracing::trace!(%to, %error, "failed to send datagram");
         }
     }
 
     /// There is a path to a peer, another one, or none any more.
     fn path(&self, peer: NodeId, path: Option<meetpoint_agent::Path>) {
-        tracing::trace!(%peer, ?path, "the path has changed");
         let Some(path) = path else {
+            tracing::trace!(%peer, "path lost");
             self.parts.allowlist.revoke(&peer);
             self.parts.mux.paths().remove(&peer);
             return self.parts.shared.forget_path(&peer);
         };
+        tracing::trace!(%peer, remote = %path.pair.remote, kind = ?path.kind, "path changed");
         let extra = match path.pair.base {
             Base::Extra(number) => Some(number),
             Base::Main | Base::Relay(_) | Base::Carrier(_) => None,
@@ -216,17 +217,17 @@ impl Driver {
         self.parts.shared.set_path(peer, identity, permit, info, self.parts.agent.black_hole(&peer));
         if let Err(error) = self.parts.mux.paths().set(&peer, path.pair) {
             self.parts.shared.forget_path(&peer);
-            tracing::warn!(%peer, remote = %path.pair.remote, %error, "path not taken");
+            tracing::warn!(%peer, remote = %path.pair.remote, %error, "failed to set path to peer");
         }
         self.parts.mux.release_early_packets(Instant::now());
     }
 
     fn accept_from(&self, peer: NodeId, pair: CandidatePair) {
         if !self.parts.allowlist.admit(peer) {
-            return tracing::warn!(%peer, "too many peers: this one is not admitted");
+            return tracing::warn!(%peer, "too many peers; rejecting peer");
         }
         if let Err(error) = self.parts.mux.paths().accept_from(&peer, pair) {
-            tracing::warn!(%peer, remote = %pair.remote, %error, "address not taken");
+            tracing::warn!(%peer, remote = %pair.remote, %error, "failed to add peer address");
         }
     }
 
@@ -329,9 +330,9 @@ impl Driver {
             Ended::Left => {}
             Ended::Rejected(refusal) => {
                 let (reason, _remedy) = refusal.code.reason_and_remedy();
-                self.abort_connections(&format!("the node had to leave its cluster: {reason}"));
+                self.abort_connections(&format!("the node was rejected by its cluster: {reason}"));
             }
-            Ended::NoServer => self.abort_connections("the node has given up reaching a server"),
+            Ended::NoServer => self.abort_connections("the node gave up trying to reach a server"),
         }
     }
 }

@@ -48,7 +48,7 @@ impl Probe {
         let socket = match fresh_socket(ipv6 || egress.nat64.is_active()) {
             Ok(socket) => Arc::new(socket),
             Err(error) => {
-                tracing::debug!(%error, "no probe socket");
+                tracing::debug!(%error, "failed to open probe socket");
                 return None;
             }
         };

@@ -53,7 +53,7 @@ pub(crate) async fn run(task: StreamTask, frames: mpsc::Receiver<Box<[u8]>>) {
         () = task.events.closed() => return,
     };
     if let Err(error) = outcome {
-        tracing::debug!(to = %task.to, transport = ?task.transport, %error, "no stream to the relay");
+        tracing::debug!(to = %task.to, transport = ?task.transport, %error, "relay stream failed");
     }
     // The driver may be gone before its streams.
     let _ = task.events.send(StreamEvent::Closed(task.stream)).await;
@@ -65,7 +65,7 @@ async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>
         // The agent has given the stream up.
         None = frames.recv() => return Ok(()),
     };
-    tracing::debug!(to = %task.to, transport = ?task.transport, "stream to the relay open");
+    tracing::debug!(to = %task.to, transport = ?task.transport, "relay stream opened");
     let _ = task.events.send(StreamEvent::Opened(task.stream)).await;
     let (reader, writer) = tokio::io::split(socket);
     tokio::select! {
@@ -101,7 +101,7 @@ async fn take_frames(task: &StreamTask, buffer: &mut Vec<u8>) -> io::Result<()> 
         let len = frame_len(rest).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         let Some(len) = len else { break };
         if len > MAX_FRAME_LEN {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a frame that no relay sends"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "relay frame is too large"));
         }
         let Some(frame) = rest.get(..len) else { break };
         if !task.mux.take_frame(task.stream, task.to, frame) {

@@ -47,21 +47,21 @@ const RESOLVER_FILES: [&str; 2] = ["/etc/resolv.conf", "/run/systemd/resolve/res
 #[non_exhaustive]
 pub enum Blocked {
     /// The destination is not private.
-    #[error("{0} is not a private address, and this node insists on a PRIVATE cluster")]
+    #[error("{0} is not a private address, and this node is restricted to a PRIVATE cluster")]
     Address(SocketAddr),
     /// A mapped port would let the internet in.
-    #[error("no router is asked for a port: this node insists on a PRIVATE cluster")]
+    #[error("port mapping is disabled because this node is restricted to a PRIVATE cluster")]
     PortMapping,
     /// A name server is not private.
     #[error(
-        "this machine asks the name server {0}, which is not at a private address, and this node insists on a PRIVATE \
-         cluster: give the server's address, or put its name into {HOSTS_FILE}"
+        "DNS server {0} does not have a private address, and this node is restricted to a PRIVATE cluster; \
+         specify the server by IP address, or add its name to {HOSTS_FILE}"
     )]
     NameServer(IpAddr),
     /// The name servers that a look-up would ask are not known.
     #[error(
-        "it is not known which name servers this machine asks, and this node insists on a PRIVATE cluster: give the \
-         server's address, or put its name into {HOSTS_FILE}"
+        "cannot determine which DNS servers this machine uses, and this node is restricted to a PRIVATE \
+         cluster; specify the server by IP address, or add its name to {HOSTS_FILE}"
     )]
     UnknownNameServers,
 }
@@ -137,7 +137,7 @@ impl Egress {
 
     fn block(&self, what: Blocked) -> Blocked {
         if self.blocked.fetch_add(1, Ordering::Relaxed) == 0 {
-            tracing::warn!(%what, "stopped; more of the same are only counted");
+            tracing::warn!(%what, "blocked outbound traffic; further occurrences are counted but not logged");
         }
         what
     }

@@ -22,10 +22,10 @@ pub enum HttpError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The response did not arrive in time.
-    #[error("no answer within {} s", REQUEST_TIMEOUT.as_secs())]
+    #[error("request timed out after {} s", REQUEST_TIMEOUT.as_secs())]
     TimedOut,
     /// The response is not HTTP, is cut off or too long, or does not have the expected form.
-    #[error("not an answer that can be read")]
+    #[error("invalid response")]
     BadAnswer,
 }
 

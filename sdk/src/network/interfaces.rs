@@ -98,7 +98,7 @@ impl Watch {
         untold.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
             kernel: Changes::open()
-                .inspect_err(|error| tracing::debug!(%error, "the kernel does not tell of changed addresses"))
+                .inspect_err(|error| tracing::debug!(%error, "failed to subscribe to address changes"))
                 .ok(),
             untold,
             settled_at: None,

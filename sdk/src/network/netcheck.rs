@@ -40,7 +40,7 @@ pub async fn nat_behavior(server: StunServer) -> io::Result<Option<NatBehavior>>
                 }
                 NatCheckStep::Send { to, payload } => {
                     if let Err(error) = egress.send_to(&socket2::SockRef::from(&socket), to, &payload) {
-                        tracing::debug!(%to, %error, "a test was not sent; a copy follows");
+                        tracing::debug!(%to, %error, "failed to send probe; will retry");
                     }
                 }
             }

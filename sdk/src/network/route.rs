@@ -36,7 +36,7 @@ pub(crate) async fn trace(egress: &Egress, to: SocketAddr, request: &[u8], most:
         let reports = match Reports::open(to) {
             Ok(reports) => reports,
             Err(error) => {
-                tracing::debug!(%error, "no router is asked");
+                tracing::debug!(%error, "failed to start route trace");
                 break;
             }
         };
@@ -49,7 +49,8 @@ pub(crate) async fn trace(egress: &Egress, to: SocketAddr, request: &[u8], most:
             break;
         }
     }
-    tracing::debug!(%to, ?hops, "the first routers");
+    let hop_text = |hop: &Option<IpAddr>| hop.map_or_else(|| "*".to_owned(), |ip| ip.to_string());
+    tracing::debug!(%to, hops = hops.iter().map(hop_text).collect::<Vec<_>>().join(" "), "route traced");
     hops
 }
 
@@ -64,7 +65,7 @@ async fn hop(
     for wait in waits {
         let socket = SockRef::from(reports.socket());
         if let Err(error) = egress.send_with_ttl(&socket, reports.server(), request, Some(ttl)) {
-            tracing::debug!(%error, ttl, "not sent");
+            tracing::debug!(%error, ttl, "failed to send route probe");
         }
         if let Ok(Some(hop)) = timeout(*wait, reports.next(request)).await {
             return Some(hop);

@@ -74,7 +74,7 @@ type Starting = crate::tasks::SyncBoxFuture<'static, Result<Node, StartError>>;
 
 /// The settings of a node. [`Builder::start`] checks them.
 #[derive(Clone)]
-#[must_use = "a node begins with start()"]
+#[must_use = "a builder does nothing until you call `start()`"]
 pub struct Builder {
     servers: Vec<ConfiguredServer>,
     known_servers: Vec<String>,
@@ -437,9 +437,7 @@ impl Builder {
     fn start_boxed(mut self) -> Starting {
         Box::pin(async move {
             if self.servers.is_empty() && self.sources.is_empty() {
-                tracing::warn!(
-                    "no seed is given, so the node tries {DEFAULT_SEED}, a server on this machine"
-                );
+                tracing::warn!("no seed configured; trying the local server at {DEFAULT_SEED}");
                 self = self.seed(DEFAULT_SEED);
             }
             self.fetch_first_pass().await?;
@@ -516,12 +514,10 @@ impl Builder {
                     Stage::Starting(failures) | Stage::GivenUp(failures) if failures.is_pending() => {
                         let via =
                             proxy.map(|proxy| format!(" through the proxy {proxy}")).unwrap_or_default();
-                        format!(
-                            "{failures}, and this node's timeout of {timeout:?} has expired while it was connecting{via}"
-                        )
+                        format!("{failures}; timed out after {timeout:?} while connecting{via}")
                     }
                     Stage::Starting(failures) | Stage::GivenUp(failures) => failures.to_string(),
-                    Stage::Joined | Stage::Ended(_) => "the node ended".to_owned(),
+                    Stage::Joined | Stage::Ended(_) => "the node shut down".to_owned(),
                 };
                 Err(StartError::NoServer { last })
             }

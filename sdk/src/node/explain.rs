@@ -73,22 +73,25 @@ fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
     let mut found = Vec::new();
     if let Some(error) = shared.server_error() {
         found.push(format!(
-            "{name} is disconnected from its server, so it cannot tell who is online: {error}"
+            "{name} is disconnected from its server, so it does not know which peers are online: {error}"
         ));
     }
     if let Some(OpenOptions { server, egress, .. }) = &*shared.server().borrow() {
         if let Ok(Some(proxy)) = egress.proxy_for(&server.host, true) {
-            found.push(format!("{name} has the proxy {proxy}"));
+            found.push(format!("{name} uses the proxy {proxy}"));
         }
         if egress.nat64.is_active() {
-            found.push(format!("{name} has only IPv6, and reaches IPv4 through NAT64"));
+            found.push(format!("{name} is on an IPv6-only network and reaches IPv4 through NAT64"));
         }
     }
     found.extend(shared.no_udp().map(|cause| match cause {
         NoUdp::Blocked(port) => {
-            format!("{name} gets no answer from the server's UDP port {port}: for direct paths, allow UDP in its network and at the server")
+            format!(
+                "{name} gets no response from UDP port {port} on the server (to enable direct paths, allow \
+                 UDP on the node's network and on the server)"
+            )
         }
-        NoUdp::RelayOnly => format!("{name} is set to use only the relay"),
+        NoUdp::RelayOnly => format!("{name} is configured to use only the relay"),
     }));
     found
 }
@@ -116,8 +119,9 @@ mod tests {
         let peer = Peer { id: bob, name: "bob".to_owned(), class, relayed: false };
         shared.publish(crate::Event::PeerJoined(peer));
         shared.with_connect_history(|history| history.note(now, bob, Outcome::Failed));
-        let text = "alice: a port-restricted NAT, not present; bob: reachable by everybody; an introduction 0 ms ago found \
-                    no direct path: their NATs allow one, so a firewall between them or lost packets keep it away";
+        let text = "alice (offline) is behind a port-restricted NAT; bob is publicly reachable; a connection \
+                    attempt 0 ms ago found no direct path: their NATs allow a direct path, so the likely \
+                    cause is a firewall or packet loss";
         assert_eq!(told("bob"), text);
         assert_eq!(told(&bob.to_string()), text);
         // An introduction has told what the peer is behind.
@@ -130,9 +134,10 @@ mod tests {
             relayed: true,
         }));
         assert!(
-            told("bob").contains("bob: a symmetric NAT") && told("bob").contains("a port has to be guessed")
+            told("bob").contains("bob is behind a symmetric NAT")
+                && told("bob").contains("has to guess the port")
         );
-        let stranger = "carol: an unknown NAT, not present; they were not introduced lately";
+        let stranger = "carol (offline) is behind an unknown NAT; they have not tried to connect recently";
         assert!(told("carol").ends_with(stranger), "{}", told("carol"));
     }
 }

@@ -36,7 +36,7 @@ pub(super) async fn first_outcome(
         was_behind_portal = failures.has_portal();
 
         if failures.are_refusals() && !std::mem::replace(&mut is_absence_told, true) {
-            tracing::warn!("no server yet, so the node tries again: {failures}");
+            tracing::warn!("no server is reachable yet; retrying: {failures}");
         }
         if failures.refusal_with(Code::ServerFull).is_some() && !std::mem::replace(&mut is_limit_told, true) {
             tracing::warn!("{failures}");

@@ -101,7 +101,7 @@ impl Node {
             && timeout(STEP_TIMEOUT, logs.flush()).await.is_err()
         {
             tracing::warn!(
-                "the server has not confirmed the last changes of logs: some entries or messages may come again"
+                "server did not confirm the last log changes; some entries or messages may be redelivered"
             );
         }
         self.dialer().connections.closed().await;
@@ -114,7 +114,7 @@ impl Node {
             }
         };
         if timeout(STEP_TIMEOUT, goodbye).await.is_err() {
-            tracing::debug!("the server did not answer the goodbye");
+            tracing::debug!("timed out waiting for the server to acknowledge shutdown");
         }
         self.shutdown.cancel.cancel();
         // The driver is gone when it has taken back what the router has mapped; if that fails it ends with its lease.

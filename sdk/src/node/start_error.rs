@@ -29,22 +29,22 @@ pub enum StartError {
     #[error(transparent)]
     Server(#[from] ServerError),
     /// The node's name is invalid.
-    #[error("node name: {0}")]
+    #[error("invalid node name: {0}")]
     Name(NameError),
     /// The cluster's name is invalid.
-    #[error("cluster name: {0}")]
+    #[error("invalid cluster name: {0}")]
     Cluster(NameError),
     /// The join token is invalid.
-    #[error("join token: {0}")]
+    #[error("invalid join token: {0}")]
     Token(ParseTokenError),
     /// A cluster secret is invalid.
-    #[error("cluster secret: {0}")]
+    #[error("invalid cluster secret: {0}")]
     Secret(ParseSecretError),
     /// There are more cluster secrets than a node may hold.
-    #[error("cluster secrets: at most {MAX_SECRETS}")]
+    #[error("too many cluster secrets (limit {MAX_SECRETS})")]
     TooManySecrets,
     /// The membership is invalid.
-    #[error("membership: {0}")]
+    #[error("invalid membership: {0}")]
     Membership(ParseMembershipCertificateError),
     /// The node's profile exceeds its limits.
     #[error(transparent)]
@@ -62,13 +62,13 @@ pub enum StartError {
     #[error("rejected: {}: {}{}", .0.code, .0.hint, pass_fault(.0))]
     Rejected(Refusal),
     /// No server let the node join in time.
-    #[error("no server: {last}")]
+    #[error("failed to join the cluster: {last}")]
     NoServer {
         /// The newest failure of each server.
         last: String,
     },
     /// The function of [`Builder::pass`](crate::Builder::pass) gave no pass in time.
-    #[error("no pass from the application's backend: {last}")]
+    #[error("failed to fetch a pass (JWT) from the application's backend: {last}")]
     NoPass {
         /// Its newest failure.
         last: String,

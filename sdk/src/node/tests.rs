@@ -26,7 +26,7 @@ async fn failed_task_ends_the_node_and_all_that_wait() {
     let (connected, accepted, event, ()) = timeout(STEP_TIMEOUT, all).await.expect("nothing hangs");
 
     let failure = node.task_failure().expect("the node knows the reason");
-    assert_eq!(failure.to_string(), "the task \"broken\" panicked: a bug");
+    assert_eq!(failure.to_string(), "task \"broken\" panicked: a bug");
     assert!(matches!(connected, Err(ConnectError::NodeEnded)), "{connected:?}");
     assert!(accepted.is_none());
     assert_eq!(event, Some(Event::TaskFailed(failure)));

@@ -41,16 +41,16 @@ const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Error)]
 pub(super) enum PmpError {
     /// The node has no address towards the router.
-    #[error("nothing to map")]
+    #[error("no local address to map")]
     Nothing,
     /// No socket, or the router can't be reached.
     #[error(transparent)]
     Io(#[from] io::Error),
     /// Nothing answered.
-    #[error("no answer by PCP or NAT-PMP")]
+    #[error("no response to PCP or NAT-PMP requests")]
     NoAnswer,
     /// The router refuses, by this result code (RFC 6887, section 7.4; RFC 6886, section 3.5).
-    #[error("the router refuses by {0}: result {1}")]
+    #[error("the router rejected the {0} request with result code {1}")]
     Refused(Protocol, u16),
     /// The router has no address on the internet.
     #[error("the router is not connected to the internet")]
@@ -190,7 +190,7 @@ impl Lease {
         let mut nonce = [0; 12];
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
         let announcements = listen(ports.host)
-            .inspect_err(|error| tracing::debug!(%error, "routers' announcements are not heard"))
+            .inspect_err(|error| tracing::debug!(%error, "failed to listen for router announcements"))
             .ok();
         let asked_s = u32::try_from(lifetime.as_secs()).unwrap_or(u32::MAX);
         let external = SocketAddr::new(external.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), port);

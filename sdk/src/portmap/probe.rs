@@ -54,8 +54,8 @@ pub async fn port_mapping() -> io::Result<PortMapping> {
             found.upnp = true;
             found.external = found.external.or(Some(device.external()));
         }
-        Ok(Err(error)) => tracing::debug!(%error, "no UPnP"),
-        Err(_) => tracing::debug!("no UPnP: no answer"),
+        Ok(Err(error)) => tracing::debug!(%error, "UPnP probe failed"),
+        Err(_) => tracing::debug!("UPnP probe timed out"),
     }
     Ok(found)
 }

@@ -48,19 +48,19 @@ pub(super) enum UpnpError {
     #[error(transparent)]
     Http(#[from] HttpError),
     /// The device that answered is no router that maps ports.
-    #[error("its description names no service that maps ports")]
+    #[error("the UPnP device does not offer a port mapping service")]
     NoService,
     /// The node has no address towards the router.
-    #[error("nothing to map")]
+    #[error("no local address to map")]
     Nothing,
     /// The router refuses with this UPnP error code or HTTP status.
-    #[error("it refuses: error {0}")]
+    #[error("the router rejected the UPnP request with error {0}")]
     Refused(u16),
     /// The router's response is not the expected one.
-    #[error("its answer can't be understood")]
+    #[error("invalid UPnP response from the router")]
     BadAnswer,
     /// The router has no address on the internet.
-    #[error("it is not connected to the internet")]
+    #[error("the router is not connected to the internet")]
     NotConnected,
 }
 

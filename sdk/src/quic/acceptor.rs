@@ -36,11 +36,11 @@ pub(crate) struct Acceptor {
 enum AcceptError {
     #[error("the handshake failed: {0}")]
     Handshake(#[from] ConnectionError),
-    #[error("the handshake took too long")]
+    #[error("the handshake timed out")]
     TimedOut,
-    #[error("the key is another peer's than the path")]
+    #[error("the peer's key does not match the path it connected on")]
     WrongPath,
-    #[error("the handshake ended unexpectedly: {0}")]
+    #[error("the handshake task failed: {0}")]
     Task(#[from] JoinError),
 }
 
@@ -112,7 +112,7 @@ async fn handshake(
     let connection = outcome?;
     // An admitted peer must not use another one's path.
     if raw_key::peer_of(&connection) != Some(peer) {
-        connection.close(CLOSE_WRONG_PATH, b"your key belongs to another path");
+        connection.close(CLOSE_WRONG_PATH, b"your key does not match this path");
         return Err(AcceptError::WrongPath);
     }
     Ok((peer, connection))

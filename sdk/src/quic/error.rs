@@ -39,25 +39,28 @@ pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
 #[non_exhaustive]
 pub enum ConnectError {
     /// No check has been answered by the peer.
-    #[error("there is no path to the peer yet; wait for its path event, then connect")]
+    #[error("no path to the peer is available yet; wait for a path event before connecting")]
     NoPath,
     /// Someone else answers at the peer's address.
-    #[error("the node that answers at the peer's address does not have the peer's key")]
+    #[error("the node at the peer's address presented the wrong key")]
     WrongKey,
     /// The peer does not know the protocol, or does not accept it now.
     #[error("the peer does not accept this protocol")]
     ProtocolNotAccepted,
     /// The peer does not take this node's connections.
-    #[error("the peer refuses this node: it was not introduced to it, or no longer; ask for an introduction")]
+    #[error(
+        "the peer rejected the connection because it has no current introduction to this node; connect again \
+         to request one"
+    )]
     Refused,
     /// The path is there, but the handshake did not finish.
-    #[error("the peer did not finish the handshake within {} s", HANDSHAKE_TIMEOUT.as_secs())]
+    #[error("the handshake with the peer timed out after {} s", HANDSHAKE_TIMEOUT.as_secs())]
     TimedOut,
     /// This node is closing.
-    #[error("this node is closing")]
+    #[error("this node is shutting down")]
     Closing,
     /// The connection ended for another reason.
-    #[error("the connection ended: {0}")]
+    #[error("connection lost: {0}")]
     Lost(ConnectionError),
 }
 

@@ -32,13 +32,13 @@ const MAX_NAME_LEN: usize = 255;
 #[non_exhaustive]
 pub enum ProtocolError {
     /// The protocol's name is empty or too long.
-    #[error("a protocol's name has 1 to {MAX_NAME_LEN} bytes")]
+    #[error("invalid protocol name: must be 1 to {MAX_NAME_LEN} bytes long")]
     Name,
     /// Another handle of this node has the name; clone that one.
-    #[error("this node accepts the protocol already: clone its handle, or drop it first")]
+    #[error("this protocol is already registered; clone the existing handle, or drop it first")]
     InUse,
     /// The node accepts as many protocols as it can. Drop one first.
-    #[error("a node accepts at most {MAX_PROTOCOLS} protocols")]
+    #[error("too many protocols are registered (limit {MAX_PROTOCOLS})")]
     TooMany,
 }
 
@@ -108,7 +108,7 @@ impl Protocols {
         match self.settings.config(queues.keys().cloned().collect(), false) {
             Ok(config) => self.endpoint.set_server_config(Some(config)),
             // These settings worked at the endpoint's start, so this is a bug.
-            Err(error) => tracing::error!(%error, "the protocols have not changed"),
+            Err(error) => tracing::error!(%error, "failed to update accepted protocols"),
         }
     }
 

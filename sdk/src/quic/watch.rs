@@ -56,12 +56,12 @@ pub(super) fn lost(
         tokio::select! {
             never = follow(&paths, &peer, &connection, route) => match never {},
             never = report_losses(&paths, peer, &connection) => match never {},
-            () = paths.unrouted_for(&peer, path_loss_timeout) => "no path is left",
+            () = paths.unrouted_for(&peer, path_loss_timeout) => "all paths to the peer were lost",
             () = paths.left_for(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => "the peer has left",
             () = unanswered_goodbye(&paths, &peer, &connection) => "the peer has left",
-            () = paths.restarted(&peer, process) => "the peer was started anew",
+            () = paths.restarted(&peer, process) => "the peer restarted",
             () = paths.removed(&peer) => "the peer was removed from the cluster",
-            () = unheard(&paths, &peer, &connection) => "the peer has this connection no more",
+            () = unheard(&paths, &peer, &connection) => "the peer no longer recognizes this connection",
         }
     }
 }

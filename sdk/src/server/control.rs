@@ -94,7 +94,7 @@ pub(crate) async fn try_open(options: OpenOptions) -> Trial {
             control.is_leaderless
         }
         Err(error) => {
-            tracing::debug!(%error, "nobody opens");
+            tracing::debug!(%error, "failed to probe server");
             return Trial::Failed;
         }
     };
@@ -106,7 +106,7 @@ async fn deliver(text: &str, number: u64, events: &mpsc::Sender<(u64, ControlEve
     match wire::decode_server(text) {
         Ok(message) => events.send((number, ControlEvent::Message(message))).await.is_ok(),
         Err(error) => {
-            tracing::warn!(%error, "the server does not speak this protocol");
+            tracing::warn!(%error, "received an invalid control message from the server");
             false
         }
     }
@@ -120,7 +120,7 @@ async fn converse(
     events: &mpsc::Sender<(u64, ControlEvent)>,
 ) {
     let Control { mut socket, local, remote, secure, seeds, .. } = control;
-    tracing::debug!(%local, %remote, secure, "control channel open");
+    tracing::debug!(%local, %remote, secure, "control channel opened");
     if events.send((number, ControlEvent::Opened { local, remote, seeds, polls: false })).await.is_err() {
         return;
     }
@@ -146,7 +146,7 @@ async fn converse(
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
                 Some(Ok(_)) | None => return,
                 Some(Err(error)) => {
-                    tracing::debug!(%error, "control channel broke");
+                    tracing::debug!(%error, "control channel failed");
                     return;
                 }
             }

@@ -187,10 +187,10 @@ impl Requester {
             match outcome.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
                 Ok(response) if response.status.is_success() => return Some(response.body),
                 Ok(Response { status, .. }) => {
-                    tracing::debug!(path, %status, "a request of the control channel was refused");
+                    tracing::debug!(path, %status, "control channel request rejected");
                     matches!(status.as_u16(), 408 | 429 | 500..).then_some(())?;
                 }
-                Err(error) => tracing::debug!(path, error, "a request of the control channel failed"),
+                Err(error) => tracing::debug!(path, error, "control channel request failed"),
             }
         }
         None

@@ -63,8 +63,9 @@ impl PartialEq for Pins {
 /// The name of an authority that this machine does not trust.
 #[derive(Debug, PartialEq, Eq, Error)]
 #[error(
-    "it is signed by \"{0}\", which this machine does not trust. To allow a proxy that inspects TLS, add its authority to the \
-     machine's certificates, or name that file by SSL_CERT_FILE"
+    "the certificate was issued by \"{0}\", which this machine does not trust. If this is a TLS-inspecting \
+     proxy, add its CA certificate to the system trust store, or set SSL_CERT_FILE to that certificate's \
+     path"
 )]
 pub(super) struct UnknownIssuer(String);
 

@@ -34,7 +34,7 @@ pub(crate) fn open(
     Box::pin(async move {
         let deadline = Instant::now() + OPEN_TIMEOUT;
         if polling_first && let Some(polling) = polling::open(options, deadline).await? {
-            return Ok(by_polling(polling, &"the last WebSocket carried no message"));
+            return Ok(by_polling(polling, &"no messages arrived on the previous WebSocket"));
         }
         let link = connect_by(options, deadline).await?;
         let mut upgrade = websocket::upgrade_by(options, link, deadline);
@@ -52,7 +52,7 @@ pub(crate) fn open(
                 let either = select_ok([upgrade, Box::pin(websocket::open(options))]);
                 let upgraded = timeout(took.min(UPGRADE_DELAY) + UPGRADE_LEAD, either).await;
                 let upgraded = upgraded.ok().and_then(Result::ok).map(|(control, _)| control);
-                return Ok(prefer_websocket(upgraded, polling, &"the upgrade got no answer").await);
+                return Ok(prefer_websocket(upgraded, polling, &"no response to the upgrade request").await);
             }
         };
         match upgraded {
@@ -95,6 +95,6 @@ async fn prefer_websocket(
 }
 
 fn by_polling(polling: Polling, cause: &dyn std::fmt::Display) -> Transport {
-    tracing::info!(%cause, "no WebSocket passes to the server: using HTTP long polling, which is a little slower");
+    tracing::info!(%cause, "WebSocket unavailable; falling back to HTTP long polling");
     Transport::Polling(Box::new(polling))
 }

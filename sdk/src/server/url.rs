@@ -36,30 +36,30 @@ impl std::str::FromStr for ServerUrl {
         let uri: http::Uri = text.parse().map_err(|_| UrlError("not a URL"))?;
         // The parser passes it over.
         if text.contains('#') {
-            return Err(UrlError("a fragment does not belong here"));
+            return Err(UrlError("URL must not contain a fragment"));
         }
         let tls = match uri.scheme_str() {
             Some("https") => true,
             Some("http") => false,
-            Some(_) => return Err(UrlError("the scheme is neither http nor https")),
-            None => return Err(UrlError("the scheme is missing")),
+            Some(_) => return Err(UrlError("unsupported scheme")),
+            None => return Err(UrlError("missing scheme")),
         };
-        let authority = uri.authority().ok_or(UrlError("the host is missing"))?;
+        let authority = uri.authority().ok_or(UrlError("missing host"))?;
         if authority.as_str().contains('@') {
-            return Err(UrlError("a URL carries no user or password here"));
+            return Err(UrlError("URL must not contain a username or password"));
         }
         if !matches!(uri.path(), "" | "/") || uri.query().is_some() {
-            return Err(UrlError("a path or query does not belong here"));
+            return Err(UrlError("URL must not contain a path or query"));
         }
         let host = authority.host();
         let port = match authority.as_str().strip_prefix(host).and_then(|rest| rest.strip_prefix(':')) {
             Some(digits) => digits.parse().ok().filter(|port| *port != 0),
             None => Some(if tls { 443 } else { 80 }),
         };
-        let port = port.ok_or(UrlError("the port is not a number from 1 to 65535"))?;
+        let port = port.ok_or(UrlError("port must be a number from 1 to 65535"))?;
         let host = host.strip_prefix('[').and_then(|inner| inner.strip_suffix(']')).unwrap_or(host);
         if host.is_empty() {
-            return Err(UrlError("the host is missing"));
+            return Err(UrlError("missing host"));
         }
         Ok(Self { tls, host: host.to_owned(), port })
     }
@@ -120,17 +120,17 @@ mod tests {
             ("http://a.example", Ok("http://a.example:80")),
             ("https://[2606:4700::1]:8443", Ok("https://[2606:4700::1]:8443")),
             ("http://127.0.0.1:1", Ok("http://127.0.0.1:1")),
-            ("ftp://a.example", Err("neither http nor https")),
-            ("ws://a.example", Err("neither http nor https")),
+            ("ftp://a.example", Err("unsupported scheme")),
+            ("ws://a.example", Err("unsupported scheme")),
             ("a.example:8080", Err("")),
-            ("a.example", Err("scheme is missing")),
-            ("/v1/control", Err("scheme is missing")),
+            ("a.example", Err("missing scheme")),
+            ("/v1/control", Err("missing scheme")),
             ("https://a.example#x", Err("fragment")),
             ("http://", Err("")),
-            ("http://a.example:0", Err("the port")),
-            ("http://a.example:65536", Err("the port")),
-            ("http://a.example:", Err("the port")),
-            ("http://u:p@a.example:1", Err("user or password")),
+            ("http://a.example:0", Err("port must be")),
+            ("http://a.example:65536", Err("port must be")),
+            ("http://a.example:", Err("port must be")),
+            ("http://u:p@a.example:1", Err("username or password")),
             ("http://a.example:1/path", Err("path or query")),
             ("http://a.example:1?q", Err("path or query")),
             ("http://a b", Err("")),

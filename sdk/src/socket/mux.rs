@@ -111,7 +111,7 @@ impl Mux {
         let v6 = match addrs.v6 {
             Some(addr) if host_has_ipv6() => Some(Family::bind(addr.into())?),
             Some(_) => {
-                tracing::info!("this host has no IPv6");
+                tracing::info!("IPv6 is not available on this host");
                 None
             }
             None => None,

@@ -49,10 +49,10 @@ pub(crate) enum Route {
 #[non_exhaustive]
 pub(crate) enum PathError {
     /// The table is full.
-    #[error("{MAX_PEERS} peers have a path already; remove one first")]
+    #[error("too many peers have an active path (limit {MAX_PEERS}); disconnect from one first")]
     Full,
     /// Another peer has the same synthetic address.
-    #[error("the peer's id collides with that of a connected peer")]
+    #[error("the peer's ID collides with the ID of a connected peer")]
     Collision,
 }
 

@@ -77,7 +77,7 @@ impl PunchSockets {
             let socket = match fresh_socket(ipv6 || self.egress.nat64.is_active()) {
                 Ok(socket) => Arc::new(socket),
                 Err(error) => {
-                    tracing::debug!(%error, opened, count, "no more sockets");
+                    tracing::debug!(%error, opened, count, "failed to open more hole punching sockets");
                     return opened;
                 }
             };

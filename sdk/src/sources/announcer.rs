@@ -23,14 +23,14 @@ const TTL: u32 = 1;
 #[non_exhaustive]
 pub enum AnnouncerError {
     /// The system refuses a socket.
-    #[error("no multicast on this machine: {0}")]
+    #[error("multicast is not available on this machine: {0}")]
     Io(io::Error),
     /// The announcement does not fit into a datagram.
-    #[error("the announcement has more than {MAX_LEN} bytes")]
+    #[error("announcement is too large (limit {MAX_LEN} bytes)")]
     TooLong,
     /// The mDNS daemon has failed.
     #[cfg(feature = "mdns")]
-    #[error("mDNS: {0}")]
+    #[error("mDNS error: {0}")]
     Mdns(mdns_sd::Error),
 }
 
@@ -102,7 +102,7 @@ impl Announcer {
             let local = local_addrs()?.into_iter();
             for ip in local.filter(|ip| self.only.is_none_or(|only| only == *ip)) {
                 if let Err(error) = send(&socket, ip, self.group.0, &message) {
-                    tracing::debug!(%ip, %error, "not announced on this link");
+                    tracing::debug!(%ip, %error, "failed to send announcement on interface");
                 }
             }
         }

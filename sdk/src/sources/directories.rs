@@ -43,7 +43,7 @@ pub enum DirectoryError {
     #[error(transparent)]
     Http(#[from] HttpError),
     /// The response has an error status.
-    #[error("{path} answers HTTP {status}: {body}")]
+    #[error("{path} returned HTTP {status}: {body}")]
     Status {
         /// The path of the request.
         path: String,
@@ -53,7 +53,7 @@ pub enum DirectoryError {
         body: String,
     },
     /// The response lacks a documented part.
-    #[error("{0} is missing in the answer")]
+    #[error("the response is missing {0}")]
     Missing(&'static str),
 }
 
@@ -312,7 +312,7 @@ impl Etcd {
     /// Writes the entry with a new lease; the previous lease expires by itself.
     async fn renew(&self, seeds: &Seeds, seed: &SeedAddr) -> Result<(), DirectoryError> {
         let lease = self.post(seeds, "/v3/lease/grant", json!({ "TTL": LIFETIME_S })).await?;
-        let lease = lease["ID"].as_str().ok_or(DirectoryError::Missing("the lease's ID"))?;
+        let lease = lease["ID"].as_str().ok_or(DirectoryError::Missing("the lease ID"))?;
         let key = format!("{}{}", self.prefix, seed.name);
         let put = json!({ "key": encode(&key), "value": encode(&seed.to_string()), "lease": lease });
         self.post(seeds, "/v3/kv/put", put).await?;

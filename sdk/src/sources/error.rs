@@ -12,16 +12,16 @@ use crate::server::url::{MAX_SERVERS, UrlError};
 #[non_exhaustive]
 pub enum ServerError {
     /// No server was given. Only earlier releases return this; a node now tries the server on its own machine.
-    #[error("no server: give a URL or a seed, NAME@HOST:PORT")]
+    #[error("no server configured; specify a URL or a seed (NAME@HOST:PORT)")]
     None,
     /// More servers were given than a node can know.
-    #[error("more than {MAX_SERVERS} servers")]
+    #[error("too many servers (limit {MAX_SERVERS})")]
     TooMany,
     /// More sources than a node can have.
-    #[error("more than {MAX_SOURCES} sources of servers")]
+    #[error("too many seed sources (limit {MAX_SOURCES})")]
     TooManySources,
     /// Not a URL.
-    #[error("rendezvous {}: {source}", without_passwords(given))]
+    #[error("invalid server URL {}: {source}", without_passwords(given))]
     Url {
         /// The text that was given.
         given: String,
@@ -29,7 +29,7 @@ pub enum ServerError {
         r#source: UrlError,
     },
     /// Not a seed.
-    #[error("seed {}: {source}", without_passwords(given))]
+    #[error("invalid seed {}: {source}", without_passwords(given))]
     Seed {
         /// The text that was given.
         given: String,
@@ -37,7 +37,7 @@ pub enum ServerError {
         r#source: ParseSeedError,
     },
     /// Not a domain.
-    #[error("seeds of {given}: not a DNS name")]
+    #[error("invalid seed domain {given}: not a DNS name")]
     Domain {
         /// The text that was given.
         given: String,

@@ -46,7 +46,7 @@ impl SeedSource for SeedFile {
                 let stamp = (metadata.len(), metadata.modified().ok());
                 if newest != Some(stamp) {
                     if metadata.len() > text::MAX_LEN as u64 {
-                        return Err(SourceError::new("the file is too long"));
+                        return Err(SourceError::new("the file is too large"));
                     }
                     let content = std::fs::read(&self.path)?;
                     for seed in text::any(&content).map_err(SourceError::new)? {

@@ -21,7 +21,7 @@ const FETCH_INTERVAL: Duration = Duration::from_secs(60);
 #[non_exhaustive]
 pub enum HttpListError {
     /// The text is not a valid URL.
-    #[error("list of servers {}: {source}", without_passwords(given))]
+    #[error("invalid server list URL {}: {source}", without_passwords(given))]
     Url {
         /// The text that was given.
         given: String,
@@ -35,7 +35,7 @@ pub enum HttpListError {
     #[error(transparent)]
     Http(#[from] HttpError),
     /// The response has this error status.
-    #[error("it answers HTTP {0}")]
+    #[error("request failed with HTTP {0}")]
     Status(u16),
 }
 
@@ -67,7 +67,7 @@ impl HttpList {
         let server = server.parse().map_err(wrong)?;
         let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
         if path.chars().any(|c| !c.is_ascii_graphic()) {
-            return Err(wrong(UrlError::new("the path has to be of visible ASCII characters")));
+            return Err(wrong(UrlError::new("path must contain only visible ASCII characters")));
         }
         let path = path.split('#').next().unwrap_or("/").to_owned();
         Ok(Self { server, path, pins: Pins::default(), insecure_http: false, interval: FETCH_INTERVAL })

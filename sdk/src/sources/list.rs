@@ -36,7 +36,7 @@ impl SeedSource for Environment {
     fn search<'a>(&'a self, seeds: &'a Seeds) -> Search<'a> {
         Box::pin(async move {
             let Some(value) = std::env::var_os(SEEDS_VARIABLE) else { return Ok(()) };
-            let value = value.to_str().ok_or_else(|| SourceError::new("it is not text"))?;
+            let value = value.to_str().ok_or_else(|| SourceError::new("the value is not valid Unicode"))?;
             for seed in text::lines(&trim(value).replace(',', "\n")).map_err(SourceError::new)? {
                 seeds.tell(seed).await;
             }

@@ -33,7 +33,7 @@ impl SeedSource for Mdns {
                     seeds.tell(seed).await;
                 }
             }
-            Err(SourceError::new("mDNS ended"))
+            Err(SourceError::new("mDNS discovery stopped"))
         })
     }
 }

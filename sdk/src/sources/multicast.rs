@@ -107,7 +107,8 @@ impl Multicast {
             let received = tokio::select! {
                 received = timeout(LINKS_INTERVAL, socket.recv_from(&mut buffer)) => received,
                 () = until(deadline) => {
-                    return Err(SourceError::new(format!("no server announces itself to {}", self.group)));
+                    let reason = format!("no server announcements received on {}", self.group);
+                    return Err(SourceError::new(reason));
                 }
             };
             let Ok(Ok((len, source))) = received else { continue };
@@ -132,7 +133,7 @@ fn join(socket: &UdpSocket, group: Ipv4Addr, joined: &mut BTreeSet<Ipv4Addr>) ->
     for ip in now.difference(joined) {
         // Joining by the second address of a link is an error.
         if let Err(error) = socket.join_multicast_v4(group, *ip) {
-            tracing::trace!(%ip, %error, "not joined");
+            tracing::trace!(%ip, %error, "failed to join multicast group");
         }
     }
     *joined = now;

@@ -50,7 +50,7 @@ pub(crate) async fn prefer_nearest(servers: &mut [Server], egress: &Arc<Egress>)
     for (_, server) in
         servers.iter_mut().enumerate().filter(|(at, server)| is_best(server) && !near.contains(at))
     {
-        tracing::debug!(server = %server.label, "others are nearer");
+        tracing::debug!(server = %server.label, "lowering server priority because other servers are closer");
         server.rank.priority = best.priority.saturating_add(1);
     }
 }

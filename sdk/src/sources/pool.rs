@@ -122,8 +122,8 @@ impl InitialServers {
                 }
                 Err(error) => {
                     // The source asks again at once, and says so if that fails too.
-                    tracing::debug!(domain = dns.domain(), %error, "no servers by DNS");
-                    self.failures.push(format!("seeds of {}: {error}", dns.domain()));
+                    tracing::debug!(domain = dns.domain(), %error, "DNS server discovery failed");
+                    self.failures.push(format!("failed to look up seeds for {}: {error}", dns.domain()));
                 }
             }
             self.domains.push(Arc::new(Watched::new(dns, answer.ok())));
@@ -246,7 +246,7 @@ impl Pool {
         let member = &mut self.servers[server];
         let before = member.rank();
         member.named_by.remove(&Some(event.source.clone()));
-        tracing::info!(source = %event.source, %address, "a server is no longer named");
+        tracing::info!(source = %event.source, %address, "server is no longer listed by its source");
         let rank = member.rank();
         (rank != before).then_some(PoolChange { server, rank, label: None })
     }
@@ -266,10 +266,10 @@ impl Pool {
         let free = (0..self.servers.len()).find(|server| *server != current && self.is_withdrawn(*server));
         let server = free.unwrap_or(self.servers.len());
         if server >= MAX_SERVERS {
-            tracing::warn!(server = %found.label, "a node knows {MAX_SERVERS} servers at most: this one is left out");
+            tracing::warn!(server = %found.label, "too many servers (limit {MAX_SERVERS}); ignoring server");
             return None;
         }
-        tracing::info!(server = %found.label, "heard of a server");
+        tracing::info!(server = %found.label, "discovered server");
         let member = self.member(found);
         match free {
             Some(server) => self.servers[server] = member,
@@ -312,8 +312,8 @@ impl fmt::Display for ConnectFailure {
         match self {
             Self::Open(error) => error.fmt(f),
             Self::Refused(refusal) => write!(f, "{}: {}", refusal.code, refusal.hint),
-            Self::Broke => f.write_str("the connection broke"),
-            Self::Withdrawn => f.write_str("its domain does not name it any more"),
+            Self::Broke => f.write_str("connection lost"),
+            Self::Withdrawn => f.write_str("no longer listed by its source"),
         }
     }
 }
@@ -401,7 +401,7 @@ impl fmt::Display for ConnectFailures {
             f.write_str(if at > 0 { "; " } else { "" })?;
             match failure {
                 Some(failure) => write!(f, "{label}: {failure}")?,
-                None => write!(f, "{label}: no attempt to join has finished yet")?,
+                None => write!(f, "{label}: first join attempt still in progress")?,
             }
         }
         Ok(())

@@ -28,19 +28,19 @@ pub enum SeedTextError {
     #[error(transparent)]
     NotText(#[from] NotText),
     /// Neither kind of address.
-    #[error("'{given}' is neither NAME@HOST:PORT nor a URL")]
+    #[error("invalid address '{given}': expected NAME@HOST:PORT or a URL")]
     Address {
         /// The text that was given.
         given: String,
     },
     /// The text after the address is neither a fingerprint nor a priority.
-    #[error("after the address comes a fingerprint, a priority, or both, and not '{given}'")]
+    #[error("unexpected '{given}' after the address: expected a fingerprint, a priority, or both")]
     Rest {
         /// The text that was given.
         given: String,
     },
     /// The text begins like JSON, but is no valid list.
-    #[error("not a list of servers: {0}")]
+    #[error("invalid server list: {0}")]
     Json(#[from] serde_json::Error),
 }
 

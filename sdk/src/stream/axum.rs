@@ -18,7 +18,7 @@ impl axum::serve::Listener for Listener {
         match Listener::accept(self).await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "the HTTP server gets no more connections");
+                tracing::warn!(%error, "listener closed; HTTP server no longer accepts connections");
                 pending().await
             }
         }

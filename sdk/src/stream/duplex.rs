@@ -42,7 +42,7 @@ enum Receiving {
 impl Stream {
     pub(super) fn new(node: Node, connection: Connection) -> Self {
         let send = connection.open_uni().now_or_never().unwrap_or_else(|| {
-            connection.close(0, "the peer allows no stream");
+            connection.close(0, "the peer does not allow streams");
             Err(ConnectionError::LocallyClosed)
         });
         let quic = Arc::clone(&connection.state().quic);
@@ -115,7 +115,7 @@ impl Stream {
 }
 
 fn closed_by_peer() -> io::Error {
-    io::Error::new(io::ErrorKind::BrokenPipe, "the peer has closed the stream")
+    io::Error::new(io::ErrorKind::BrokenPipe, "the peer closed the stream")
 }
 
 impl AsyncRead for Stream {

@@ -43,7 +43,7 @@ impl Service<Uri> for Connector {
         let Self { node, service } = self.clone();
         Box::pin(async move {
             let no_host = || {
-                io::Error::new(io::ErrorKind::InvalidInput, "the URI names no peer; write http://PEER/PATH")
+                io::Error::new(io::ErrorKind::InvalidInput, "missing peer name in URI; use http://PEER/PATH")
             };
             node.dial(uri.host().ok_or_else(no_host)?, &service).await.map(TokioIo::new)
         })

@@ -77,6 +77,10 @@ async fn a_failed_proxy_is_bypassed_unless_it_is_required() {
 
     let gate = proxy(403, true).await;
     let error = Dial::through(&gate, "seed.test", 443).addresses(&server).connect(true).await.err().unwrap();
-    assert!(error.to_string().starts_with(&format!("proxy http://{}: HTTP 403", gate.proxy)), "{error}");
+    let text = error.to_string();
+    assert!(
+        text.starts_with(&format!("proxy http://{}: ", gate.proxy)) && text.contains("HTTP 403"),
+        "{text}"
+    );
     assert_eq!(*gate.opened.lock().unwrap(), [gate.proxy]);
 }

@@ -90,7 +90,7 @@ impl FromStr for Address {
                 server_secret: server.parse().ok()?,
             })
         };
-        parse().ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "this is no socket file"))
+        parse().ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "not a socket file"))
     }
 }
 

@@ -57,7 +57,8 @@ impl Proxy {
         };
         let silent = |_| {
             Err(io::Error::other(format!(
-                "no answer within {TUNNEL_TIMEOUT:?}; check the proxy's address, and that it reaches the server"
+                "timed out after {TUNNEL_TIMEOUT:?}; check the proxy's address and that the proxy can reach \
+                 the server"
             )))
         };
         let opened = timeout(TUNNEL_TIMEOUT, opening).await.unwrap_or_else(silent);
@@ -73,7 +74,8 @@ impl Proxy {
         let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
         let failed = |error| {
             io::Error::other(format!(
-                "no TLS: {error}; most proxies need http://, and this machine has to trust the others"
+                "TLS handshake failed: {error}; most proxies require an http:// URL. For an https:// proxy, \
+                 this machine must trust its certificate"
             ))
         };
         Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(failed)?))
@@ -85,7 +87,7 @@ impl Proxy {
         target: &str,
     ) -> io::Result<()> {
         if !target.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(io::Error::other("the host's name is not valid"));
+            return Err(io::Error::other("invalid host name"));
         }
         let header = |login: &[Vec<u8>; 2]| {
             format!("Proxy-Authorization: Basic {}\r\n", BASE64.encode(&login.join(&b':')))
@@ -98,9 +100,13 @@ impl Proxy {
             200..300 => return Ok(()),
             401 | 407 => return Err(self.login_refused()),
             status @ 400..500 => {
-                format!("HTTP {status}, no tunnel to {target} is allowed; many proxies allow port 443 only")
+                format!(
+                    "tunnel to {target} was rejected with HTTP {status}; many proxies only allow port 443"
+                )
             }
-            status => format!("HTTP {status}, {target} was not reached; check that the server runs there"),
+            status => format!(
+                "failed to reach {target} (HTTP {status}); check that the server is running at that address"
+            ),
         }))
     }
 
@@ -128,7 +134,7 @@ impl Proxy {
             [_, reply, ..] => {
                 let target = authority(host, port);
                 return Err(io::Error::other(format!(
-                    "SOCKS reply {reply}, {target} is not allowed or was not reached"
+                    "connection to {target} failed or is not allowed (SOCKS reply {reply})"
                 )));
             }
         };
@@ -149,23 +155,24 @@ impl Proxy {
                 if status == 0 { Ok(()) } else { Err(self.login_refused()) }
             }
             ([SOCKS_VERSION, _], _) => Err(self.login_refused()),
-            _ => Err(io::Error::other("the answer is not SOCKS5; check the scheme of the proxy's URL")),
+            _ => Err(io::Error::other("the response is not SOCKS5; check the scheme of the proxy URL")),
         }
     }
 
     fn login_refused(&self) -> io::Error {
         io::Error::other(match self.login {
             Some(_) => {
-                "user or password is wrong, or the proxy wants NTLM or Kerberos, which need a local proxy such as cntlm"
+                "authentication failed; check the username and password. If the proxy requires NTLM or \
+                 Kerberos, use a local proxy such as cntlm"
             }
-            None => "a login is required; put USER:PASSWORD@ before the proxy's host",
+            None => "authentication required; add USER:PASSWORD@ before the host in the proxy URL",
         })
     }
 }
 
 /// Reads a response's head byte by byte, because what follows belongs to the tunnel.
 async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<u16> {
-    let not_http = || io::Error::other("the answer is not HTTP; check the scheme of the proxy's URL");
+    let not_http = || io::Error::other("the response is not HTTP; check the scheme of the proxy URL");
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") && !head.ends_with(b"\n\n") {
         head.push(stream.read_u8().await.ok().filter(|_| head.len() < MAX_HEAD_LEN).ok_or_else(not_http)?);
@@ -177,7 +184,8 @@ async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<u16> {
 }
 
 fn with_len(bytes: &[u8]) -> io::Result<Vec<u8>> {
-    let len = u8::try_from(bytes.len())
-        .map_err(|_| io::Error::other("SOCKS5 takes names and passwords of 255 bytes at most"))?;
+    let len = u8::try_from(bytes.len()).map_err(|_| {
+        io::Error::other("host name, username or password is too long for SOCKS5 (limit 255 bytes)")
+    })?;
     Ok([&[len], bytes].concat())
 }

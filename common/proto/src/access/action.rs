@@ -58,19 +58,24 @@ impl<'a> Action<'a> {
             .map(|kind| kind(name))
             .chain([Self::Connect, Self::Blocks]);
         let action = known.find(|action| action.to_string() == text).ok_or(
-            "expected connect, blocks, or one of protocol, offer, cluster, log-read, log-append, log-manage, lease and room with a name, as in offer:ssh",
+            "invalid action: expected connect, blocks or KIND:NAME (such as offer:ssh), where KIND is \
+             protocol, offer, cluster, log-read, log-append, log-manage, lease or room",
         )?;
         let stem = name.strip_suffix('*').unwrap_or(name);
         if text.len() > MAX_ACTION_BYTES
             || stem.contains(|c: char| matches!(c, '*' | '"' | '\\') || c.is_control() || c.is_whitespace())
         {
             return Err(format!(
-                "expected at most {MAX_ACTION_BYTES} bytes without spaces or quotes, and * only at the end"
+                "invalid action: must be at most {MAX_ACTION_BYTES} bytes long, must not contain spaces or \
+                 quotes, and may only use * at the end"
             ));
         }
         if matches!(action, Self::Cluster(_)) && !CLUSTER_OPERATIONS.iter().any(|known| matches(name, known))
         {
-            return Err(format!("the operations of the cluster layer are {}", CLUSTER_OPERATIONS.join(", ")));
+            return Err(format!(
+                "unknown cluster operation: expected one of {}",
+                CLUSTER_OPERATIONS.join(", ")
+            ));
         }
         Ok(action)
     }

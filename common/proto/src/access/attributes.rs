@@ -30,10 +30,13 @@ pub struct Attributes {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum AttributesError {
     /// The owner is empty or too long, or has a control character.
-    #[error("an owner has 1 to {MAX_OWNER_BYTES} bytes, and no control characters")]
+    #[error("invalid owner: must be 1 to {MAX_OWNER_BYTES} bytes long and contain no control characters")]
     Owner,
     /// There are too many tags, or one is no name.
-    #[error("tags are at most {MAX_TAGS} names of 1 to {MAX_NAME_LEN} letters, digits, '.', '_' or '-'")]
+    #[error(
+        "invalid tags: expected at most {MAX_TAGS} tags, each consisting of 1 to {MAX_NAME_LEN} letters, \
+         digits, '.', '_' or '-'"
+    )]
     Tags,
 }
 

@@ -96,7 +96,10 @@ impl Document {
     pub(super) fn check_size(&self) -> Result<(), DocumentError> {
         for (place, len) in [("rules", self.rules.len()), ("tests", self.tests.len())] {
             if len > MAX_RULES {
-                return Err(DocumentError::new(place, format!("expected at most {MAX_RULES}")));
+                return Err(DocumentError::new(
+                    place,
+                    format!("too many entries: {len} (limit {MAX_RULES})"),
+                ));
             }
         }
         let at_peers: BTreeSet<&String> =
@@ -104,7 +107,8 @@ impl Document {
         if at_peers.iter().map(|action| action.len() + r#""","#.len()).sum::<usize>() > MAX_PEER_ACTION_BYTES
         {
             let reason = format!(
-                "the different actions at peers exceed {MAX_PEER_ACTION_BYTES} bytes: combine them by a final *"
+                "the distinct peer actions exceed {MAX_PEER_ACTION_BYTES} bytes in total; combine some of \
+                 them using a trailing *"
             );
             return Err(DocumentError::new("rules", reason));
         }
@@ -116,7 +120,7 @@ impl Rule {
     /// Checks the rule at this place, and returns the selectors of `from` and `to`.
     pub(super) fn parse(&self, place: &str) -> Result<(Vec<Selector>, Vec<Selector>), DocumentError> {
         let from = each(&format!("{place}.from"), &self.from, |text| match text.parse()? {
-            Selector::SameOwner | Selector::SameRoom => Err(format!("{text} belongs into `to`")),
+            Selector::SameOwner | Selector::SameRoom => Err(format!("{text} can only be used in `to`")),
             selector => Ok(selector),
         })?;
         let to = self.to.as_ref().map(|to| each(&format!("{place}.to"), to, str::parse)).transpose()?;
@@ -129,10 +133,8 @@ impl Rule {
 pub(super) fn parse_action(text: &str, has_peer: bool) -> Result<Option<Action<'_>>, String> {
     let action = (text != "*").then(|| Action::parse(text)).transpose()?;
     match action.map(Action::is_at_peer) {
-        Some(true) if !has_peer => Err(format!("{text} is an action at a peer, so it needs `to`")),
-        Some(false) if has_peer => {
-            Err(format!("{text} is an action at the server, so it needs an entry without `to`"))
-        }
+        Some(true) if !has_peer => Err(format!("{text} is a peer action and requires `to`")),
+        Some(false) if has_peer => Err(format!("{text} is a server action and cannot be used with `to`")),
         _ => Ok(action),
     }
 }

@@ -209,7 +209,7 @@ impl Rules {
     ) -> Result<(), String> {
         let action = parse_action(text, has_peer)?;
         if text.ends_with('*') && (is_wanted || action.is_some()) {
-            return Err("a test names single actions; only `deny` takes * for all".to_owned());
+            return Err("wildcards are not allowed in tests, except for a bare * in `deny`".to_owned());
         }
         match rules
             .iter()

@@ -32,7 +32,8 @@ impl FromStr for Selector {
             ("same-owner", _) => Ok(Self::SameOwner),
             ("same-room", _) => Ok(Self::SameRoom),
             _ if text.ends_with('*') => {
-                Err("selectors have no patterns: give the nodes a tag, or use * alone".to_owned())
+                Err("selectors do not support patterns; tag the nodes instead, or use * to match all nodes"
+                    .to_owned())
             }
             (_, Some(("tag", tag))) => check(None, vec![tag.to_owned()]).map(|_| Self::Tag(tag.to_owned())),
             (_, Some(("owner", owner))) => {

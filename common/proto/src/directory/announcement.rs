@@ -87,18 +87,22 @@ pub struct NodeMetrics {
 #[non_exhaustive]
 pub enum AnnouncementError {
     /// Too many addresses.
-    #[error("addresses: at most {MAX_ADDRESSES}, these are {0}")]
+    #[error("addresses: too many entries: {0} (limit {MAX_ADDRESSES})")]
     Addresses(usize),
     /// An address is not `host:port`.
     #[error(
-        "addresses: {0:?} is not HOST:PORT, as in 192.0.2.1:9000, [2001:db8::1]:9000 or store.example:9000"
+        "addresses: invalid address {0:?}; expected HOST:PORT, such as 192.0.2.1:9000, [2001:db8::1]:9000 or \
+         store.example:9000"
     )]
     Address(String),
     /// Empty, too long, or with control characters.
-    #[error("{0}: 1 to {MAX_TEXT_LEN} bytes without control characters")]
+    #[error("{0}: must be 1 to {MAX_TEXT_LEN} bytes long and contain no control characters")]
     Text(&'static str),
     /// Too many capabilities, a duplicate, or one that is no name.
-    #[error("capabilities: at most {MAX_CAPABILITIES} different names of letters, digits, '.', '_' or '-'")]
+    #[error(
+        "capabilities: expected at most {MAX_CAPABILITIES} unique names consisting of letters, digits, '.', \
+         '_' or '-'"
+    )]
     Capabilities,
 }
 

@@ -31,7 +31,7 @@ pub struct Version(pub u64);
 
 /// A text that has another form than the server's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("this is not from an answer of the server")]
+#[error("expected a value from an earlier server response")]
 pub struct NotFromServer;
 
 impl From<Version> for String {
@@ -59,7 +59,7 @@ pub struct HashPrefix {
 
 /// Not the beginning of a hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a range has 0 to 16 hexadecimal digits")]
+#[error("invalid hash range: expected up to 16 hexadecimal digits")]
 pub struct HashPrefixError;
 
 impl HashPrefix {

@@ -25,7 +25,7 @@ pub struct BlockHash(pub u64);
 
 /// Not 16 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("the hash of a block has 16 hexadecimal digits")]
+#[error("invalid block hash: expected 16 hexadecimal digits")]
 pub struct BlockHashError;
 
 impl From<[u8; 16]> for BlockHash {

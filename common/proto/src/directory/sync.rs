@@ -80,7 +80,7 @@ pub struct SyncResponse {
 
 /// The server's answers lead to no end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("{MAX_QUESTIONS} answers of the server did not tell all differences")]
+#[error("synchronization with the server did not finish after {MAX_QUESTIONS} requests")]
 pub struct Endless;
 
 /// The node's side: ask [`Comparison::question`] and give the answer, until there is none.

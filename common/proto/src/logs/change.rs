@@ -46,13 +46,13 @@ impl Default for Settings {
 
 impl Settings {
     fn check(&self) -> Result<(), Refusal> {
-        self.max_age_ms.map_or(Ok(()), |age_ms| check_duration("the maximum age", age_ms))?;
+        self.max_age_ms.map_or(Ok(()), |age_ms| check_duration("maximum age", age_ms))?;
         if self.max_bytes.is_some_and(|bytes| !(ENTRY_OVERHEAD..=MAX_LOG_BYTES).contains(&bytes)) {
             return Err(invalid(format!(
-                "the maximum size is from {ENTRY_OVERHEAD} to {MAX_LOG_BYTES} bytes"
+                "invalid maximum size: must be between {ENTRY_OVERHEAD} and {MAX_LOG_BYTES} bytes"
             )));
         }
-        check_duration("the time for which ids are remembered", self.id_window_ms)
+        check_duration("ID deduplication window", self.id_window_ms)
     }
 }
 
@@ -92,10 +92,10 @@ impl GroupSettings {
     /// [`Refusal::Invalid`] names the setting that is out of range.
     pub fn check(&self) -> Result<(), Refusal> {
         if self.max_failures == 0 {
-            return Err(invalid("a group allows at least one failure"));
+            return Err(invalid("the maximum number of failures must be at least 1"));
         }
-        check_duration("the delay after a failure", self.retry_delay_ms.max(1))?;
-        self.timeout_ms.map_or(Ok(()), |timeout_ms| check_duration("the time limit of a job", timeout_ms))
+        check_duration("retry delay", self.retry_delay_ms.max(1))?;
+        self.timeout_ms.map_or(Ok(()), |timeout_ms| check_duration("job timeout", timeout_ms))
     }
 }
 
@@ -170,8 +170,8 @@ impl Change {
             Self::Delete { log } | Self::Trim { log, .. } => check_name("log", log),
             Self::Append { log, entry } => {
                 check_name("log", log)?;
-                check_text("a key", entry.key.as_deref())?;
-                check_text("an id", entry.id.as_deref())?;
+                check_text("key", entry.key.as_deref())?;
+                check_text("ID", entry.id.as_deref())?;
                 check_payload(&entry.payload)
             }
             Self::DeleteGroup { log, group } => check_name("log", log).and(check_name("group", group)),
@@ -180,7 +180,7 @@ impl Change {
             }
             Self::Keep(keep) => keep.check(),
             Self::Taken { name, numbers, .. } => {
-                check_text("a message's name", Some(name)).and(check_numbers(numbers))
+                check_text("message name", Some(name)).and(check_numbers(numbers))
             }
             Self::DeleteMailboxes { member } => check_name("member", member),
         }
@@ -200,14 +200,14 @@ impl Change {
 impl Keep {
     fn check(&self) -> Result<(), Refusal> {
         check_name("member", &self.member)?;
-        check_text("a message's name", Some(&self.name))?;
-        check_text("an id", self.id.as_deref())?;
-        check_duration("the time for which a message is kept", self.keep_ms)?;
+        check_text("message name", Some(&self.name))?;
+        check_text("ID", self.id.as_deref())?;
+        check_duration("message retention time", self.keep_ms)?;
         if self.name == super::EXPIRED_NAME {
-            return Err(invalid("only the server sends messages of this name"));
+            return Err(invalid("this message name is reserved for the server"));
         }
         if self.details.len() > MAX_DETAILS_LEN {
-            return Err(invalid(format!("a sender's description has at most {MAX_DETAILS_LEN} bytes")));
+            return Err(invalid(format!("sender details are too large (limit {MAX_DETAILS_LEN} bytes)")));
         }
         check_payload(&self.payload)
     }
@@ -232,13 +232,15 @@ pub enum Outcome {
 /// # Errors
 /// [`Refusal::Invalid`] with the rule that the name breaks.
 pub fn check_name(of: &str, name: &str) -> Result<(), Refusal> {
-    crate::name::check(name).map_err(|error| invalid(format!("the {of}'s name: {error}")))
+    crate::name::check(name).map_err(|error| invalid(format!("invalid {of} name: {error}")))
 }
 
 fn check_text(what: &str, text: Option<&str>) -> Result<(), Refusal> {
     match text.map(str::len) {
         None | Some(1..=MAX_TEXT_LEN) => Ok(()),
-        Some(len) => Err(invalid(format!("{what} has 1 to {MAX_TEXT_LEN} bytes, this one has {len}"))),
+        Some(len) => {
+            Err(invalid(format!("invalid {what}: must be 1 to {MAX_TEXT_LEN} bytes long, got {len}")))
+        }
     }
 }
 
@@ -250,14 +252,15 @@ fn check_duration(what: &str, ms: u64) -> Result<(), Refusal> {
     if (1..=MAX_DURATION_MS).contains(&ms) {
         Ok(())
     } else {
-        Err(invalid(format!("{what} is 1 ms to 100 years")))
+        Err(invalid(format!("invalid {what}: must be between 1 ms and 100 years, got {ms} ms")))
     }
 }
 
 fn check_numbers(numbers: &[u64]) -> Result<(), Refusal> {
     if numbers.len() > MAX_PAGE_ENTRIES || numbers.iter().any(|number| *number > MAX_NUMBER) {
         return Err(invalid(format!(
-            "a request names up to {MAX_PAGE_ENTRIES} numbers, none above {MAX_NUMBER}"
+            "invalid entry numbers: expected at most {MAX_PAGE_ENTRIES} numbers, each no greater than \
+             {MAX_NUMBER}"
         )));
     }
     Ok(())

@@ -17,7 +17,7 @@ const PREFIX_LEN: usize = 4;
 
 /// The other side does not follow the protocol. The session has to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a message can't be read: is the other side of a newer release?")]
+#[error("failed to decode message; the other side may be running a newer Meetpoint version")]
 pub struct Malformed;
 
 /// Collects values, and cuts them into messages.

@@ -194,14 +194,14 @@ pub const EVIDENCE: &[EvidenceRow] = &[
         mapped: Mapped::Own,
         mapping: &[Mapping::None],
         punchable: Punchable::Anybody,
-        meaning: "no NAT; a firewall is still possible",
+        meaning: "no NAT, but possibly a firewall",
     },
     EvidenceRow {
         name: "mapping/same",
         mapped: Mapped::Same,
         mapping: &[Mapping::EndpointIndependent],
         punchable: Punchable::Anybody,
-        meaning: "a NAT with one port for all destinations",
+        meaning: "a NAT that uses the same port for all destinations",
     },
     EvidenceRow {
         name: "mapping/different",
@@ -215,7 +215,7 @@ pub const EVIDENCE: &[EvidenceRow] = &[
         mapped: Mapped::Nothing,
         mapping: &[],
         punchable: Punchable::Nobody,
-        meaning: "no UDP",
+        meaning: "no UDP connectivity",
     },
 ];
 

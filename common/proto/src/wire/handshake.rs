@@ -112,15 +112,20 @@ pub struct Profile {
 pub enum ProfileError {
     /// Too many capabilities, or one is no name.
     #[error(
-        "capabilities: at most {MAX_CAPABILITIES} different names of 1 to {MAX_NAME_LEN} letters, digits, '.', '_' or '-'"
+        "invalid capabilities: expected at most {MAX_CAPABILITIES} unique names, each consisting of 1 to \
+         {MAX_NAME_LEN} letters, digits, '.', '_' or '-'"
     )]
     Capabilities,
     /// The named field does not hold a valid name.
-    #[error("{0}: 1 to {MAX_NAME_LEN} letters, digits, '.', '_' or '-', starting with a letter or digit")]
+    #[error(
+        "invalid {0}: expected 1 to {MAX_NAME_LEN} letters, digits, '.', '_' or '-', starting with a letter \
+         or digit"
+    )]
     Place(&'static str),
     /// Too many entries, too long, a key that is no name, or a control character.
     #[error(
-        "metadata: at most {MAX_METADATA} entries of together {MAX_METADATA_BYTES} bytes; keys are names, values have no control characters"
+        "invalid metadata: expected at most {MAX_METADATA} entries and {MAX_METADATA_BYTES} bytes in total; \
+         keys must be valid names, and values must not contain control characters"
     )]
     Metadata,
 }

@@ -13,12 +13,16 @@ use meetpoint_proto::rules::{
 /// Refreshes the document instead of comparing it.
 const UPDATE: &str = "MEETPOINT_UPDATE";
 
-const INTRODUCTION: &str = "# The rules
+const INTRODUCTION: &str = "# Admission rules
 
-Which nodes may join a cluster, and which class they get. Server, node and simulator decide by the tables in
-`common/proto/src/rules`. This page is printed from them by `MEETPOINT_UPDATE=1 cargo test -p meetpoint-proto --test it rules`.
-Read each table from the top: the first row that matches decides. The names of the rows are stable. Events contain them, and
-`tests/e2e/lab/admission.rs` tests each row with the real binary. [troubleshooting.md](troubleshooting.md) explains the codes.
+The tables on this page determine which nodes may join a cluster and which class each node is
+assigned. Read each table from top to bottom: the first matching row applies. Row names are stable
+and appear in events. See [Troubleshooting](../guides/troubleshooting.md) for the error codes.
+
+The server, the nodes and the simulator all use the same tables, which are defined in
+`common/proto/src/rules`, and `tests/e2e/lab/admission.rs` tests every row against the real binary.
+This page is generated from the tables. To regenerate it, run
+`MEETPOINT_UPDATE=1 cargo test -p meetpoint-proto --test it rules`.
 ";
 
 fn list<T>(values: &[T], text: impl Fn(&T) -> String) -> String {
@@ -63,17 +67,19 @@ fn cluster(page: &mut String) {
         let seeds = match row.seeds {
             Seeds::Any => "any",
             Seeds::None => "none",
-            Seeds::SomePublic => "at least one public and reachable",
-            Seeds::SomeNotPublic => "at least one not public and reachable",
+            Seeds::SomePublic => "at least one is publicly reachable",
+            Seeds::SomeNotPublic => "at least one is not publicly reachable",
         };
         let outcome = match row.outcome {
             Ok(effective) => format!("effectively {effective}"),
-            Err(code) => format!("refused: `{code}`"),
+            Err(code) => format!("rejected: `{code}`"),
         };
         [format!("`{}`", row.name), row.kind.to_string(), seeds.to_owned(), outcome]
     });
-    let about = "A seed that is down still counts. If a cluster is refused, `serve` exits with 2 and REST answers 422.";
-    table(page, "A cluster's effective network", about, ["row", "type", "seeds", "outcome"], rows);
+    let about = "\
+Seeds count even while they are offline. If a cluster's configuration is rejected, `meetpoint serve`
+exits with code 2 and the REST API returns 422.";
+    table(page, "Effective network of a cluster", about, ["Row", "Cluster type", "Seeds", "Outcome"], rows);
 }
 
 fn seed(page: &mut String) {
@@ -82,85 +88,94 @@ fn seed(page: &mut String) {
             SeedWord::Public => "declared PUBLIC",
             SeedWord::Private => "declared PRIVATE",
             SeedWord::Listed => "listed by the operator",
-            SeedWord::None => "nothing",
+            SeedWord::None => "none",
         };
         text.to_owned()
     };
     let rows = SEED.iter().map(|row| {
         let outcome = match row.outcome {
-            SeedOutcome::Mismatch(code) => format!("refused: `{code}`"),
+            SeedOutcome::Mismatch(code) => format!("rejected: `{code}`"),
             SeedOutcome::Counts { class, evidence } => format!("{class} ({evidence})"),
-            SeedOutcome::Discover => "not public until it is proven".to_owned(),
+            SeedOutcome::Discover => "not public until reachability is proven".to_owned(),
         };
         [format!("`{}`", row.name), list(row.words, word), names(row.addresses), outcome]
     });
-    let about = "What the user says of a seed counts unless its address contradicts. Special-purpose addresses count as private, here \
-and below.";
-    table(page, "A seed's class", about, ["row", "the user says", "its address", "outcome"], rows);
+    let about = "\
+The declared network type of a seed is trusted unless the seed's address contradicts it. In this and
+the following tables, special-purpose addresses are treated as private.";
+    table(page, "Seed classes", about, ["Row", "Declaration", "Seed address", "Outcome"], rows);
 }
 
 fn address(page: &mut String) {
     let named = |named: &Named| {
         let text = match named {
-            Named::No => "nothing",
-            Named::AsSeen => "what the server sees",
-            Named::Other => "another address",
+            Named::No => "not set",
+            Named::AsSeen => "matches the observed address",
+            Named::Other => "differs from the observed address",
         };
         text.to_owned()
     };
     let rows = ADDRESS.iter().map(|row| {
         let outcome = match row.outcome {
-            AddressOutcome::AsSeen => "the address that the server sees".to_owned(),
-            AddressOutcome::BehindNat => "Private: a NAT is in front".to_owned(),
+            AddressOutcome::AsSeen => "classified by the observed address".to_owned(),
+            AddressOutcome::BehindNat => "Private (behind a NAT)".to_owned(),
             AddressOutcome::Mismatch(code) => format!("rejected: `{code}`"),
         };
         let own = either(row.own).to_owned();
         [format!("`{}`", row.name), list(row.named, named), names(row.seen), own, outcome]
     });
-    let about = "The server sees a node at its observed address, or, before there is one, at the source of its control channel. In an \
-effectively PRIVATE cluster only that address counts.";
-    let head =
-        ["row", "`--node-addr` says", "the server sees", "the node itself has it", "the class comes from"];
-    table(page, "A node's address", about, head, rows);
+    let about = "\
+The server classifies a node by its observed address. Until it has observed one, it uses the source
+address of the node's control channel. In an effectively PRIVATE cluster, only that address is
+considered.";
+    let head = ["Row", "`--node-addr`", "Observed address", "Address is local to the node", "Outcome"];
+    table(page, "Node addresses", about, head, rows);
 }
 
 fn admission(page: &mut String) {
     let rows = ADMISSION.iter().map(|row| {
-        let declared = list(row.declared, |word| word.map_or("nothing".to_owned(), |word| word.to_string()));
+        let declared = list(row.declared, |word| word.map_or("none".to_owned(), |word| word.to_string()));
         let verdict = match row.verdict {
             Admission::Admit { class, evidence } => format!("admitted as {class} ({evidence}), without STUN"),
             Admission::Discover(found) if found.must_prove => {
                 let seconds = PROBATION_MS / 1000;
-                format!("STUN decides: {}, and rejected unless proven within {seconds} s", found.answered)
+                format!(
+                    "classified by STUN: {}; rejected unless reachability is proven within {seconds} s",
+                    found.answered
+                )
             }
-            Admission::Discover(found) => format!("STUN decides: {} unless proven", found.answered),
+            Admission::Discover(found) => {
+                format!("classified by STUN: {} unless reachability is proven", found.answered)
+            }
             Admission::Reject(code) => format!("rejected: `{code}`"),
         };
         let effective = format!("{} ({})", row.effective, words(row.kinds));
         [format!("`{}`", row.name), effective, names(row.addresses), declared, verdict]
     });
     let about = format!(
-        "The table is applied when a node joins, when the cluster's effective network changes, and when the node's observed \
-address changes. A joining node is rejected at once. A member stays, and is rejected with the row's code if it still does \
-not pass after {} s.",
+        "\
+The server applies this table when a node joins, when the cluster's effective network changes, and
+when a node's observed address changes. A joining node that fails the check is rejected immediately.
+An existing member stays connected, and is rejected with the row's code if it still fails after
+{} seconds.",
         PROBATION_MS / 1000
     );
-    let head = ["row", "effective (type)", "address", "declared", "verdict"];
+    let head = ["Row", "Effective network (cluster type)", "Node address", "Declared type", "Outcome"];
     table(page, "Admission", &about, head, rows);
 }
 
 fn discovery(page: &mut String) {
     let rows = DISCOVERY.iter().map(|row| {
         let found = match row.outcome {
-            StunOutcome::NoAnswer => "no answer",
-            StunOutcome::Answered => "answered, no dial-back arrived",
-            StunOutcome::Proven => "proven by a dial-back",
-            StunOutcome::Unsolicited => "proven by a dial-back, and met unsolicited",
+            StunOutcome::NoAnswer => "no response",
+            StunOutcome::Answered => "response received, but no dial-back",
+            StunOutcome::Proven => "dial-back received",
+            StunOutcome::Unsolicited => "dial-back and unsolicited peer traffic received",
         };
         let becomes = match row.becomes {
             Becomes::Open => "PublicOpen (proven)".to_owned(),
             Becomes::Reachable => "PublicReachable (proven)".to_owned(),
-            Becomes::Answered => "the class that the admission table names (observed)".to_owned(),
+            Becomes::Answered => "the class from the admission table (observed)".to_owned(),
             Becomes::Relayed => "Unreachable (observed), `relayed: true`".to_owned(),
             Becomes::Rejected(code) => format!("rejected: `{code}`"),
         };
@@ -168,35 +183,41 @@ fn discovery(page: &mut String) {
         [format!("`{}`", row.name), found.to_owned(), must, relayed, becomes]
     });
     let about = format!(
-        "A dial-back is the server's own proof that a node can be reached: a nonce from an address and port that the \
-node has never sent to. **PublicOpen** rests on what two nodes say: the one, that a peer's check came from an \
-address to which it had sent nothing for {} min, while it only answered; the other, that the two have met. The \
-server sees neither, so two nodes that agree on a lie get the class too. It grants nothing beyond PublicReachable.",
+        "\
+The server verifies that a node is reachable with a *dial-back*: it sends a nonce from an address
+and port that the node has never contacted.
+
+The class **PublicOpen** is based on reports from two nodes. One reports that it only responded to a
+peer's connectivity check, and that the check came from an address it had not contacted for {}
+minutes. The other confirms that the two connected. The server cannot verify either report, so two
+colluding nodes can obtain this class. However, it grants nothing beyond PublicReachable.",
         UNSOLICITED_MS / 60_000
     );
-    let head = ["row", "found", "must be proven", "`--admit-relayed`", "class"];
+    let head = ["Row", "STUN result", "Proof required", "`--admit-relayed`", "Class"];
     table(page, "Classes by STUN", &about, head, rows);
 }
 
 fn evidence(page: &mut String) {
     let rows = EVIDENCE.iter().map(|row| {
         let mapped = match row.mapped {
-            Mapped::Own => "its own address and port",
-            Mapped::Same => "another one, the same towards two destinations",
-            Mapped::Different => "one that differs between destinations",
-            Mapped::Nothing => "no answer",
+            Mapped::Own => "the node's own address and port",
+            Mapped::Same => "translated, and the same for two destinations",
+            Mapped::Different => "different for each destination",
+            Mapped::Nothing => "no response",
         };
         let punchable = match row.punchable {
-            Punchable::Anybody => "everybody",
-            Punchable::EndpointIndependent => "peers whose mapping is endpoint-independent",
-            Punchable::Nobody => "nobody",
+            Punchable::Anybody => "any peer",
+            Punchable::EndpointIndependent => "peers with endpoint-independent mapping",
+            Punchable::Nobody => "no peers",
         };
         let mapping = if row.mapping.is_empty() { "-".to_owned() } else { words(row.mapping) };
         [format!("`{}`", row.name), mapped.to_owned(), mapping, row.meaning.to_owned(), punchable.to_owned()]
     });
-    let about = "What a node finds out itself (RFC 5780). It helps to choose a plan and to explain, and proves nothing. The simulator's \
-`every_pair_of_middleboxes_has_no_faults` tests the last column.";
-    let head = ["row", "the node is mapped to", "RFC 4787", "meaning", "hole punching connects it with"];
+    let about = "\
+Each node discovers its own NAT mapping (RFC 5780). The result is used to choose a hole punching
+strategy and to explain connectivity, but never as proof of reachability. The simulator test
+`every_pair_of_middleboxes_has_no_faults` verifies the last column.";
+    let head = ["Row", "Mapped address", "RFC 4787 mapping", "Meaning", "Hole punching works with"];
     table(page, "NAT mappings", about, head, rows);
 }
 

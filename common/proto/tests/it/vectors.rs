@@ -25,9 +25,14 @@ const UPDATE: &str = "MEETPOINT_UPDATE";
 
 const INTRODUCTION: &str = "# Test vectors
 
-For a second implementation of the [protocol](protocol.md). Secrets are one byte, repeated; `01 x 32` is 32 bytes of 1. Ed25519
-signs deterministically, so every value is the only right one. Values are base32 unless they are said to be hex.
-`MEETPOINT_UPDATE=1 cargo test -p meetpoint-proto --test it vectors` prints this page; without the variable it is compared.
+Use these vectors to check an independent implementation of the [protocol](protocol.md). Ed25519
+signatures are deterministic, so your implementation must produce exactly the same values.
+
+Each secret input consists of one repeated byte. For example, `01 x 32` means 32 bytes with the
+value `0x01`. Binary values are encoded in base32 unless they are marked as hex.
+
+This page is generated, and a test checks that it is up to date. To regenerate it, run
+`MEETPOINT_UPDATE=1 cargo test -p meetpoint-proto --test it vectors`.
 ";
 
 /// A page of names and values.
@@ -63,7 +68,7 @@ fn sha256(bytes: &[u8]) -> String {
 fn rights(page: &mut Page) {
     let token = token();
     page.section(
-        "A join token",
+        "Join token",
         &[
             ("secret", &"02 x 16"),
             ("fingerprint", &"03 x 32"),
@@ -74,13 +79,13 @@ fn rights(page: &mut Page) {
     );
     let (secret, cluster) = (ClusterSecret::from_bytes([4; 32]), "default".parse().unwrap());
     page.section(
-        "A cluster secret",
+        "Cluster secret",
         &[
             ("secret", &"04 x 32"),
             ("cluster", &cluster),
             ("text", &secret.reveal()),
             ("id", &secret.id(&cluster)),
-            ("key, hex", &HEXLOWER.encode(secret.key(&cluster).as_bytes())),
+            ("key (hex)", &HEXLOWER.encode(secret.key(&cluster).as_bytes())),
         ],
     );
 }
@@ -99,14 +104,17 @@ fn channel(page: &mut Page) {
     let (node, server) =
         (by(Side::Node, "meetpoint/v1/channel/node"), by(Side::Server, "meetpoint/v1/channel/server"));
     page.section(
-        "A server that is trusted by the secret",
+        "Authenticating a server with the cluster secret",
         &[
             ("secret", &"04 x 32"),
             ("cluster", &"default"),
-            ("bytes that TLS exports", &"0c x 32"),
-            ("node's header", &node),
-            ("server's header", &server),
-            ("secret of the phrase `correct horse`", &ClusterSecret::from_phrase("correct horse").reveal()),
+            ("TLS exported keying material", &"0c x 32"),
+            ("node header", &node),
+            ("server header", &server),
+            (
+                "secret derived from the passphrase `correct horse`",
+                &ClusterSecret::from_phrase("correct horse").reveal(),
+            ),
         ],
     );
 }
@@ -187,21 +195,21 @@ fn join(page: &mut Page) {
     let (node, [by_node, by_token, by_cluster], mac) =
         signatures(&transcript, "meetpoint/v1/join/frames/", &fields);
     page.section(
-        "A join",
+        "Join handshake",
         &[
-            ("node's key", &"01 x 32"),
-            ("cluster's key", &"07 x 32"),
-            ("nonce of hello", &"05 x 32"),
-            ("nonce of challenge", &"06 x 32"),
+            ("node private key", &"01 x 32"),
+            ("cluster private key", &"07 x 32"),
+            ("hello nonce", &"05 x 32"),
+            ("challenge nonce", &"06 x 32"),
             ("hello", &frames[0]),
-            ("its SHA-256, hex", &HEXLOWER.encode(&digests[0])),
+            ("hello SHA-256 (hex)", &HEXLOWER.encode(&digests[0])),
             ("challenge", &frames[1]),
-            ("its SHA-256, hex", &HEXLOWER.encode(&digests[1])),
-            ("bytes that the node signs, hex", &HEXLOWER.encode(&node)),
-            ("node's signature", &by_node),
-            ("token's signature", &by_token),
-            ("secret's MAC", &mac),
-            ("welcome's signature", &by_cluster),
+            ("challenge SHA-256 (hex)", &HEXLOWER.encode(&digests[1])),
+            ("message signed by the node (hex)", &HEXLOWER.encode(&node)),
+            ("node signature", &by_node),
+            ("token signature", &by_token),
+            ("cluster secret MAC", &mac),
+            ("welcome signature", &by_cluster),
         ],
     );
 }
@@ -220,17 +228,17 @@ fn first_join(page: &mut Page) {
     let transcript = Transcript::new(&hello, &challenge);
     let (node, [by_node, by_token, by_cluster], mac) = signatures(&transcript, "meetpoint/v1/join/", &fields);
     page.section(
-        "The same join where a side has revision 0",
+        "Join handshake when either side uses revision 0",
         &[
             ("node id", &hello.node_id),
-            ("cluster's public key", &cluster_key),
+            ("cluster public key", &cluster_key),
             ("hello as JSON", &json),
-            ("bytes that the node signs", &node.len()),
-            ("their SHA-256, hex", &sha256(&node)),
-            ("node's signature", &by_node),
-            ("token's signature", &by_token),
-            ("secret's MAC", &mac),
-            ("welcome's signature", &by_cluster),
+            ("length of the message signed by the node", &node.len()),
+            ("SHA-256 of that message (hex)", &sha256(&node)),
+            ("node signature", &by_node),
+            ("token signature", &by_token),
+            ("cluster secret MAC", &mac),
+            ("welcome signature", &by_cluster),
         ],
     );
 }
@@ -251,7 +259,7 @@ fn memberships(page: &mut Page) {
     let signature = signed(&cluster_key, &joined(&words));
     assert_eq!(certificate.sign(&cluster_key).signature, signature);
     page.section(
-        "A membership certificate",
+        "Membership certificate",
         &[
             ("cluster, name, capability", &"default, alice, print"),
             ("not before, not after", &"1800000000, 1800086400"),
@@ -262,7 +270,7 @@ fn memberships(page: &mut Page) {
     let signature = signed(&cluster_key, &joined(&words));
     let revocation = Revocation { node, until_unix_s: 1_800_086_400 };
     assert_eq!(revocation.sign(&certificate.cluster, &cluster_key).signature, signature);
-    page.section("A revocation of it", &[("until", &1_800_086_400), ("signature", &signature)]);
+    page.section("Revocation of that certificate", &[("until", &1_800_086_400), ("signature", &signature)]);
 }
 
 fn halves(page: &mut Page) {
@@ -304,21 +312,21 @@ fn halves(page: &mut Page) {
     let (to_bob, to_alice) = secrets[0].agree(&alice, &bob).unwrap();
     assert_eq!(secrets[1].agree(&bob, &alice).unwrap(), (to_alice, to_bob));
     page.section(
-        "Two halves of a ticket",
+        "Ticket halves",
         &[
             ("ticket", &"08 x 16"),
-            ("introducer's key", &"0d x 32"),
-            ("not after, ms", &1_800_000_010_000_u64),
-            ("alice's key, secret of the agreement", &"01 x 32, 09 x 32"),
-            ("alice's half", &"asks, to be met at 198.51.100.7:40123"),
-            ("its X25519 key", &alice.key),
-            ("its signature", &alice.signature),
-            ("bob's key, secret of the agreement", &"0b x 32, 0a x 32"),
-            ("bob's half", &"does not ask, to be met at [2001:db8::7]:40124"),
-            ("its X25519 key", &bob.key),
-            ("its signature", &bob.signature),
-            ("key of alice's checks", &to_bob),
-            ("key of bob's checks", &to_alice),
+            ("introducer private key", &"0d x 32"),
+            ("not after (ms)", &1_800_000_010_000_u64),
+            ("alice's private key, X25519 secret", &"01 x 32, 09 x 32"),
+            ("alice's half", &"asks: true, candidate: 198.51.100.7:40123"),
+            ("alice's X25519 public key", &alice.key),
+            ("alice's signature", &alice.signature),
+            ("bob's private key, X25519 secret", &"0b x 32, 0a x 32"),
+            ("bob's half", &"asks: false, candidate: [2001:db8::7]:40124"),
+            ("bob's X25519 public key", &bob.key),
+            ("bob's signature", &bob.signature),
+            ("key for alice's connectivity checks", &to_bob),
+            ("key for bob's connectivity checks", &to_alice),
         ],
     );
 }
@@ -330,10 +338,10 @@ fn seed(page: &mut Page) {
     let proof = SeedProof::sign(&seed, &nonce, at);
     assert_eq!(proof.signature, signed(&seed, &joined(&words)));
     page.section(
-        "A seed's proof",
+        "Seed proof",
         &[
-            ("seed's key", &"0e x 32"),
-            ("its public key", &public),
+            ("seed private key", &"0e x 32"),
+            ("seed public key", &public),
             ("nonce", &"05 x 32"),
             ("at", &at),
             ("signature", &proof.signature),
@@ -358,7 +366,7 @@ fn the_vectors_hold() {
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == page(),
-        "the wire is another one than docs/reference/vectors.md says: that is no compatible change. If it is meant, run this test \
-         with {UPDATE}=1"
+        "the wire format no longer matches docs/reference/vectors.md, which breaks compatibility; if the \
+         change is intentional, run this test with {UPDATE}=1"
     );
 }

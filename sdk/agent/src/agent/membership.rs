@@ -91,7 +91,8 @@ impl Agent {
     }
 
     fn refuse_change(&mut self, now: Instant, membership: &Welcomed, effective: EffectiveNetwork) {
-        let detail = format!("a {} cluster was said to be effectively {effective}", membership.kind);
+        let detail =
+            format!("the server reported that a {} cluster is effectively {effective}", membership.kind);
         let refusal = Refusal::new(Code::ClusterTypeMismatch).detail(detail);
         self.control(now, |control, env| control.quit(env, refusal));
     }

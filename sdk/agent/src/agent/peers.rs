@@ -93,7 +93,7 @@ impl Tickets {
             return Err(Refusal::new(Code::TooManyIntroductions));
         }
         if !self.used.insert(ticket) {
-            return Err(Refusal::new(Code::NoPath).detail("this ticket was used before"));
+            return Err(Refusal::new(Code::NoPath).detail("this ticket has already been used"));
         }
         self.running.insert(ticket, *peer);
         self.order.push_back(ticket);
@@ -140,7 +140,9 @@ impl Agent {
 
     pub(super) fn verify_peer(&self, now: Instant, text: &CertificateText) -> Result<Certificate, Refusal> {
         let refused = |detail: &dyn std::fmt::Display| Refusal::new(Code::BadCertificate).detail(detail);
-        let Some(membership) = &self.membership else { return Err(refused(&"not a member")) };
+        let Some(membership) = &self.membership else {
+            return Err(refused(&"this node is not a cluster member"));
+        };
         let peer = Certificate::verify(text, &membership.cluster_key, membership.clock.unix_s(now)).map_err(
             |error| match error {
                 // The server's clock may have been set, and both nodes get new certificates.
@@ -172,7 +174,8 @@ impl Agent {
         let permit = self.permit_after(&introduction);
         let (ticket, requests) = (introduction.ticket, &introduction.requests);
         for number in self.requests.strays(requests, certificate) {
-            let refusal = Refusal::new(Code::BadCertificate).detail("the server introduced another node");
+            let refusal = Refusal::new(Code::BadCertificate)
+                .detail("the server introduced a different node than the one requested");
             self.fail_request(now, number, refusal);
         }
         let since = self.requests.answer(requests, ticket, certificate).unwrap_or(now);

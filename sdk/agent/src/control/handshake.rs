@@ -69,7 +69,7 @@ impl Handshake {
             return Err(Refusal::new(Code::OutOfOrder));
         }
         if pinned.is_some_and(|pinned| pinned != cluster_key) {
-            let detail = "the server shows another cluster key than before";
+            let detail = "the server presented a different cluster key than before";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
         }
         if env.pass.is_some() && revision < TAKES_PERMITS {
@@ -79,7 +79,8 @@ impl Handshake {
         let round_trip = now.saturating_duration_since(self.opened);
         let proof = if server_key.is_some() {
             if pinned.is_none() || self.hello.certificate.is_none() {
-                let detail = "the server is not the cluster's home, and the node has no membership to show";
+                let detail =
+                    "the server is not the cluster's home server, and the node has no membership certificate";
                 return Err(Refusal::new(Code::BadSignature).detail(detail));
             }
             // A visitor shows its certificate and its key, and no right to become a member.
@@ -122,7 +123,7 @@ impl Handshake {
         };
         let signer = server_key.as_ref().unwrap_or(cluster_key);
         if !transcript.verify(Domain::Welcome, signer, &welcome.signature) {
-            let detail = "the welcome is not signed by the cluster's key";
+            let detail = "the server's welcome message is not signed by the cluster key";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
         }
         let clock = ServerClock { at: now, unix_ms: welcome.now_unix_ms };
@@ -132,7 +133,7 @@ impl Handshake {
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(welcome.kind));
         }
         if welcome.kind == ClusterNetwork::Private && welcome.effective == EffectiveNetwork::Public {
-            let detail = "a PRIVATE cluster can't be effectively PUBLIC";
+            let detail = "the server reported that a PRIVATE cluster is effectively PUBLIC";
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(detail));
         }
         let is_public = welcome.effective == EffectiveNetwork::Public;
@@ -184,7 +185,7 @@ pub(super) fn own_certificate(
     if is_own {
         Ok(certificate)
     } else {
-        let detail = "the membership certificate is not this node's";
+        let detail = "the membership certificate was not issued for this node";
         Err(Refusal::new(Code::BadSignature).detail(detail))
     }
 }

@@ -144,6 +144,6 @@ impl Control {
 }
 
 pub(super) fn unsupported() -> Refusal {
-    let hint = "the server is of an earlier release and takes no passes; upgrade it".to_owned();
+    let hint = "the server runs an older version that does not support passes (JWTs); upgrade it".to_owned();
     Refusal { hint, ..Refusal::new(Code::ProtocolVersion) }
 }

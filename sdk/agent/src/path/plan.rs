@@ -78,11 +78,12 @@ impl fmt::Display for Forbidden {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::RandomAndSymmetric => {
-                "both NATs are symmetric and at least one of them gives out random ports: no port can be guessed"
+                "both NATs are symmetric and at least one assigns random ports, so the ports cannot be \
+                 predicted"
             }
             Self::TooFewPorts => {
-                "both NATs are symmetric and one has a block of ports, each for one destination only: they are used up \
-                 before a guess hits"
+                "both NATs are symmetric, and one would exhaust its port block before hole punching guesses \
+                 the right port"
             }
         })
     }
@@ -91,11 +92,13 @@ impl fmt::Display for Forbidden {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Checks => f.write_str("checks to the peer's candidates"),
-            Self::Spread { sockets } => write!(f, "{sockets} sockets whose ports the peer guesses"),
-            Self::Guess { ports } => write!(f, "{ports} guesses at the peer's port"),
-            Self::Cross { sockets } => write!(f, "{sockets} sockets towards the next ports of a sequence"),
-            Self::Grid { sockets, ports } => write!(f, "{sockets} sockets towards {ports} ports each"),
+            Self::Checks => f.write_str("send connectivity checks to the peer's candidates"),
+            Self::Spread { sockets } => {
+                write!(f, "open {sockets} sockets and let the peer guess their ports")
+            }
+            Self::Guess { ports } => write!(f, "probe {ports} possible ports on the peer's NAT"),
+            Self::Cross { sockets } => write!(f, "probe the next sequential ports from {sockets} sockets"),
+            Self::Grid { sockets, ports } => write!(f, "probe {ports} ports from each of {sockets} sockets"),
             Self::Relay(forbidden) => forbidden.fmt(f),
         }
     }

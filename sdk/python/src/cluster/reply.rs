@@ -44,7 +44,7 @@ impl Reply {
     fn answer(&self, py: Python<'_>, payload: &[u8]) -> PyResult<()> {
         let len = payload.len();
         if len > MAX_PAYLOAD_LEN {
-            let reason = format_args!("the answer has {len} bytes, and {MAX_PAYLOAD_LEN} is the limit");
+            let reason = format_args!("response is too large: {len} bytes (limit {MAX_PAYLOAD_LEN})");
             return Err(exception(py, Exception::new("ArgumentError", reason)));
         }
         self.give(Ok(Bytes::copy_from_slice(payload)));
@@ -84,7 +84,7 @@ pub(super) fn hand_over(received: &Received) -> (Fields, PendingReply) {
 impl PendingReply {
     /// Waits for the answer.
     pub(super) async fn given(self) -> Outcome {
-        self.given.await.unwrap_or_else(|_| Err("it was dropped without an answer".to_owned()))
+        self.given.await.unwrap_or_else(|_| Err("the request was dropped without a response".to_owned()))
     }
 
     /// Waits for Python's answer, and sends it as the answer to the message.

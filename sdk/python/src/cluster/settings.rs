@@ -21,7 +21,9 @@ fn with(builder: Builder, name: &str, value: String) -> Result<Builder, Exceptio
         "host" => builder.host(value),
         "port" => {
             let port = value.parse();
-            builder.port(port.map_err(|error| Exception::new("StartError", format_args!("port: {error}")))?)
+            builder.port(port.map_err(|error| {
+                Exception::new("StartError", format_args!("invalid port {value:?}: {error}"))
+            })?)
         }
         "data" => builder.data(value),
         "temporary_data" if value == "true" => builder.temporary_data(),

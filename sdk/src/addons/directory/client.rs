@@ -141,7 +141,7 @@ impl Client {
         match self.report(batch).await {
             Ok(answer) => answer,
             Err(error) => {
-                tracing::debug!(%error, "a batch waits");
+                tracing::debug!(%error, "failed to send batch; will retry");
                 BatchOutcome::Away
             }
         }
@@ -160,7 +160,7 @@ impl Client {
         Ok(match answer.status.as_u16() {
             200 => match serde_json::from_slice(&answer.body) {
                 Ok(accepted) => BatchOutcome::Accepted(accepted),
-                Err(error) => BatchOutcome::Failed(format!("the server's answer can't be read: {error}")),
+                Err(error) => BatchOutcome::Failed(format!("failed to parse server response: {error}")),
             },
             status if is_transient(status) => BatchOutcome::Away,
             400 | 409 | 413 | 415 | 422 => BatchOutcome::Refused(refused(&answer).to_string()),
@@ -253,7 +253,8 @@ impl Client {
                     self.keep(options.server, stream);
                     return Ok(answer);
                 }
-                outcome => tracing::trace!(?outcome, "a new connection to the directory"),
+                Ok(_) => tracing::trace!("idle directory connection timed out; reconnecting"),
+                Err(error) => tracing::trace!(%error, "idle directory connection failed; reconnecting"),
             }
         }
         let (mut stream, _) = stream::stream(&options).await?;

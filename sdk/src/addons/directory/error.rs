@@ -24,17 +24,18 @@ pub enum DirectoryError {
     Region(#[from] AnnouncementError),
     /// The metadata is too long.
     #[error(
-        "the metadata of a block has at most {MAX_BATCH_LEN} bytes, of which {MAX_FIELDS_LEN} are the application's own fields"
+        "block metadata is too large (limit {MAX_BATCH_LEN} bytes in total and {MAX_FIELDS_LEN} bytes for \
+         custom fields)"
     )]
     Metadata,
     /// The block has expired already, or its times are not in milliseconds.
     #[error(transparent)]
     Time(#[from] BlockTimeError),
     /// Not a number of uses.
-    #[error("a block is used more than 0 times and at most {MAX_HEAT} times at once, not {0}")]
+    #[error("invalid usage amount {0}: must be greater than 0 and at most {MAX_HEAT}")]
     Amount(f64),
     /// The server did not take some of the updates since the last flush. They are not sent again.
-    #[error("the directory did not take {updates} of the updates, the first because of: {reason}")]
+    #[error("the directory rejected {updates} of the updates; first error: {reason}")]
     Lost {
         /// The number of lost updates.
         updates: usize,
@@ -42,13 +43,13 @@ pub enum DirectoryError {
         reason: String,
     },
     /// The node is not connected to a server.
-    #[error("this node has no server now: try again when it has joined (Event::Joined)")]
+    #[error("this node is not connected to a server; try again after it has joined (Event::Joined)")]
     NoServer,
     /// There is no second connection to the server.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The server's answer did not arrive.
-    #[error("the directory's answer: {0}")]
+    #[error("directory request failed: {0}")]
     Http(HttpError),
     /// The server answers by an error.
     #[error("{code}: {detail} ({hint})")]
@@ -74,10 +75,10 @@ pub enum DirectoryError {
         r#source: io::Error,
     },
     /// The node runs too many protocols to serve blocks too.
-    #[error("blocks can't be served: {0}")]
+    #[error("failed to start serving blocks: {0}")]
     Serve(ProtocolError),
     /// This node has left, or was rejected.
-    #[error("this node has ended; start a new one")]
+    #[error("this node has shut down; start a new one")]
     NodeEnded,
 }
 
@@ -123,13 +124,15 @@ pub enum FetchError {
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     /// No other node that is present has it.
-    #[error("no other node that is present has the block")]
+    #[error("no other online node has the block")]
     NoHolder,
     /// The block can't be checked, because its checksum has another form.
-    #[error("the directory has the checksum {0:?}, which is not sha256: and 64 hexadecimal digits")]
+    #[error(
+        "unsupported checksum {0:?} in the directory: expected \"sha256:\" followed by 64 hexadecimal digits"
+    )]
     Checksum(String),
     /// None of its holders has sent it.
-    #[error("no holder has sent the block: {}", .0.join("; "))]
+    #[error("failed to fetch the block from any node that has it: {}", .0.join("; "))]
     Failed(
         /// Each holder's name and what went wrong there.
         Vec<String>,

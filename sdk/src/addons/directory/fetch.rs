@@ -31,13 +31,13 @@ const DIRECT_TIMEOUT: Duration = Duration::from_secs(5);
 enum Miss {
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    #[error("it is too slow")]
+    #[error("timed out")]
     Slow(#[from] Elapsed),
     /// The holder does not serve the block, or the connection broke.
-    #[error("it does not send the block: {0}")]
+    #[error("transfer failed: {0}")]
     Broken(#[source] io::Error),
     /// Size or checksum differ.
-    #[error("it has sent something else")]
+    #[error("size or checksum mismatch")]
     Wrong,
     /// This is not the holder's fault.
     #[error(transparent)]
@@ -120,7 +120,12 @@ impl Wanted<'_> {
             Ok(()) => Ok(true),
             Err(Miss::File(source)) => Err(FetchError::File { path: self.target.to_owned(), source }),
             Err(miss) => {
-                tracing::debug!(block = %self.id, holder = %holder.name, error = %miss, "the next holder is asked");
+                tracing::debug!(
+                    block = %self.id,
+                    holder = %holder.name,
+                    error = %miss,
+                    "failed to fetch block; trying the next holder"
+                );
                 misses.push(format!("{}: {miss}", holder.name));
                 Ok(false)
             }

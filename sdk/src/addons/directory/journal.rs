@@ -79,7 +79,8 @@ impl Journal {
             && self.is_whole
         {
             let path = self.path.display();
-            tracing::error!(%path, %error, "what the directory is told is not kept for a restart: free space for the file");
+            tracing::error!(%path, %error, "failed to write directory journal, so updates will not survive a \
+                                            restart; free up disk space");
         }
         self.is_whole = outcome.is_ok();
     }
@@ -94,7 +95,7 @@ impl Drop for Journal {
 
 fn lock(file: &File) -> io::Result<()> {
     match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(io::Error::other("another node uses this file")),
+        Err(TryLockError::WouldBlock) => Err(io::Error::other("file is in use by another node")),
         // Some network file systems have no locks.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(()),
     }
@@ -110,7 +111,7 @@ fn parse(text: &str) -> io::Result<Vec<Note>> {
         return Ok(Vec::new());
     }
     let other =
-        || io::Error::other("this file is not of the directory's updates: name one that does not exist");
+        || io::Error::other("file is not a directory journal; specify a path that does not exist yet");
     let lines = text.strip_prefix(HEADER).ok_or_else(other)?.split_inclusive('\n');
     let whole = lines.take_while(|line| line.ends_with('\n'));
     whole.map(|line| serde_json::from_str(line).map_err(io::Error::other)).collect()

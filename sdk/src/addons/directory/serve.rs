@@ -107,7 +107,7 @@ impl Serving {
         let outcome = self.send(&mut send, &mut recv).await;
         self.work.count(outcome.is_ok().into(), outcome.is_err().into());
         if let Err(error) = outcome {
-            tracing::debug!(%error, "a block was not sent");
+            tracing::debug!(%error, "failed to send block");
             // An error means that the stream has ended already.
             let _ = send.reset(NOT_HERE);
         }

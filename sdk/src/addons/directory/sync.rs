@@ -75,7 +75,9 @@ impl Directory {
         let mut delay = self.0.policy.retry_delay;
         for _ in 0..self.0.policy.retry_attempts {
             match self.0.client.compare(what, content_type, body).await {
-                Err(error) if error.is_transient() => tracing::debug!(%error, "a comparison waits"),
+                Err(error) if error.is_transient() => {
+                    tracing::debug!(%error, "sync request failed; retrying")
+                }
                 outcome => return outcome,
             }
             sleep(delay).await;

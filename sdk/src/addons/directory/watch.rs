@@ -79,7 +79,7 @@ impl MissingBlocks {
                 {
                     return Err(DirectoryError::Refused { status, code, detail, hint });
                 }
-                Err(error) => tracing::debug!(%error, "rare blocks are looked for again later"),
+                Err(error) => tracing::debug!(%error, "failed to list rare blocks; will retry"),
             }
         }
     }

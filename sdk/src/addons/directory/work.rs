@@ -82,7 +82,7 @@ pub(super) async fn report(
         about.metrics = Some(work.metrics(shared.path_count()));
         // An earlier release of the server does not know this.
         if let Err(error) = client.announce(&about).await {
-            tracing::debug!(%error, "the server does not know what this node has done");
+            tracing::debug!(%error, "failed to report node metrics");
         }
     }
 }

@@ -192,7 +192,7 @@ impl Worker {
             let began = Instant::now();
             // Boxed, because most nodes never get here.
             let ended = Box::pin(self.session(&mut opener, &silent)).await;
-            tracing::debug!(%ended, "the session for logs has ended");
+            tracing::debug!(%ended, "log session closed");
             self.requests().session_ended(ended.to_string());
             let longest = self.requests().ping_interval();
             delay = if began.elapsed() > longest { FIRST_RETRY_DELAY } else { longest.min(2 * delay) };

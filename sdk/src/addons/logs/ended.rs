@@ -11,25 +11,25 @@ use crate::server::stream::OpenError;
 /// Why a session has ended, or could not begin.
 #[derive(Debug, Error)]
 pub(super) enum Ended {
-    #[error("this node has no connection to its cluster's home server{0}")]
+    #[error("this node is not connected to its cluster's home server{0}")]
     NoServer(String),
     #[error(transparent)]
     Open(#[from] OpenError),
-    #[error("the server has no logs")]
+    #[error("the server does not support logs")]
     Unsupported,
-    #[error("the server refuses the session: {0}")]
+    #[error("the server rejected the session: {0}")]
     Refused(String),
-    #[error("the connection to the server: {0}")]
+    #[error("connection to the server failed: {0}")]
     Broken(Box<tungstenite::Error>),
-    #[error("no WebSocket passes to the server: HTTP {0}")]
+    #[error("WebSocket upgrade failed with HTTP {0}")]
     NoUpgrade(u16),
-    #[error("a request to the server: {0}")]
+    #[error("request to the server failed: {0}")]
     Http(#[from] HttpError),
-    #[error("the server has closed the connection")]
+    #[error("the server closed the connection")]
     Closed,
-    #[error("the server does not answer")]
+    #[error("the server is not responding")]
     Silent,
-    #[error("the node has moved to another server")]
+    #[error("the node switched to another server")]
     Moved,
     #[error(transparent)]
     Malformed(#[from] Malformed),

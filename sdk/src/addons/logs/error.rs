@@ -11,13 +11,13 @@ pub enum LogError {
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// No server took the request within 30 seconds, for this reason. Nothing was changed.
-    #[error("no server takes the request: {0}")]
+    #[error("no server is available to handle the request: {0}")]
     Unavailable(String),
     /// The change was sent, and no answer came within 30 seconds. It may have been made: repeat it with the same [id](super::NewEntry::id).
-    #[error("the change may have been made or not: {0}")]
+    #[error("the change may or may not have been applied: {0}")]
     Unknown(String),
     /// The server is of a release without logs. Nothing was changed.
-    #[error("the server has no logs and keeps no messages: upgrade it")]
+    #[error("the server does not support logs or stored messages; upgrade the server")]
     Unsupported,
     /// Retention has removed entries before this reader got to them. It goes on with the next entry that is left.
     #[error("entries {first} to {last} were removed before they were read")]
@@ -28,11 +28,11 @@ pub enum LogError {
         last: u64,
     },
     /// The node has ended. A change that was on its way may have been made.
-    #[error("this node has ended")]
+    #[error("this node has shut down")]
     NodeEnded,
 }
 
 /// The error for an answer that does not fit its request.
 pub(super) fn unexpected() -> LogError {
-    LogError::Unknown("the server's answer does not fit the request".to_owned())
+    LogError::Unknown("unexpected response from the server".to_owned())
 }

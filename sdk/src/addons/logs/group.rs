@@ -89,7 +89,7 @@ impl Group {
 
 /// An [`Entry`] that this reader has to work on. Dropping it counts as a failure.
 #[derive(Debug)]
-#[must_use = "a job that is not acknowledged is given out again"]
+#[must_use = "a job is redelivered unless it is acknowledged"]
 pub struct Job {
     entry: Entry,
     failures: u32,
@@ -161,9 +161,9 @@ impl Drop for Job {
     fn drop(&mut self) {
         if !self.is_settled {
             let reason = if std::thread::panicking() {
-                "its reader has panicked"
+                "the reader panicked"
             } else {
-                "its reader has dropped it"
+                "the reader dropped the job without acknowledging it"
             };
             drop(self.settle(Verdict::Failed(reason.to_owned())));
         }

@@ -198,7 +198,7 @@ impl Requests {
 
     /// Gives up the requests that are late.
     pub(super) fn handle_timeout(&mut self, now: Now) {
-        let trouble = self.trouble.clone().unwrap_or_else(|| "the server does not answer".to_owned());
+        let trouble = self.trouble.clone().unwrap_or_else(|| "the server is not responding".to_owned());
         self.give_up(|open| open.is_late(now), &trouble, &LogError::Unavailable(trouble.clone()));
     }
 
@@ -208,7 +208,7 @@ impl Requests {
             |open: &Open| matches!(open.ask, Operation::Read(Read { source: Source::Mailbox(_), .. }));
         self.give_up(
             |open| open.began.is_some() && !is_mailbox(open),
-            "a server without logs leads now",
+            "the new leader does not support logs",
             &LogError::Unsupported,
         );
     }

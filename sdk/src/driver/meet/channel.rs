@@ -47,7 +47,7 @@ pub(crate) async fn guest(
             connection.close(CLOSE_DONE, b"");
         }
         // This is normal: a peer introduces others only if it is publicly reachable.
-        Err(error) => tracing::debug!(%peer, %error, "no introducer"),
+        Err(error) => tracing::debug!(%peer, %error, "peer is not available as an introducer"),
     }
     // The driver may be gone.
     let _ = events.send((peer, number, GuestEvent::Closed)).await;
@@ -72,7 +72,7 @@ pub(crate) async fn host<Event>(
 
 /// Refuses a guest.
 pub(crate) fn turn_away(connection: &Connection) {
-    connection.close(CLOSE_DONE, b"this node introduces nobody");
+    connection.close(CLOSE_DONE, b"this node is not an introducer");
 }
 
 /// Carries messages until either side ends it.

@@ -84,7 +84,7 @@ impl Serving {
         if self.introducer.is_none() {
             let mut seed = [0; 32];
             if let Err(error) = getrandom::fill(&mut seed) {
-                tracing::warn!(%error, "no randomness: guests are turned away");
+                tracing::warn!(%error, "failed to generate random seed; rejecting introduction request");
                 return channel::turn_away(&connection);
             }
             self.introducer = Some(Introducer::new(now, config(terms), seed));
@@ -100,7 +100,7 @@ impl Serving {
             // The driver may be gone.
             let _ = sender.send(Served { peer, number, message: None }).await;
         });
-        tracing::debug!(%peer, %observed, "a guest");
+        tracing::debug!(%peer, %observed, "peer connected to request introductions");
         self.feed(now, IntroducerInput::Opened { peer, observed });
     }
 

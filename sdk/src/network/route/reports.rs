@@ -56,7 +56,7 @@ impl Reports {
                 Ok(Some(hop)) => return Some(hop),
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::debug!(%error, "no reports");
+                    tracing::debug!(%error, "failed to read ICMP errors");
                     return None;
                 }
             }

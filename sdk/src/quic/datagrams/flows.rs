@@ -24,13 +24,13 @@ const MAX_QUEUED: usize = 4_096;
 #[non_exhaustive]
 pub enum OpenError {
     /// The flow is in use at this side of the connection.
-    #[error("this flow is open already; close it, or take another one")]
+    #[error("this flow is already open; close it first, or use a different flow ID")]
     Taken,
     /// The peer takes no unreliable messages.
-    #[error("the peer takes no datagrams")]
+    #[error("the peer does not support datagrams")]
     NoDatagrams,
     /// A flow needs a task of its own.
-    #[error("a flow is opened within a tokio runtime")]
+    #[error("a flow must be opened from within a Tokio runtime")]
     NoRuntime,
 }
 

@@ -32,10 +32,21 @@ pub enum OpenStage {
 impl std::fmt::Display for OpenStage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Resolve => "the DNS look-up had not finished; check the host name and this machine's DNS",
-            Self::Connect => "no TCP connection had been established; check address, port and firewall, and set HTTPS_PROXY if this network has a proxy",
-            Self::Tls => "it had accepted the connection, but the TLS handshake had not finished; check the port, and for a seed its home server",
-            Self::Upgrade => "it had accepted the connection, but no WebSocket had opened; check the port, and any proxy",
+            Self::Resolve => {
+                "the DNS lookup did not finish; check the host name and this machine's DNS settings"
+            }
+            Self::Connect => {
+                "the TCP connection was not established; check the address, port and firewall, and set \
+                 HTTPS_PROXY if this network requires a proxy"
+            }
+            Self::Tls => {
+                "the server accepted the connection, but the TLS handshake did not finish; check the port \
+                 and, if this is a seed, its home server"
+            }
+            Self::Upgrade => {
+                "the server accepted the connection, but the WebSocket upgrade did not finish; check the \
+                 port and any proxy in between"
+            }
         })
     }
 }
@@ -45,7 +56,7 @@ impl std::fmt::Display for OpenStage {
 #[non_exhaustive]
 pub enum OpenError {
     /// The host name has no address.
-    #[error("cannot resolve {host}: {source}; check the host name and this machine's DNS")]
+    #[error("failed to resolve {host}: {source}; check the host name and this machine's DNS settings")]
     Resolve {
         /// The name.
         host: String,
@@ -63,15 +74,18 @@ pub enum OpenError {
     },
     /// Unprotected traffic to another machine.
     #[error(
-        "refusing plain HTTP to {remote}, which is not this machine: use an https URL or a join token with \
-         the server's fingerprint, or allow plain HTTP"
+        "refusing plain HTTP to {remote} because it is not on this machine; use an https URL or a join token \
+         that includes the server's fingerprint, or explicitly allow plain HTTP"
     )]
     PlainRefused {
         /// The address.
         remote: SocketAddr,
     },
     /// No address accepted a connection.
-    #[error("cannot connect to {server}: {source}; check that the server runs there, and any firewall")]
+    #[error(
+        "failed to connect to {server}: {source}; check that the server is running and that no firewall \
+         blocks it"
+    )]
     Connect {
         /// The server.
         server: ServerUrl,
@@ -79,7 +93,7 @@ pub enum OpenError {
         r#source: io::Error,
     },
     /// The proxy gave no tunnel to the server.
-    #[error("cannot connect to {server}: {source}")]
+    #[error("failed to connect to {server}: {source}")]
     Proxy {
         /// The server.
         server: ServerUrl,
@@ -88,7 +102,8 @@ pub enum OpenError {
     },
     /// The server has only IPv4, this machine only IPv6, and nothing translates between them.
     #[error(
-        "cannot connect to {server}: this machine has no IPv4, and no NAT64 led there; give the server an IPv6 address"
+        "failed to connect to {server}: this machine has no IPv4 connectivity and could not reach the server \
+         through NAT64; give the server an IPv6 address"
     )]
     NoIpv4 {
         /// The server.
@@ -96,7 +111,8 @@ pub enum OpenError {
     },
     /// The network answers requests in the server's place until the user has signed in.
     #[error(
-        "this network seems to have a captive portal, which answers in place of {server}: sign in with a browser at {page}"
+        "a captive portal appears to be intercepting connections to {server}; open {page} in a browser to \
+         sign in"
     )]
     CaptivePortal {
         /// The server.
@@ -106,15 +122,15 @@ pub enum OpenError {
     },
     /// The address is that of a seed, which cannot forward the connection to its home server.
     #[error(
-        "the seed {server} is running, but has no link to its home server: that server is offline or cannot reach the \
-         seed. Run `meetpoint seeds list` there"
+        "the seed {server} is running but is not connected to its home server, which is offline or cannot \
+         reach the seed; run `meetpoint seeds list` on the home server"
     )]
     HomeOffline {
         /// The seed.
         server: ServerUrl,
     },
     /// Nothing happened for too long.
-    #[error("stopped waiting for {server} after {} s: {stage}", OPEN_TIMEOUT.as_secs())]
+    #[error("connection to {server} timed out after {} s: {stage}", OPEN_TIMEOUT.as_secs())]
     TimedOut {
         /// The server.
         server: ServerUrl,
@@ -135,8 +151,8 @@ pub enum OpenError {
     },
     /// Nobody this machine trusts vouches for the server.
     #[error(
-        "the certificate of {server} is not trusted: {}; use a join token that carries the server's \
-         fingerprint, or give the server a certificate for that name", certificate_fault(.source)
+        "the certificate of {server} is not trusted: {}; use a join token that includes the server's \
+         fingerprint, or install a valid certificate for that name on the server", certificate_fault(.source)
     )]
     Untrusted {
         /// The server.
@@ -146,9 +162,9 @@ pub enum OpenError {
     },
     /// The node trusts servers by the cluster secret, and the server has another one.
     #[error(
-        "the cluster secret differs: {server} has not proven the node's. Compare the secrets of both sides, and the cluster's \
-         name, in which case counts here. If they are the same, something between node and server answers with a certificate of its own: a proxy that ends TLS, or an \
-         attacker. The node has told it nothing"
+        "cluster secret mismatch: {server} could not prove that it knows this node's secret. Check that both \
+         sides use the same secret and the same cluster name (case-sensitive). If they do, a TLS-terminating \
+         proxy or an attacker is intercepting the connection. No credentials were disclosed"
     )]
     SecretDiffers {
         /// The server.
@@ -156,16 +172,17 @@ pub enum OpenError {
     },
     /// The node trusts servers by the cluster secret, and the server does not answer that.
     #[error(
-        "{server} did not prove the cluster secret, and nobody vouches for its certificate. If it is an older Meetpoint server, \
-         upgrade it, or give the node a join token, which carries the server's fingerprint. If it is not, another server \
-         answers in its place. The node has told it nothing"
+        "{server} did not prove that it knows the cluster secret, and its certificate is not trusted. If it \
+         runs an older Meetpoint version, upgrade it or give the node a join token, which includes the \
+         server's fingerprint. Otherwise, a different server is responding at this address. No credentials \
+         were disclosed"
     )]
     SecretUnproven {
         /// The server.
         server: ServerUrl,
     },
     /// TLS failed in another way.
-    #[error("no TLS with {server}: {source}; {}", tls_hint(.source))]
+    #[error("TLS handshake with {server} failed: {source}; {}", tls_hint(.source))]
     Tls {
         /// The server.
         server: ServerUrl,
@@ -173,7 +190,7 @@ pub enum OpenError {
         r#source: io::Error,
     },
     /// An HTTP server that opens no control channel.
-    #[error("{server} answered HTTP {status} instead of opening {CONTROL_PATH}: {}", status_hint(*status))]
+    #[error("{server} returned HTTP {status} for {CONTROL_PATH}: {}", status_hint(*status))]
     Status {
         /// The server.
         server: ServerUrl,
@@ -181,7 +198,10 @@ pub enum OpenError {
         status: u16,
     },
     /// Not HTTP, or not a WebSocket.
-    #[error("{server} did not open a WebSocket: {source}; check that a Meetpoint server runs there")]
+    #[error(
+        "failed to open a WebSocket to {server}: {source}; check that a Meetpoint server is running at that \
+         address"
+    )]
     Upgrade {
         /// The server.
         server: ServerUrl,
@@ -239,10 +259,11 @@ impl OpenError {
 }
 
 fn mismatch_hint(pins: &Pins) -> String {
-    const HINT: &str = "the token is for another server or an older key, or someone is in between; get a new token from the operator";
+    const HINT: &str = "the token was issued for a different server or an older key, or the connection is \
+                        being intercepted; get a new token from the operator";
     pins.refused_issuer
         .as_ref()
-        .map_or_else(|| HINT.to_owned(), |issuer| format!("{issuer}. Otherwise {HINT}"))
+        .map_or_else(|| HINT.to_owned(), |issuer| format!("{issuer}. Otherwise, {HINT}"))
 }
 
 /// rustls would print the debug form of an error that is not its own.
@@ -256,9 +277,9 @@ fn certificate_fault(error: &rustls::Error) -> String {
 fn tls_hint(error: &io::Error) -> &'static str {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_)) => {
-            "the response is not TLS, so check that this port answers TLS"
+            "the response is not TLS, so check that TLS is enabled on this port"
         }
-        Some(_) => "the handshake was rejected, so check the log of the server or of a proxy in front of it",
+        Some(_) => "the handshake was rejected, so check the logs of the server and any proxy in front of it",
         None => {
             "the connection was closed during the handshake, so check the server and any proxy or seed in front of it"
         }
@@ -267,13 +288,17 @@ fn tls_hint(error: &io::Error) -> &'static str {
 
 fn status_hint(status: u16) -> &'static str {
     match status {
-        429 | 503 => "it is busy; try again later",
-        500.. => "it, or a proxy before it, failed; see its log",
+        429 | 503 => "the server is busy; try again later",
+        500.. => "the server or a proxy in front of it failed; check their logs",
         // The server itself says so if the request that reaches it has no header `Upgrade`.
-        426 => "a proxy before the server does not pass on WebSockets",
+        426 => "a proxy in front of the server does not forward WebSocket upgrades",
         300..400 => {
-            "it leads elsewhere, as many servers do from http:// to https://; give the address that it leads to"
+            "the server sent a redirect, possibly from http:// to https://; use the redirect target as the \
+             server URL"
         }
-        _ => "check that a Meetpoint server runs there, and that a proxy before it passes on this path",
+        _ => {
+            "check that a Meetpoint server is running at that address and that any proxy in front of it \
+             forwards this path"
+        }
     }
 }

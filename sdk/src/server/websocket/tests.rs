@@ -277,8 +277,8 @@ async fn other_servers_are_told_apart() {
         ("http", "HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n", "HTTP 404", "check that a Meetpoint"),
         ("http", "HTTP/1.1 429 Slow\r\ncontent-length: 0\r\n\r\n", "HTTP 429", "try again later"),
         ("http", "HTTP/1.1 502 Bad\r\ncontent-length: 0\r\n\r\n", "HTTP 502", "proxy"),
-        ("http", "SSH-2.0-other\r\n", "did not open a WebSocket", "Meetpoint server"),
-        ("https", "HTTP/1.1 400 Bad\r\ncontent-length: 0\r\n\r\n", "no TLS", "answers TLS"),
+        ("http", "SSH-2.0-other\r\n", "failed to open a WebSocket", "Meetpoint server"),
+        ("https", "HTTP/1.1 400 Bad\r\ncontent-length: 0\r\n\r\n", "TLS handshake", "TLS is enabled"),
     ];
     for (scheme, answer, what, hint) in cases {
         let (port, task) = answering(Some(answer)).await;

@@ -20,7 +20,9 @@ const SOCKET_BUFFER_LEN: usize = 2 << 20;
 
 /// Why the socket could not be had.
 #[derive(Debug, Error)]
-#[error("cannot bind UDP {addr}: {source}; choose another port, or 0 for a free one")]
+#[error(
+    "failed to bind UDP socket to {addr}: {source}; choose another port, or use port 0 to pick a free one"
+)]
 pub(crate) struct BindError {
     addr: SocketAddr,
     source: io::Error,
@@ -52,7 +54,9 @@ impl Family {
         let _ = socket.set_send_buffer_size(SOCKET_BUFFER_LEN);
         let state = UdpSocketState::new((&socket).into());
         let state = state
-            .inspect_err(|error| tracing::debug!(%error, %addr, "the socket is used without offloads"))
+            .inspect_err(
+                |error| tracing::debug!(%error, %addr, "UDP offloads are unavailable on this socket"),
+            )
             .ok();
         let io = UdpSocket::from_std(socket.into())?;
         let local = io.local_addr()?;
