@@ -1,7 +1,9 @@
-//! Finds the files from outside of this folder that are compiled in: the migrations, `asyncapi.yaml` and the descriptions of queries.
+//! Locates the compile-time inputs that live outside this directory: the migrations,
+//! `asyncapi.yaml` and the SQLx query metadata.
 //!
-//! `cargo package` follows this folder's symbolic links, so a packaged crate has copies of them. A checkout uses the originals
-//! and not the links, because git makes none on Windows.
+//! `cargo package` follows the symbolic links in this directory, so a packaged crate contains
+//! copies of these files. A build from a Git checkout uses the originals instead of the links,
+//! because Git does not create symbolic links on Windows.
 
 use std::path::Path;
 

@@ -1,7 +1,9 @@
-//! The add-ons, and the points at which the core calls them.
+//! Declares the add-ons and the hooks through which the core calls them.
 //!
-//! Each add-on is one folder and one Cargo feature of the same name. It may use the whole core, but no other add-on. The core uses only
-//! this file and [`absent`]. Migrations, problem codes and audit actions are the same in every build, so every build opens every registry.
+//! Each add-on lives in its own directory and is enabled by a Cargo feature of the same name. An
+//! add-on may depend on any part of the core, but not on another add-on. The core depends only on
+//! this file and [`absent`]. Migrations, problem codes and audit actions are the same regardless of
+//! the enabled features, so any build can open any registry.
 #![cfg_attr(
     not(feature = "replication"),
     allow(unused_variables, reason = "a point ignores the arguments that are for absent add-ons")

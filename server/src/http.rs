@@ -1,7 +1,9 @@
-//! HTTP: the REST interface, its contract and documentation, the dashboard, and the control channel.
+//! The HTTP layer: the REST API and its OpenAPI documentation, the dashboard, and the control
+//! channel.
 //!
-//! A handler extracts, authorises and maps, and has no SQL and no rules: the service and the broker decide. One list of routes
-//! makes both the router and the OpenAPI contract.
+//! Handlers only extract parameters, authorize the request and convert the result into a response.
+//! They contain no SQL or business logic, since all decisions are made by the service layer and the
+//! broker. The router and the OpenAPI specification are generated from the same list of routes.
 
 pub(crate) mod api;
 pub(crate) mod control;

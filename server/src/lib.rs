@@ -1,47 +1,53 @@
-//! The Meetpoint rendezvous server: admits nodes to clusters, introduces them to each other, and serves STUN,
-//! TURN and REST.
+//! The Meetpoint rendezvous server, which admits nodes to clusters, introduces them to each other,
+//! and provides STUN, TURN and a REST API.
 //!
-//! A join arrives in `http/control.rs`, passes through the broker (`broker.rs`), and is checked against
-//! the registry in `service/admit.rs`. Packets are relayed in the crate `meetpoint-relay`.
+//! A join request arrives in `http/control.rs`, is processed by the broker (`broker.rs`), and is
+//! checked against the registry in `service/admit.rs`. Packet relaying is implemented in the
+//! `meetpoint-relay` crate.
 //!
-//! [`ServeArgs`] are the flags, [`ServeArgs::validate`] makes a [`ServeConfig`] of them,
-//! [`Server::bind`] takes the sockets and the data directory, [`Server::run`] serves. Both return
-//! boxed futures, because each crate that calls an `async fn` would compile its body again.
+//! To run a server, parse the command-line flags into [`ServeArgs`] and call
+//! [`ServeArgs::validate`] to get a [`ServeConfig`]. Then call [`Server::bind`] to bind the sockets
+//! and open the data directory, and [`Server::run`] to start serving. These two methods return
+//! boxed futures, because the body of an `async fn` would be compiled again in every crate that
+//! calls it.
 //!
 //! # Features
 //!
-//! All are default. Without them the server has rendezvous, STUN, TURN, the registry and REST.
+//! All features are enabled by default. With none of them enabled, the server still provides
+//! rendezvous, STUN, TURN, the registry and the REST API.
 //!
-//! * `blocks`: the directory of which node has which block;
-//! * `logs`: logs and kept messages;
-//! * `notify`: notifications to the operator;
-//! * `publish`: public addresses for the offers of nodes;
-//! * `replication`: several servers with one registry. It enables the other four.
+//! * `blocks`: a directory that tracks which nodes store which blocks.
+//! * `logs`: logs and stored messages.
+//! * `notify`: operator notifications.
+//! * `publish`: public addresses for the services that nodes offer.
+//! * `replication`: replicated servers that share one registry. This enables the other four
+//!   features.
 //!
 //! # Modules
 //!
-//! Each module uses only those above it in this list, except that the core calls the hooks in
-//! `addons`. A test in `tests/workspace` enforces this order.
+//! Each module may only depend on the modules listed above it, except that the core calls the hooks
+//! in `addons`. A test in `tests/workspace` enforces this order.
 //!
 //! * `util`: the clock, randomness, pagination and other small utilities.
 //! * `types`: error codes, scopes, limits, warnings and other shared types.
-//! * `telemetry`: metrics, events and the history of key figures.
-//! * `config`: flags, the configuration file, the data directory and the secrets in it.
+//! * `telemetry`: metrics, events and the metrics history.
+//! * `config`: flags, the configuration file, and the data directory with its secrets.
 //! * `store`: all SQL, and the single task that writes to the registry.
 //! * `net`: sockets, addresses, the TLS identity and connection limits.
 //! * `relay`: configures the STUN and TURN server, and links it to other servers and seeds.
 //! * `service`: the use cases, such as admitting a node or restoring a backup.
 //! * `seeds`: verifies the seeds of a cluster and maintains the links to them.
-//! * `broker`: the task that runs the broker's state machine.
-//! * `lifecycle`: reloading, draining and stopping.
-//! * `http`: the listener, the REST interface, the control channel and the dashboard.
+//! * `broker`: the task that drives the broker state machine.
+//! * `lifecycle`: configuration reload, draining and shutdown.
+//! * `http`: the listener, the REST API, the control channel and the dashboard.
 //! * `run`: assembles a [`Server`], a [`Seed`] or an embedded server.
 //! * `addons`: one module for each optional feature.
 //!
-//! Tasks talk by bounded channels. The unexpected end of any of them ends the server with an error.
+//! Tasks communicate over bounded channels. If any task exits unexpectedly, the server shuts down
+//! with an error.
 //!
-//! Deliberately absent: decisions about nodes (they are the broker's and the rules'), printing, and
-//! the handling of signals (both are the binary's).
+//! This crate intentionally does not make decisions about nodes, which is the job of the broker and
+//! rules crates. It also leaves terminal output and signal handling to the binary.
 #![cfg_attr(
     not(feature = "replication"),
     allow(

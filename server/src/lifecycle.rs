@@ -1,4 +1,4 @@
-//! Reloading, draining and stopping a running server.
+//! Configuration reload, draining and shutdown for a running server.
 
 pub(crate) mod config_reload;
 pub(crate) mod controls;

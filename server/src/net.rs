@@ -1,4 +1,4 @@
-//! Sockets, addresses, TLS identity and connection limits, which all listeners share.
+//! Sockets, addresses, the TLS identity and connection limits, shared by all listeners.
 
 pub(crate) mod addresses;
 pub(crate) mod gate;

@@ -1,7 +1,8 @@
-//! Starts and runs the STUN and TURN server of `meetpoint_relay`: builds its configuration from the flags,
-//! and converts its errors.
+//! Starts and runs the STUN and TURN server from `meetpoint_relay`.
 //!
-//! Each of several servers runs its own all the time, so relayed traffic continues when the leader changes.
+//! This module builds the relay configuration from the flags and converts relay errors. In a
+//! replicated deployment, every server runs its own relay at all times, so a leader change does not
+//! interrupt relayed traffic.
 
 pub(crate) mod fleet;
 mod refusal_log;

@@ -1,10 +1,15 @@
-//! The server's use cases, such as admitting a node (`admit`) or changing seeds and tokens. Each takes the
-//! time as an argument, decides, and calls the store for the SQL.
+//! The service layer, which implements use cases such as admitting a node (`admit`) or managing
+//! seeds and tokens.
 //!
-//! A use case that changes the registry is one transaction. One task ([`publisher`]) publishes the changes after the commit, so they
-//! take effect even if the client has disconnected.
+//! Each use case takes the current time as an argument, applies the business logic, and calls the
+//! store to run SQL.
 //!
-//! Deliberately absent: HTTP, and presence, which only the broker knows.
+//! A use case that modifies the registry runs in a single transaction. After the commit, a
+//! dedicated task ([`publisher`]) publishes the changes, so they take effect even if the client has
+//! disconnected.
+//!
+//! This layer intentionally knows nothing about HTTP or about which nodes are online. Only the
+//! broker tracks sessions.
 
 mod absent;
 mod access;

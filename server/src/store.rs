@@ -1,8 +1,11 @@
-//! The registry in SQLite. This module has SQL only, and decides nothing.
+//! The storage layer for the registry, the server's SQLite database.
 //!
-//! Reads go through a small pool; all writes go through the one [`writer`] task. Both use the same write-ahead log, so a read
-//! sees every write that was answered before. `synchronous=FULL`: an acknowledged write survives a power cut. With several
-//! servers their log sees to that ([`replica::SYNC`]).
+//! This module contains only SQL and no business logic.
+//!
+//! Reads use a small connection pool, and all writes go through the single [`writer`] task. Both
+//! share the same write-ahead log, so a read sees every write that has already been acknowledged. A
+//! standalone server uses `synchronous=FULL`, so acknowledged writes survive a power failure.
+//! Replicated servers rely on the Raft log for durability instead (see [`replica::SYNC`]).
 
 pub(crate) mod attestations;
 pub(crate) mod audit;

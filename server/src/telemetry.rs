@@ -1,4 +1,6 @@
-//! Metrics, events and the history of key figures. Reading them never delays a node.
+//! Metrics, events and the metrics history.
+//!
+//! Reading any of this data never delays a node.
 
 pub(crate) mod events;
 pub(crate) mod history;

@@ -1,4 +1,4 @@
-//! Small utilities that depend on no other module of the server.
+//! Small utilities that do not depend on any other server module.
 
 pub(crate) mod clock;
 pub(crate) mod nearest;

@@ -1,4 +1,4 @@
-//! Passes the broker's events on to the log, the event hub and the audit log.
+//! Forwards broker events to the server log, the event hub and the audit log.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;

@@ -1,4 +1,7 @@
-//! Rate limits for failed joins and introductions. They are in the broker task because only it knows addresses and connections.
+//! Rate limiters for failed joins and for introductions.
+//!
+//! They live in the broker task because it is the only component that knows about both source
+//! addresses and connections.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;

@@ -1,6 +1,7 @@
-//! Looks up the absent peers of connect requests in the registry.
+//! Looks up a peer in the registry when the target of a connect request is offline.
 //!
-//! After a failover thousands of requests wait for this at once. So they gather while a query runs, and the next one serves them all.
+//! After a failover, thousands of requests can be waiting for a lookup at the same time. Lookups
+//! that arrive while a query is running are therefore batched into the next query.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

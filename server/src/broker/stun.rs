@@ -1,4 +1,4 @@
-//! The broker's end of the channel to the STUN and TURN server.
+//! The queue through which the broker sends requests to the STUN and TURN server.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -1,7 +1,8 @@
-//! The server's spans in the traces of nodes, made from what goes into the broker and what comes out.
+//! Adds server-side spans to the traces started by nodes, based on the broker's inputs and outputs.
 //!
-//! The server begins no trace: only a `connect` with a sampled `traceparent` has spans, and no packet has one. A server without a tracer
-//! still passes the context on to the other node.
+//! The server never starts a trace itself. It only creates spans for `connect` requests that carry
+//! a sampled `traceparent`, and never for individual packets. If no tracer is configured, the
+//! server still propagates the trace context to the other node.
 
 use std::collections::{BTreeMap, VecDeque};
 

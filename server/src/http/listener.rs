@@ -1,4 +1,4 @@
-//! Accepts connections, terminates TLS and serves HTTP on them.
+//! Accepts connections, terminates TLS and serves HTTP.
 
 pub(crate) mod arrival;
 #[cfg(feature = "fuzzing")]

@@ -1,4 +1,4 @@
-//! Extractors, limits, authorization and error responses that apply to many routes.
+//! Extractors, limits, authorization and error responses shared by many routes.
 
 pub(crate) mod boxed_handler;
 pub(crate) mod extract;

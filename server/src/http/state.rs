@@ -1,4 +1,4 @@
-//! The state that all HTTP handlers share, grouped by subject.
+//! State shared by all HTTP handlers, grouped by topic.
 
 pub(crate) mod member;
 pub(crate) mod missing_relay;

@@ -1,12 +1,16 @@
-//! Reloading: certificates, tokens, quotas, rate limits, the relay's peer rules, notifications and the log level change without a
-//! restart.
+//! Applies configuration changes without restarting the server.
 //!
-//! The flags and the environment of a process can't change, but the files that they name can: the certificate and its key, the tokens, and
-//! the configuration file. A reload reads and checks all of them before it uses any, so a refused reload changes nothing. A reload revokes
-//! nothing: no allocation and no connection ends because of it.
+//! Certificates, tokens, quotas, rate limits, the relay's peer rules, notifications and the log
+//! level can all be reloaded.
 //!
-//! The reloader belongs to the process. A replicated server starts and stops its service whenever
-//! the leader changes, and a seed has none, so the service is attached only while it runs.
+//! The flags and environment of a running process cannot change, but the files that they refer to
+//! can: the certificate and its key, the token files and the configuration file. A reload reads and
+//! validates all of these files before applying any of them, so a failed reload has no effect. A
+//! reload never revokes anything, so it does not close existing allocations or connections.
+//!
+//! The reloader lives as long as the process, and the service is only attached to it while the
+//! service is running. This is because a replicated server starts and stops its service whenever
+//! the leader changes, and a seed does not run a service at all.
 
 use std::fmt;
 use std::sync::{Arc, Weak};

@@ -1,7 +1,7 @@
-//! The lifecycle that single servers, replicated servers and seeds share: reload, drain and stop.
+//! Reload, drain and stop controls shared by standalone servers, replicated servers and seeds.
 //!
-//! There is one [`Controls`] for each process. It outlives the service of a replicated server, which
-//! starts and stops whenever the leader changes.
+//! Each process has one [`Controls`]. On a replicated server, it outlives the service, which starts
+//! and stops whenever the leader changes.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,14 +1,20 @@
-//! Draining: before it stops, a process admits no new nodes and grants no new allocations, and
-//! tells its nodes to move to another server. It is the same for single servers, replicated servers
-//! and seeds, and concerns only the nodes and allocations of this process.
+//! Drains a process before it shuts down.
 //!
-//! Draining ends when no member and no used allocation is left, or at the deadline. Until then everything granted
-//! goes on: control connections, introductions among the members that stay, allocations and their refreshes.
+//! A draining process does not admit new nodes or grant new allocations, and it notifies its nodes
+//! that they should move to another server. Draining works the same way for standalone servers,
+//! replicated servers and seeds, and only affects the nodes and allocations of the current process.
 //!
-//! An allocation outlives its node's control connection. A node that has moved keeps using its allocation until other paths replace it, and
-//! a node that died never deletes its own. So allocations of members that are gone are waited for only while they relay packets
-//! ([`LeftoverAllocations`]). Clients with the operator's own credentials have no control connection that would show whether they are gone;
-//! their allocations are waited for as long as they are refreshed.
+//! Draining finishes when there are no more connected members or active allocations, or when the
+//! deadline is reached. Until then, control connections stay open, the remaining members can still
+//! be introduced to each other, and existing allocations can be used and refreshed.
+//!
+//! An allocation can outlive the control connection of its node. A node that has moved to another
+//! server keeps using its allocation until other paths replace it, and a node that has crashed
+//! never deletes its allocation. Once a member has left, the process therefore only waits for its
+//! allocations while they are still relaying packets (see [`LeftoverAllocations`]). Clients that
+//! use the operator's own relay credentials have no control connection, so there is no way to
+//! detect that they have left. The process waits for their allocations for as long as they keep
+//! being refreshed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

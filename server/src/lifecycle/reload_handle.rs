@@ -1,4 +1,4 @@
-//! The request to a running server to read its files again.
+//! A handle for requesting that a running server reload its configuration files.
 
 use std::sync::Arc;
 

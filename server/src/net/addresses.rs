@@ -1,8 +1,13 @@
-//! Watches the addresses that can change while the server runs: its external address, and the local addresses of relay sockets.
+//! Monitors the external address and the local relay addresses, which can change while the server
+//! is running.
 //!
-//! The name of `--external-ip` is resolved periodically, because a residential line gets another address from time to time. An address of
-//! `--relay-ip` can disappear with its interface. If `auto` found it, its successor is used; else the operator gets a warning. An address
-//! that is missing only briefly is not replaced, since existing allocations need it.
+//! If `--external-ip` is a hostname, it is resolved periodically, because the address of a
+//! residential connection changes from time to time.
+//!
+//! An address in `--relay-ip` can disappear when its network interface does. If the address was
+//! detected with `auto`, the server switches to the new address. Otherwise, it warns the operator.
+//! An address that is only missing briefly is not replaced, since existing allocations depend on
+//! it.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};

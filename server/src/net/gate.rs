@@ -1,8 +1,9 @@
-//! Admits the TCP connections of a listener, within the limits for all clients and for each source.
+//! Enforces the total and per-source limits on the TCP connections of a listener.
 //!
-//! A connection counts from the moment it is accepted, so a client that sends nothing uses up only
-//! its own share. A trusted proxy carries many clients and has no limit of its own. If it reports
-//! the client using the PROXY protocol, the connection counts against that client.
+//! A connection counts toward the limits as soon as it is accepted, so a client that never sends
+//! anything can only exhaust its own share. Trusted proxies carry traffic for many clients and are
+//! exempt from the per-source limit. If a proxy reports the client address using the PROXY
+//! protocol, the connection counts against that client.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

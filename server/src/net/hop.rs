@@ -1,8 +1,9 @@
-//! Tells a node that has exited from a node that was cut off.
+//! Distinguishes a node that has exited from a node that was cut off by the failure of a seed or
+//! proxy.
 //!
-//! A seed or a reverse proxy closes a forwarded connection in the same way in both cases. But if the
-//! seed or proxy itself fails, all of its connections close together. So the server waits a moment,
-//! and then checks whether any other connection through the same hop is still open.
+//! In both cases, the server only sees that the forwarded connection has closed. However, when a
+//! seed or reverse proxy fails, all of its connections close together. The server therefore waits
+//! briefly and then checks whether any other connection through the same hop is still open.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

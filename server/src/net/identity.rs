@@ -1,12 +1,14 @@
-//! The server's certificate and key: the operator's, or self-signed ones of the data directory.
+//! Manages the server's TLS certificate and private key.
 //!
-//! Nodes with a join token need no certificate authority: they compare the fingerprint of the certificate's public
-//! key with the one in the token.
+//! The certificate is either supplied by the operator, or self-signed and stored in the data
+//! directory. Nodes that use a join token do not need a certificate authority, because they compare
+//! the fingerprint of the certificate's public key with the fingerprint in the token.
 //!
-//! One [`Identity`] serves all listeners. Each TLS handshake asks it for the current certificate, so a renewed one
-//! ([`Identity::reload`]) is used for new connections without a restart, and open connections are not disturbed.
-//! Another key is accepted too, with a warning, because nodes that pinned the old one then need a new join token.
-//! [`reload`] decides when the files are read again.
+//! All listeners share one [`Identity`], and every TLS handshake fetches the current certificate
+//! from it. After [`Identity::reload`], new connections use the renewed certificate without a
+//! restart, and open connections are not affected. A certificate with a different key is also
+//! accepted, but causes a warning because nodes that pinned the old key will need a new join token.
+//! The [`reload`] module decides when to reload the files.
 
 mod certificate;
 pub(crate) mod overdue;

@@ -1,11 +1,15 @@
-//! Binds the HTTP and metrics listeners. That happens before anything is stored, so that a wrong address leaves no data directory behind.
+//! Binds the HTTP and metrics listeners.
 //!
-//! `[::]:PORT` means all addresses of both families, for each listener; where the system has no IPv6, those of IPv4. A TCP
-//! socket for HTTP can have both families. STUN and TURN have a socket for each family, so there the IPv4 one is added,
-//! unless IPv4 addresses are given as well.
+//! The listeners are bound before anything is written to disk, so an invalid address does not leave
+//! a data directory behind.
 //!
-//! `[::]:PORT` is also the default. If another program has a default port in IPv6 only, the server starts with IPv4 alone, as earlier
-//! releases did.
+//! For every listener, `[::]:PORT` means all IPv4 and IPv6 addresses, or only the IPv4 addresses if
+//! the system does not support IPv6. HTTP uses a single dual-stack TCP socket. STUN and TURN use a
+//! separate socket for each address family, so an IPv4 socket is added for them unless IPv4
+//! addresses are also configured explicitly.
+//!
+//! `[::]:PORT` is also the default. If another process is using a default port on IPv6 only, the
+//! server falls back to listening on IPv4 alone, as earlier Meetpoint versions did.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};

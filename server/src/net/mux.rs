@@ -1,5 +1,7 @@
-//! Multiplexes the connections of many clients over one connection (yamux): from a server to the leader, or from a seed to its
-//! home server.
+//! Multiplexes many client connections over a single connection using yamux.
+//!
+//! This is used to forward clients from a follower to the leader, and from a seed to its home
+//! server.
 
 use std::future::poll_fn;
 use std::io;

@@ -1,7 +1,9 @@
-//! The reverse proxies that the operator trusts (`--trusted-proxy`) to name their clients.
+//! Tracks the reverse proxies that are trusted to report client addresses (`--trusted-proxy`).
 //!
-//! A proxy that is missing from the flag is a common mistake: all its clients then seem to have its address. So the first such proxy in a
-//! private network causes a warning. A public one does not, because anybody could pretend to be a proxy.
+//! Forgetting to list a proxy is a common mistake, and makes all of its clients appear to come from
+//! the proxy's address. The server therefore warns about the first unlisted proxy that it sees on a
+//! private network. It does not warn about proxies with a public address, because anyone could
+//! pretend to be a proxy.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,6 +1,8 @@
-//! TLS without verification of the certificate, for connections on which the other side proves its identity
-//! afterwards: by a signature over a nonce, or by a fingerprint that the caller compares. Nothing secret may be sent
-//! before that. Clients that rely on TLS alone must not use it.
+//! A TLS client configuration that skips certificate verification.
+//!
+//! Use it only when the remote side is authenticated after the handshake, either by signing a nonce
+//! or by a fingerprint that the caller checks. Do not send any secrets before that point. Clients
+//! that rely on TLS alone for authentication must not use this module.
 
 use std::io;
 use std::sync::Arc;

@@ -1,9 +1,14 @@
-//! The relays of a service as its leader sees them: its own, those of the other servers, and those of the linked seeds.
+//! The leader's view of all relays in a deployment: its own, those on the other servers, and those
+//! on linked seeds.
 //!
-//! The leader sends every relay the same [`messages`], one request at a time, and the relay's [`responder`] answers. Only the transport
-//! differs: a call, a connection between servers, or a seed's link. A [`member`] follows one relay, and [`sessions`] asks all of them.
+//! The leader sends the same [`messages`] to every relay, one request at a time, and the relay's
+//! [`responder`] handles them. Only the transport differs: it is a direct function call, a
+//! connection between servers, or a seed link. A [`member`] monitors a single relay, and
+//! [`sessions`] queries all of them.
 //!
-//! Servers read revocations and quotas from their registry. A seed has none, and gets them under pseudonyms ([`seed_users`]).
+//! Servers read revocations and quotas from their own copy of the registry. Seeds do not have a
+//! registry, so the leader sends them this data with user names replaced by pseudonyms (see
+//! [`seed_users`]).
 
 mod member;
 mod messages;

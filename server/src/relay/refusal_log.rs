@@ -1,5 +1,8 @@
-//! Logs why the relay refuses clients: a quota, or bad credentials. The client gets only an error code, and a browser's user sees nothing
-//! at all.
+//! Logs the reason when the relay rejects a client, such as an exceeded quota or invalid
+//! credentials.
+//!
+//! These failures are otherwise hard to diagnose, because the client only receives an error code
+//! and a browser shows nothing to its user.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

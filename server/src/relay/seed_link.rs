@@ -2,14 +2,17 @@
 //!
 //! ```text
 //! node --- STUN, TURN --------------------> seed <=== link ===> home server
-//! node --- control channel, TLS to home --> seed ==== passed on unread ====>
+//! node --- control channel, TLS to home --> seed ==== still encrypted =====>
 //! ```
 //!
-//! Either side opens a connection by an HTTP upgrade ([`transport`]), which passes reverse proxies. Inside it the two run TLS of their
-//! own, and prove their keys ([`handshake`]). Then the connection is multiplexed: the first stream has the [`messages`] between
-//! the broker and the seed's STUN server, and each further one is the connection of a client.
+//! Either side can open the link. It starts as an HTTP upgrade ([`transport`]), so it works through
+//! reverse proxies. Inside the upgraded connection, the two sides establish their own TLS session
+//! and authenticate with their keys ([`handshake`]). The connection is then multiplexed. The first
+//! stream carries [`messages`] between the broker and the seed's STUN server, and each additional
+//! stream carries one client connection.
 //!
-//! [`homes`] is the seed's end, in `meetpoint seed` and in a foreign server. The home server's end is in `seeds`.
+//! [`homes`] implements the seed side, which is used by `meetpoint seed` and by foreign servers.
+//! The home server side is in the `seeds` module.
 
 pub(crate) mod failures;
 pub(crate) mod handshake;

@@ -1,4 +1,4 @@
-//! Binds the listeners of the STUN and TURN server as the flags say, and derives the addresses that nodes are told.
+//! Binds the configured STUN and TURN listeners, and derives the addresses to advertise to nodes.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,4 +1,7 @@
-//! The interface for a program that embeds a [`Server`]: a configuration from flags alone, the program's cluster secrets, and its own node.
+//! The API for applications that embed a [`Server`].
+//!
+//! It lets an application build a configuration from flags alone, manage its cluster secrets, and
+//! identify its own node to the server.
 
 use std::ffi::OsString;
 use std::sync::{Arc, Weak};

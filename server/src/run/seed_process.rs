@@ -1,8 +1,9 @@
-//! `meetpoint seed`: serves STUN and TURN on a public machine, and forwards clients to the cluster's home
-//! server.
+//! Implements `meetpoint seed`, which serves STUN and TURN on a public machine and forwards clients
+//! to the cluster's home server.
 //!
-//! The process has a key and a certificate of its own. It has no registry and no secret of the home server, and decides nothing about
-//! nodes. [`home`] keeps the link, and [`listener`] passes clients on.
+//! A seed process has its own key and certificate. It has no registry, does not hold any of the
+//! home server's secrets, and makes no decisions about nodes. [`home`] maintains the link to the
+//! home server, and [`listener`] forwards client connections.
 
 mod home;
 mod listener;

@@ -1,4 +1,4 @@
-//! The whole server: builds its parts, runs them, and shuts them down in order.
+//! The top-level server, which builds its components, runs them and shuts them down in order.
 
 mod address_notifier;
 mod background;

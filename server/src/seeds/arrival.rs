@@ -1,9 +1,13 @@
-//! Recognises this server's own public address behind a router without hairpinning.
+//! Confirms this server's own public address when it is behind a router that does not support
+//! hairpinning.
 //!
-//! The server cannot connect to such an address, so it cannot verify the seed. A node from the
-//! internet that requests this address and arrives here shows where the address leads. Because a
-//! `Host` header can be forged, this evidence pins no key: it applies only to a seed that has never
-//! proven one, and the verifier continues, so that a real proof replaces it.
+//! The server cannot connect to such an address, so it cannot verify the seed in the usual way.
+//! However, if a node on the internet sends a request to that address and it arrives here, the
+//! address evidently leads to this server.
+//!
+//! Because the `Host` header can be forged, this evidence is never used to pin a key. It only
+//! applies to seeds that have never proven a key, and the verifier keeps running so that a real
+//! proof can replace it.
 
 use std::net::IpAddr;
 

@@ -1,7 +1,8 @@
-//! One HTTP request to another server.
+//! A minimal HTTP client for sending a single request to another server.
 //!
-//! TLS is tried first, then plain HTTP. Certificates are not checked: nothing secret is sent, and relevant content is signed with a
-//! seed key. Sizes are limited here, the time by the caller.
+//! The client tries TLS first and falls back to plain HTTP. It does not verify certificates,
+//! because it never sends secrets and any content that matters is signed with a seed key. This
+//! module enforces size limits, and the caller is responsible for timeouts.
 
 use std::io;
 use std::net::SocketAddr;

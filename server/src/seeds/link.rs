@@ -1,7 +1,8 @@
-//! The home server's end of one link.
+//! The home server's side of a link to a seed.
 //!
-//! Nothing that a seed says is trusted beyond what a seed is for. It names only public addresses, for itself, for nodes and for the
-//! clients that it passes on: a private one would give a client the rights of a proxy or of this machine.
+//! A seed is only trusted as far as its role requires. Any address that it reports must be public,
+//! whether it belongs to the seed itself, to a node, or to a forwarded client. Accepting a private
+//! address could give a client the privileges of a trusted proxy or of the local machine.
 
 mod relay;
 

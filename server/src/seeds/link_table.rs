@@ -1,4 +1,4 @@
-//! The links that a home server has to its seeds, as the broker's task uses them.
+//! The table of open links from a home server to its seeds, used by the broker task.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Limits how often this server asks each machine whether it is a seed, so that nobody can make it scan for open ports.
+//! Limits how often this server sends seed probes to each host, so that it cannot be abused as a
+//! port scanner.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,7 +1,8 @@
-//! The task that registers this server as a seed of another server's cluster.
+//! Registers this server as a seed for a cluster that is hosted on another server.
 //!
-//! The task retries until the other server accepts the registration, and repeats it periodically: the operator may have deleted the
-//! seed, or the other server may have lost its registry.
+//! The task retries until the other server accepts the registration. It then registers again
+//! periodically, in case the operator has deleted the seed or the other server has lost its
+//! registry.
 
 use std::io;
 use std::net::SocketAddr;

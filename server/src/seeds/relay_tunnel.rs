@@ -1,8 +1,8 @@
-//! Forwards a node's TURN stream to a seed, for nodes that cannot reach any port of that seed.
+//! Tunnels a node's TURN stream to a seed when the node cannot reach any of the seed's ports.
 //!
-//! This covers networks that reach only the server, and proxies that inspect TLS. The seed
-//! authenticates the node as usual. The server checks the same credential first, so that only
-//! members can make it open connections.
+//! This is needed on networks that only allow access to the server, and behind proxies that inspect
+//! TLS. The seed authenticates the node as usual. The server checks the same credential first, so
+//! that only cluster members can cause it to open connections.
 
 use std::io;
 use std::sync::Arc;

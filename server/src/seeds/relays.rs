@@ -1,6 +1,9 @@
-//! Decides which relays take new clients, from the registry and the relays' reports.
+//! Decides which relays accept new clients, based on the registry and on the status reports from
+//! each relay.
 //!
-//! A relay closes at once and opens with a margin, so that nodes do not move back and forth.
+//! The decision uses hysteresis so that nodes do not move back and forth between relays. A full or
+//! failing relay stops accepting clients immediately, but only resumes once it has recovered by a
+//! safe margin.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,8 +1,12 @@
-//! The task that sends a cluster's revocations to its seeds.
+//! Pushes a cluster's revocations to its seeds.
 //!
-//! A seed that is another server admits the cluster's members by their certificates, and a removed node's certificate is valid for up
-//! to a day. A signed revocation ends that sooner. Revocations are not secret and are self-authenticating, so they go to whatever
-//! answers at a seed's address. All that are in force are sent again periodically, for a server that was down or has lost them.
+//! When a seed is itself a server, it admits cluster members based on their membership
+//! certificates. The certificate of a removed node stays valid for up to a day, and a signed
+//! revocation invalidates it sooner.
+//!
+//! Revocations are not secret and are self-authenticating, so they are sent to a seed's address
+//! without verifying who is listening there. All active revocations are resent periodically, in
+//! case a server was down or has lost them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

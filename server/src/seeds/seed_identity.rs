@@ -1,4 +1,5 @@
-//! This server as a seed: its key, its addresses, and the proof that it holds the key at an address.
+//! This server's identity as a seed: its key, its addresses, and proofs that it holds the key at a
+//! given address.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Tells absent peers from those that do not exist.
+//! Distinguishes peers that are offline from peers that do not exist.
 
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};

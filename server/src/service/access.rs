@@ -1,4 +1,4 @@
-//! Use cases for access rules, and for the owners and tags of nodes.
+//! Manages access rules and the owners and tags of nodes.
 
 use std::sync::Arc;
 

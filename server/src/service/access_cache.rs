@@ -1,4 +1,6 @@
-//! The access rules and the issuers in memory. Only the [publisher](super::publisher) changes them.
+//! An in-memory cache of access rules and issuers.
+//!
+//! Only the [publisher](super::publisher) modifies this cache.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Decides whether nodes may join, from the registry's rows about them.
+//! Decides whether nodes may join, based on their rows in the registry.
 //!
-//! Pure: the nodes of a group are judged one after the other, in memory, each as if the ones before it were stored
-//! already. The resulting writes are collected in [`Changes`].
+//! This module performs no I/O. The joins in a batch are evaluated in memory one at a time, each as
+//! if the earlier ones had already been stored. The resulting writes are collected in [`Changes`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

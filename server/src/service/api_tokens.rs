@@ -1,12 +1,19 @@
-//! The tokens of the REST interface: the admin token, the viewer token, and the scoped tokens of the registry.
+//! Manages the tokens for the REST API: the admin token, the viewer token, and the scoped tokens
+//! stored in the registry.
 //!
-//! The first two are in a file: one that the server created in the data directory, or one that a flag names. A token can be replaced while
-//! the server runs. Over REST, the server creates a new one, and the previous one stays valid for a while, so that other programs can
-//! be given the new one. If the operator writes the file and reloads, only the file's token is valid. Connections end with the
-//! token that opened them.
+//! The admin and viewer tokens are each stored in a file, which is either created by the server in
+//! the data directory or specified with a flag. They can be rotated in two ways while the server is
+//! running:
 //!
-//! Only digests are kept in memory, and nothing else is kept of a replaced token. The audit entry is written first, so no token is
-//! replaced without one.
+//! * Through the REST API. The server generates a new token, and the previous one remains valid for
+//!   a grace period so that clients can be updated.
+//! * By editing the file and reloading the server. In this case, only the token in the file is
+//!   valid afterward.
+//!
+//! When a token becomes invalid, any connections that were opened with it are closed.
+//!
+//! Only token digests are kept in memory, and the digest is all that is retained of a replaced
+//! token. The audit log entry is written first, so a token is never rotated without being audited.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,7 +1,12 @@
-//! Approval of new machines: those with a join token of the kind `approval` wait in a list until the operator decides.
+//! Operator approval for new machines.
 //!
-//! A candidate holds no connection. It asks again every few seconds, and the list is in the registry, so waiting survives restarts of both
-//! sides and a change of the leader. Only a holder of the token gets into the list, and only with a key that it has proven.
+//! A machine that presents a join token of kind `approval` is added to a pending list until the
+//! operator approves or denies it. To get on the list, it must hold the token and prove ownership
+//! of its key.
+//!
+//! A pending machine does not keep a connection open, but retries every few seconds. Because the
+//! list is stored in the registry, a pending request survives a restart of either side as well as a
+//! leader change.
 
 use std::time::Duration;
 

@@ -1,8 +1,12 @@
-//! The audit log: who did what, when, from where.
+//! The audit log, which records who did what, when, and from where.
 //!
-//! An entry is written in the same transaction as the change that it records. Entries are never changed; the oldest may be dropped
-//! (`--audit-retention`), which is recorded too. The log records operators' actions, nodes' destructive acts, the server's start and stop,
-//! and joins that were refused for a bad token. Successful joins are left out: they are many, and the registry and the events have them.
+//! Each entry is written in the same transaction as the change that it describes. Entries are never
+//! modified. The oldest ones may be deleted (`--audit-retention`), and the deletion is itself
+//! recorded.
+//!
+//! The log covers operator actions, destructive actions by nodes, server startup and shutdown, and
+//! joins that were rejected because of an invalid token. Successful joins are omitted because there
+//! are so many of them, and because they are already visible in the registry and the event stream.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -1,8 +1,11 @@
-//! Backups: snapshots of the registry and the logs, with the keys and tokens of the data directory, as one SQLite database.
+//! Creates backups of the registry, the logs, and the keys and tokens in the data directory.
 //!
-//! The snapshot is one long read (`VACUUM INTO`), for which neither readers nor the writer wait. The files are a table in it, so
-//! SQLite's own check covers all of it. The backup's file is unlinked before its first byte is sent, so a client that reads
-//! slowly or disconnects leaves nothing behind.
+//! A backup is a single SQLite database. The snapshot is taken in one long read (`VACUUM INTO`),
+//! which does not block readers or the writer. The key and token files are stored in a table, so
+//! SQLite's integrity check covers the entire backup.
+//!
+//! The backup file is unlinked before the first byte is sent, so a slow or disconnected client does
+//! not leave a file behind.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};

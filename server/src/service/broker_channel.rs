@@ -1,6 +1,7 @@
-//! The channel to the task that runs the broker.
+//! The channel for sending requests to the broker task.
 //!
-//! The channel is created before the task, because the service sends its clusters to the broker while the task needs the service.
+//! The channel is created before the task to break a circular dependency: the service sends its
+//! clusters to the broker, and the broker task needs the service.
 
 pub(crate) mod queue;
 

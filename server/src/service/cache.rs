@@ -1,6 +1,8 @@
-//! The rows of the registry that this server keeps in memory: clusters with their seeds, foreign clusters, and the relay's keys.
+//! An in-memory cache of clusters and their seeds, foreign clusters, and relay keys from the
+//! registry.
 //!
-//! Only the [publisher](super::publisher) changes them, after each commit. All other code only reads.
+//! The [publisher](super::publisher) updates the cache after each commit. It is read-only for all
+//! other code.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The check of the whole registry while the server runs.
+//! Checks the integrity of the entire registry while the server is running.
 
 use tracing::error;
 

@@ -1,8 +1,11 @@
-//! Use cases for cluster secrets: add, list, drop and prove.
+//! Adds, lists and removes cluster secrets, and handles the proofs that are based on them.
 //!
-//! All registered secrets are in use at the same time, and a node proves all that it holds. So a secret is replaced without
-//! disconnecting anybody: add the new one, give it to the nodes, drop the old one. Only a key derived from the secret for this
-//! cluster is stored. It checks a node's HMAC, and could also make one.
+//! All registered secrets are valid at the same time, and a node sends a proof for every secret
+//! that it holds. This allows a secret to be rotated without disconnecting any nodes: add the new
+//! secret, distribute it to the nodes, and then remove the old one.
+//!
+//! The registry does not store the secret itself, only a cluster-specific key derived from it. This
+//! key is used to verify a node's HMAC, and could also be used to compute one.
 
 use std::sync::Arc;
 

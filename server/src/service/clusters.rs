@@ -1,4 +1,4 @@
-//! Clusters that this server is the home of.
+//! Manages the clusters for which this server is the home server.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

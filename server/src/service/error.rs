@@ -1,4 +1,6 @@
-//! The errors of use cases, with their REST and wire codes. A refused use case has changed nothing.
+//! Service layer errors, and their mapping to REST and wire protocol error codes.
+//!
+//! A use case that rejects a request does not make any changes.
 
 use meetpoint_proto::{Code, NamePattern, NodeId, NodeName, SeedAddr, SeedName, TokenScope};
 use thiserror::Error;

@@ -1,7 +1,8 @@
-//! Foreign clusters: their home is another server.
+//! Manages foreign clusters, which have a different server as their home server.
 //!
-//! This server has only their public key. It admits nodes that show a valid membership certificate, stores nothing of them, and
-//! can't make new members. So it learns nothing with which others could join.
+//! This server only knows the public key of a foreign cluster. It admits nodes that present a valid
+//! membership certificate, but it does not store anything about them and cannot add new members. It
+//! therefore never learns anything that would allow someone else to join the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Use cases for the issuers of passes.
+//! Manages issuers, the application backends that sign passes (JWTs).
 
 use std::sync::Arc;
 

@@ -1,9 +1,11 @@
-//! Group commit of joins.
+//! Batches joins so that they can be committed together.
 //!
-//! After an outage a thousand nodes a second may join. One by one, each join would cost several SQL statements, and each
-//! statement two context switches. So the joins of a cluster gather while the writer is busy: one set of statements reads what
-//! the registry has of all of them, they are judged in memory in their order ([`AdmissionState`]), and one set writes the outcome.
-//! The busier the server, the larger the groups, and the less a join costs.
+//! After an outage, a thousand nodes per second may join. Processed individually, each join would
+//! need several SQL statements, and each statement costs two context switches. Instead, the joins
+//! for a cluster accumulate while the writer is busy. One set of statements reads the registry rows
+//! for the whole batch, the joins are evaluated in order in memory ([`AdmissionState`]), and
+//! another set of statements writes the results. Batches grow as the server gets busier, which
+//! reduces the cost per join.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

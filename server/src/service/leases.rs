@@ -1,7 +1,10 @@
-//! Stores the broker's changes of leases and the nodes' decisions, lists leases, and breaks one for an operator.
+//! Persists lease changes from the broker and decisions (write-once values) from nodes.
 //!
-//! The registry stays bounded whatever names nodes invent: a free lease is forgotten unless it has a stored state. Of those with a
-//! state, the one that was taken longest ago is forgotten when a new lease finds no room.
+//! It also lets an operator list leases and forcibly release them.
+//!
+//! The size of the registry stays bounded no matter how many lease names the nodes use. A released
+//! lease is deleted unless it has stored state. If there is no room for a new lease, the released
+//! lease that was least recently acquired is evicted along with its state.
 
 use std::sync::Arc;
 

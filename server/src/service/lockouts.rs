@@ -1,4 +1,7 @@
-//! Locks a user out: all nodes with that owner, whichever right they have joined by, and the user's relay credentials.
+//! Locks a user out of a cluster.
+//!
+//! A lockout applies to the user's relay credentials and to all nodes that the user owns,
+//! regardless of which credential they joined with.
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::access::Attributes;

@@ -1,7 +1,9 @@
-//! Invitations, and the exchange by which `meetpoint login` gets a join token of the machine's own.
+//! Invitations, and the token exchange that gives a machine its own join token during
+//! `meetpoint login`.
 //!
-//! A machine's commands join as several nodes, most with a new key each time. So what is invited or approved is not a node but a token
-//! that only this machine has, and that can be revoked alone.
+//! The commands that run on a machine join as several different nodes, and most of them use a new
+//! key each time. Invitations and approvals therefore apply to a per-machine token instead of to a
+//! node. Only that machine holds the token, and it can be revoked individually.
 
 use std::net::IpAddr;
 use std::time::Duration;

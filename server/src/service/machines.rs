@@ -1,7 +1,9 @@
-//! Machines with a join token of their own: the names that they may take, and replacing one by another.
+//! Name rules and machine replacement for machines that have their own join token.
 //!
-//! A machine has the name of its login, and its commands have temporary names. People often log in under the host's name and then run
-//! `meetpoint up --name home`, so a machine's first lasting key may have another name, unless that is another machine's.
+//! A machine normally uses the name that it logged in with, while the commands that it runs use
+//! temporary names. However, users often log in under the hostname and then run
+//! `meetpoint up --name home`. The first persistent key of a machine may therefore use a different
+//! name, as long as that name does not belong to another machine.
 
 use meetpoint_broker::AdmitRequest;
 use meetpoint_proto::NodeId;

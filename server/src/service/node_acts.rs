@@ -1,6 +1,7 @@
-//! Audits the actions by which a node changes state that its whole cluster relies on.
+//! Audits node actions that modify state shared by the whole cluster.
 //!
-//! The audit log is kept for ever, so each node has a budget for each action. The server's log has every act.
+//! Because the audit log may be retained indefinitely, entries are rate limited per node and per
+//! action. The server log still records every action.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};

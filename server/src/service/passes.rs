@@ -1,4 +1,5 @@
-//! Passes: JWTs by which an application's backend admits a node, or lets a user have relay credentials.
+//! Verifies passes, the JWTs that an application backend signs to admit a node or to grant a user
+//! relay credentials.
 
 pub(super) mod claims;
 pub(crate) mod jwks;

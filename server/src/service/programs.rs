@@ -1,7 +1,10 @@
-//! The programs that a server hands out to new machines and for upgrades: those in a folder, and its own.
+//! Provides the Meetpoint binaries that machines download for installation and upgrades.
 //!
-//! The folder is read at each request, so a new release needs no restart. The server vouches only for the hashes of the files. The
-//! release's own list and its signature are passed on unread, and `meetpoint upgrade` checks them.
+//! The server offers its own executable and the binaries in a configured directory. The directory
+//! is read on every request, so adding a new build does not require a restart.
+//!
+//! The server only vouches for the hashes of the files. The release manifest and its signature are
+//! served as is, and are verified by `meetpoint upgrade`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;

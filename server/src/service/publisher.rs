@@ -1,13 +1,15 @@
-//! Publishes the changes of each commit to all parts of the server.
+//! Publishes the changes from each commit to the rest of the server.
 //!
-//! One task does this for all use cases, in commit order: it updates the [`Cache`], notifies the broker, publishes events, and only
-//! then answers the caller of the use case. So a committed change takes effect even if the caller has disconnected, and an acknowledged
-//! change is in force.
+//! A single task processes all commits in order. It updates the [`Cache`], notifies the broker and
+//! emits events, and only then responds to the caller. This guarantees that a committed change
+//! takes effect even if the caller has disconnected, and that a change is already in effect when it
+//! is acknowledged.
 //!
-//! Changes arrive as rows and not as use cases, so another server's commit is published in the same way.
+//! Changes are described as rows, independently of the use case that made them, so commits
+//! replicated from another server are published in the same way.
 //!
-//! Deliberately absent: the registry. The changed rows come with the commit, so this task never waits for SQLite, and it ends with the
-//! registry's writer.
+//! This task intentionally never queries the registry. Each commit includes the changed rows, so
+//! the task never waits for SQLite. It exits when the registry writer does.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

@@ -1,4 +1,4 @@
-//! Nodes that are registered without a control connection, because they speak only HTTP.
+//! Registers nodes that only use HTTP and never open a control connection.
 
 use std::sync::Arc;
 

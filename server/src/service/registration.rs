@@ -1,4 +1,4 @@
-//! Tells the long-lived connections of a node when its registration ends.
+//! Notifies a node's long-lived connections when its registration is no longer valid.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

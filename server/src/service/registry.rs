@@ -1,4 +1,4 @@
-//! Queries and removal of registered nodes.
+//! Queries and removes registered nodes.
 
 use meetpoint_broker::Broker;
 use meetpoint_proto::{ClusterName, NodeId, NodeName};

@@ -1,9 +1,13 @@
-//! Credentials of the relay: static users, and the secrets of time-limited credentials.
+//! Manages relay credentials: static users, and the secrets used to mint time-limited credentials.
 //!
-//! The registry is authoritative; the [`Cache`](super::Cache) holds the keys in force, and the STUN server watches it. The current
-//! secret is also in a file of the data directory, for programs that mint credentials themselves. An unknown secret in that file is
-//! adopted at the start, so an operator can set one. Secrets are in the registry at all because a rotation and the record of how long
-//! the old secret is needed must be one commit.
+//! The registry is the source of truth. The [`Cache`](super::Cache) holds the active keys, and the
+//! STUN server watches it for changes.
+//!
+//! The current secret is also written to a file in the data directory, for applications that mint
+//! their own credentials. If that file contains an unknown secret at startup, the server adopts it,
+//! which allows an operator to choose the secret. The file alone would not be enough, because a
+//! rotation must be committed atomically with the record of how long the old secret is still
+//! needed.
 
 use std::sync::Arc;
 

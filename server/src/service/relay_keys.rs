@@ -1,4 +1,4 @@
-//! Loads the relay's keys (secrets and static users) from the registry.
+//! Loads the relay keys (secrets and static users) from the registry.
 
 use std::sync::Arc;
 

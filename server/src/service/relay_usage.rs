@@ -1,6 +1,7 @@
-//! The relay's users: their bytes by day, their quotas, and revocations of their credentials.
+//! Tracks the daily traffic, quotas and credential revocations of relay users.
 //!
-//! The leader compares bytes and quotas, and stores the result. Each server's relay reads that from its registry, with the keys.
+//! The leader compares each user's traffic with their quota and stores the result. The relay on
+//! each server reads that result from its local copy of the registry, along with the relay keys.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Renames a node.
 //!
-//! The name stays with the node's key: the node goes on asking for the name that it was started with, and each join gives it the
-//! operator's instead. A node that would refuse a certificate with another name is not renamed, because that would lock it out.
+//! The new name is tied to the node's key. The node keeps requesting the name that it was started
+//! with, but on each join it is assigned the name chosen by the operator. A node that would reject
+//! a certificate with a different name cannot be renamed, because that would lock it out.
 
 use meetpoint_proto::{NodeId, NodeName};
 use serde_json::json;

@@ -1,8 +1,8 @@
-//! Checks backups, and restores a data directory from one.
+//! Verifies backups and restores a data directory from a backup.
 //!
-//! A backup is one SQLite database: a copy of the registry with the keys and tokens of the data directory in an extra
-//! table. So SQLite's integrity check covers all of it. [`data_dir`] replaces the files, and completes the
-//! replacement after a crash.
+//! A backup is a single SQLite database. It is a copy of the registry with an extra table for the
+//! keys and tokens from the data directory, so SQLite's integrity check covers the entire backup.
+//! [`data_dir`] replaces the files, and completes the replacement if it was interrupted by a crash.
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
-//! Removing nodes, and admitting them again.
+//! Removes nodes from a cluster, and allows removed nodes to join again.
 //!
-//! A revocation covers the membership certificates that end by its `until`. A later certificate was made after the node had been
-//! admitted again, so nobody has to be told that a revocation is lifted.
+//! A revocation applies to membership certificates that expire no later than its `until` time. A
+//! certificate that expires later must have been issued after the node was readmitted, so there is
+//! no need to notify anyone when a revocation is lifted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

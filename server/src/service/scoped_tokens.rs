@@ -1,6 +1,7 @@
-//! Use cases for the scoped tokens of the REST interface: create, revoke, and note their use.
+//! Creates and revokes scoped API tokens, and records when they are used.
 //!
-//! The tokens are rows of the registry, so every server that takes the lead has them. Requests are checked against a copy in memory.
+//! The tokens are stored in the registry, so they are available to any server that becomes the
+//! leader. Requests are checked against an in-memory copy.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! A cache of join tokens' public keys: a thousand nodes a second join with the same few tokens.
+//! Caches the public keys of join tokens.
 //!
-//! A token's id is derived from its key, so an entry never becomes wrong. Whether the token is still valid is checked in the
-//! transaction that stores the join.
+//! A thousand nodes per second may join using the same few tokens. The ID of a token is derived
+//! from its key, so a cache entry can never become stale. Whether the token is still valid is
+//! checked separately, in the transaction that stores the join.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! Use cases for join tokens: create, list and revoke.
+//! Creates, lists and revokes join tokens.
 //!
-//! A join token is the seed of an Ed25519 key, and only its public half is stored. So a copy of the registry lets nobody join. With an
-//! HMAC the server would have to store the key that admits.
+//! A join token is the seed of an Ed25519 key pair, and the server only stores the public key. A
+//! leaked copy of the registry therefore does not allow anyone to join. With an HMAC, the server
+//! would have to store the same secret that grants access.
 
 use meetpoint_proto::access::Attributes;
 use meetpoint_proto::id::{Fingerprint, TokenId};

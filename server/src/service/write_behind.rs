@@ -1,11 +1,18 @@
-//! Updates that nobody waits for: a node's class, when it was last seen, ephemeral nodes that have left.
+//! Buffers node status updates and writes them to the registry in the background.
 //!
-//! These updates come in bursts: ten thousand when a server stops. So they are collected while the writer is busy, one note per node,
-//! and several hundred are written by one statement. A note may be written before a use case that was queued earlier. That is harmless:
-//! joins are not notes, and the broker's task notes nothing about a node whose join is under way.
+//! These updates, called *notes* in the code, record a node's network class, the time it was last
+//! seen, or the departure of an ephemeral node. Nothing waits for them to be written. They arrive
+//! in bursts, such as ten thousand when a server shuts down. They are therefore merged into one
+//! note per node while the writer is busy, and then written several hundred per statement.
 //!
-//! A crowd of joining nodes would cause a commit for the classes of each few of them. So after a burst these notes are paced. The end of a
-//! presence is never delayed, and takes the waiting notes along: they are written before the node's next join.
+//! A note may be written before a use case that was queued earlier. This is harmless, because joins
+//! are not written as notes and the broker task does not create notes for a node while it is
+//! joining.
+//!
+//! When many nodes join at the same time, recording their network classes would cause a commit for
+//! every few nodes, so these notes are throttled after an initial burst. The end of a session is
+//! never delayed. It also flushes all pending notes, which ensures that they are written before the
+//! node joins again.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

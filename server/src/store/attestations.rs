@@ -1,4 +1,7 @@
-//! The owners and tags of nodes and join tokens, and the passes of nodes. Each row is deleted with its node or token.
+//! Stores the owners and tags of nodes and join tokens, and the passes (JWTs) that nodes joined
+//! with.
+//!
+//! Each row is deleted together with its node or token.
 
 use std::collections::BTreeMap;
 

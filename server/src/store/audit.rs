@@ -1,4 +1,6 @@
-//! The audit log: entries are added, and the oldest dropped. None is changed.
+//! Stores the audit log.
+//!
+//! Entries can be appended and the oldest ones can be deleted, but they are never modified.
 
 use sqlx::{SqliteConnection, SqliteExecutor};
 

@@ -1,5 +1,8 @@
-//! Backups as SQLite databases: a snapshot of the registry with two more tables, for a description and for the files of the
-//! data directory. No migration has these tables, so their queries are not checked at compile time.
+//! Reads and writes backups, which are SQLite databases.
+//!
+//! A backup is a snapshot of the registry with two extra tables: one for metadata and one for the
+//! files from the data directory. These tables are not created by a migration, so their queries are
+//! not checked at compile time.
 
 use std::path::Path;
 

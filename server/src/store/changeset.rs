@@ -1,11 +1,15 @@
-//! Row-based replication: captures the rows that a transaction has changed (its changeset), and applies changesets on other servers.
+//! Row-based replication, which captures the rows changed by a transaction as a changeset and
+//! applies it on other servers.
 //!
-//! Temporary triggers on the writer's connection record the key of each touched row. Before the commit those rows are read once: that is
-//! the changeset. A server that applies all changesets in order has the same rows, whatever clock, randomness or version of the program made them.
-//! So no use case and no statement of the store has to know about replication.
+//! Temporary triggers on the writer's connection record the key of every modified row. Just before
+//! the commit, those rows are read once to build the changeset. A server that applies all
+//! changesets in order ends up with identical rows, regardless of the clock, random values or
+//! Meetpoint version that produced them. As a result, use cases and SQL statements do not need to
+//! be aware of replication.
 //!
-//! Changesets are applied on a connection without foreign keys, because rows that a cascade has removed are in the changeset too. The changeset of an
-//! older server has fewer columns; the other columns keep their values.
+//! Changesets are applied with foreign keys disabled, because they already include the rows removed
+//! by cascading deletes. A changeset from an older server may have fewer columns, in which case the
+//! remaining columns keep their values.
 
 pub(crate) mod joined;
 

@@ -1,8 +1,10 @@
-//! Finds a damaged registry before it is used.
+//! Detects a corrupted registry before it is used.
 //!
-//! A folder that was copied while a server ran has a torn registry: its pages are of several moments, and so are the file and its
-//! write-ahead log. SQLite opens it, and fails only when it comes to a page that does not fit. So each start checks as much as it can
-//! in [`START_CHECK_TIMEOUT`], and [`Store::fault`] checks all while the server runs.
+//! Copying the data directory while a server is running produces an inconsistent registry, because
+//! the database pages and the write-ahead log are captured at different times. SQLite opens such a
+//! database without complaint and only fails once it reads an inconsistent page. At startup, the
+//! server therefore checks as much of the registry as it can within [`START_CHECK_TIMEOUT`].
+//! [`Store::fault`] performs a full check while the server is running.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Cluster secrets: the keys that a node's HMAC is checked with.
+//! Stores the keys derived from cluster secrets, which are used to verify the HMAC sent by a node.
 
 use meetpoint_proto::id::SecretId;
 use meetpoint_proto::secret::SecretKey;

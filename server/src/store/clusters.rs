@@ -1,4 +1,4 @@
-//! The clusters and their limits.
+//! Stores clusters and their limits.
 
 use meetpoint_proto::{ClusterName, ClusterNetwork};
 use sqlx::SqliteExecutor;

@@ -1,7 +1,8 @@
-//! The handling of rows that do not parse.
+//! Handles registry rows that cannot be parsed.
 //!
-//! The cause may be an edit of the registry's file, a fault of the disk, or a value of a later version. Such a row fails only the use case
-//! that needs it; lists leave it out. Each time, the log names the row and says what to do.
+//! Such a row can result from a manual edit of the database, a disk fault, or a value written by a
+//! newer Meetpoint version. It only fails the use case that needs it, and list queries skip it.
+//! Each occurrence is logged with the affected row and instructions for the operator.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Decisions: the first value that a node has written under a name stays.
+//! Stores decisions, which are write-once values: the first value that a node writes under a given
+//! name wins.
 
 use meetpoint_proto::LeaseName;
 use sqlx::SqliteConnection;

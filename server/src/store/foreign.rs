@@ -1,4 +1,4 @@
-//! Clusters whose home is another server.
+//! Stores foreign clusters, which have a different server as their home server.
 
 use meetpoint_proto::{ClusterName, PublicKey};
 use sqlx::SqliteExecutor;

@@ -1,4 +1,4 @@
-//! The backends whose passes admit nodes.
+//! Stores issuers, the application backends that sign passes (JWTs) to admit nodes.
 
 use jsonwebtoken::Algorithm;
 use serde::{Deserialize, Serialize};

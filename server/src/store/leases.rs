@@ -1,4 +1,4 @@
-//! Leases: their holders, and the state that holders have stored.
+//! Stores leases, including their holders and any state that the holders have saved.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Owners whose nodes may not join.
+//! Stores lockouts, which prevent an owner's nodes from joining.
 
 use sqlx::{SqliteConnection, SqliteExecutor};
 

@@ -1,4 +1,4 @@
-//! Registered nodes, connected or not.
+//! Stores registered nodes, both online and offline.
 
 mod search;
 

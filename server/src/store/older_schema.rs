@@ -1,8 +1,11 @@
-//! Converts the registry for servers of an older release, which know fewer tables and columns.
+//! Converts registry data for servers that run an older Meetpoint version with fewer tables and
+//! columns.
 //!
-//! During a rolling upgrade some servers know a newer schema than others. A newer server sends an older one only the tables and columns
-//! that it knows, both in changesets ([`OlderSchema::fit`]) and in snapshots ([`OlderSchema::copy`]). So a migration may only add tables and
-//! columns, and the default of a new column has to be right for a row that an older server writes.
+//! During a rolling upgrade, some servers have a newer schema than others. A newer server only
+//! sends the tables and columns that the older server knows about, both in changesets
+//! ([`OlderSchema::fit`]) and in snapshots ([`OlderSchema::copy`]). For this to work, migrations
+//! may only add tables and columns, and the default value of a new column must be correct for rows
+//! written by an older server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

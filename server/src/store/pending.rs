@@ -1,4 +1,6 @@
-//! Nodes and logins that wait for the operator's approval, or have got it lately. A row that has expired counts as absent.
+//! Stores nodes and logins that are waiting for operator approval or were recently approved.
+//!
+//! Expired rows are treated as if they did not exist.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! The relay's credentials: static users, and the secrets with which time-limited credentials are minted.
+//! Stores relay credentials: static users, and the secrets used to mint time-limited credentials.
 
 use meetpoint_turn::LongTermKeys;
 use sqlx::{SqliteConnection, SqliteExecutor};

@@ -1,4 +1,4 @@
-//! Daily quotas of the relay's users, and revocations of their credentials.
+//! Stores the daily quotas and credential revocations of relay users.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Relayed bytes by user and day.
+//! Stores the number of bytes relayed per user and day.
 
 use meetpoint_turn::Usage;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Opens, syncs and copies the registry of a server that follows a leader.
+//! Opens, syncs and copies the registry on a follower.
 
 use std::io;
 use std::path::Path;

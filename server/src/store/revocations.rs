@@ -1,4 +1,5 @@
-//! The revocations: which nodes were removed, and until when their membership certificates hold.
+//! Stores revocations, which record the removed nodes and when their membership certificates
+//! expire.
 
 use meetpoint_proto::{NodeId, NodeName};
 use sqlx::{SqliteConnection, SqliteExecutor};

@@ -1,4 +1,4 @@
-//! The access rules of clusters, each as one JSON document.
+//! Stores the access rules of each cluster as a single JSON document.
 
 use meetpoint_proto::access::Document;
 use sqlx::SqliteConnection;

@@ -1,4 +1,4 @@
-//! Scoped tokens of the REST interface.
+//! Stores scoped API tokens.
 
 use sqlx::SqliteConnection;
 

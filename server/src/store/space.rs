@@ -1,7 +1,8 @@
-//! Limits the disk space that the registry takes.
+//! Limits the disk space used by the registry.
 //!
-//! SQLite does not release space by itself: neither the pages of removed rows, nor the length that the write-ahead log reached during a
-//! long read such as a backup.
+//! SQLite does not return space to the file system automatically. It keeps the pages of deleted
+//! rows, and it does not shrink the write-ahead log after the log has grown during a long read such
+//! as a backup.
 
 use sqlx::{AssertSqlSafe, SqliteConnection};
 use tracing::{info, warn};

@@ -1,5 +1,9 @@
-//! Replicas for tests: a second registry that receives only the changesets of the first, and a third that receives them as a server of the
-//! first release does. Each write to the first registry asserts that all three had the same rows before.
+//! Test replicas that verify replication on every write to the registry.
+//!
+//! One replica is updated only through changesets. A second one receives the same changesets
+//! converted to the oldest schema, as a server running the first Meetpoint version would. Before
+//! each write is applied, both replicas are asserted to contain the same rows as the original
+//! registry.
 
 use std::path::Path;
 use std::sync::Arc;

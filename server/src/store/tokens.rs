@@ -1,4 +1,7 @@
-//! Join tokens. The registry holds a token's public key, which checks it, and never the secret that it is used with.
+//! Stores join tokens.
+//!
+//! The registry only contains the public key that is needed to verify a token, and never the
+//! token's secret.
 
 use meetpoint_proto::id::TokenId;
 use meetpoint_proto::name::folded_name;

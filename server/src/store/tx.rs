@@ -1,9 +1,15 @@
-//! The transaction of a use case, and the changed rows that are published after its commit.
+//! The transaction that a use case runs in, which tracks changed rows so that they can be published
+//! after the commit.
 //!
-//! This server keeps some rows in memory (clusters with their seeds, foreign clusters, the relay's users and secrets), and acts on others
-//! (removed nodes, ended sessions, leases). The functions of the store that write such rows mark them in the transaction, so no use case
-//! can forget to. The new content is read inside the same transaction, and the service receives it after the commit, in commit order. A
-//! change names rows and not a use case, so a commit from elsewhere is published in the same way.
+//! The server caches some rows in memory (clusters and their seeds, foreign clusters, and relay
+//! users and secrets) and reacts to changes in others (removed nodes, terminated sessions and
+//! leases). The store functions that write these rows also mark them as changed in the transaction,
+//! so a use case cannot forget to do so.
+//!
+//! The new contents of the marked rows are read within the same transaction and delivered to the
+//! service after the commit, in commit order. Changes are described as rows, independently of the
+//! use case that made them, so commits replicated from another server are published in the same
+//! way.
 
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};

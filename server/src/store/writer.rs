@@ -1,14 +1,18 @@
-//! The one task that writes to the registry, with group commit.
+//! The single task that writes to the registry, using group commit.
 //!
-//! The task takes the waiting use cases, runs each in a savepoint of its own inside one `BEGIN IMMEDIATE`, commits, and only then answers.
-//! While a commit waits for the disk the next batch gathers, so the number of joins a second does not depend on the number of syncs. A use
-//! case that fails is rolled back alone; a failed commit rolls back and fails its whole batch.
+//! The task collects all queued use cases and runs each one in its own savepoint within a single
+//! `BEGIN IMMEDIATE` transaction. It only responds to the callers after the commit. The next batch
+//! accumulates while a commit is waiting for the disk, so join throughput is not limited by the
+//! rate of disk syncs. If a use case fails, only its savepoint is rolled back. If the commit fails,
+//! the whole batch is rolled back and fails.
 //!
-//! A use case that has changed rows which the server also keeps in memory or acts on ([`Tx`]) is handed to the subscriber of commits
-//! ([`super::Store::follow`]), in commit order, and is answered once these rows are in force. So it makes no difference whether a caller
-//! still waits for the answer.
+//! If a use case changes rows that the server caches or reacts to (see [`Tx`]), it is handed to the
+//! commit subscriber ([`super::Store::follow`]) in commit order. The caller receives its response
+//! once those changes have taken effect. They take effect whether or not the caller is still
+//! waiting.
 //!
-//! If several servers share this registry, a majority has to store a batch's changeset before the commit ([`Replicas`]).
+//! With replicated servers, a majority of the servers must store the batch's changeset before it is
+//! committed (see [`Replicas`]).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,11 +1,14 @@
-//! The server's event stream: a ring of the latest events, and its readers.
+//! The server's event stream, implemented as a ring buffer of recent events with any number of
+//! readers.
 //!
-//! An event is serialised once, when it is published; each stream sends the same bytes. The ring has a fixed size and a reader has
-//! only a position in it, so a slow reader delays nobody and needs no memory. If events are overwritten before it has read them, it
-//! gets a gap event.
+//! Each event is serialized once when it is published, and every stream sends the same bytes. The
+//! buffer has a fixed size and each reader only stores its position, so a slow reader does not
+//! block anyone else or use additional memory. If events are overwritten before a reader has seen
+//! them, the reader receives a gap event.
 //!
-//! Deliberately absent: sockets and HTTP (`http/api/events.rs` has the streams), and any durable record: that is the registry's and the
-//! audit log's.
+//! This module does not deal with sockets or HTTP. The streaming endpoints are in
+//! `http/api/events.rs`. It does not persist events either, since durable records belong in the
+//! registry and the audit log.
 
 mod event;
 mod hub;

@@ -1,6 +1,7 @@
-//! The key figures of the last day, for the dashboard's curves.
+//! Samples of key metrics from the last 24 hours, used for the charts in the dashboard.
 //!
-//! They are only in the leader's memory, so they cost no write and no replication, and begin anew after a restart or a failover.
+//! The samples are only kept in memory on the leader, so they require no disk writes or
+//! replication. The history starts over after a restart or a failover.
 
 use std::collections::VecDeque;
 use std::time::Duration;

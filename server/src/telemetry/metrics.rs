@@ -1,9 +1,11 @@
-//! Metrics, in the text format that the scraper asks for ([`format`]).
+//! Collects metrics and exposes them in the text format requested by the scraper (see [`format`]).
 //!
-//! Rare events are counted where they happen ([`instruments`]). The packet path only increments plain numbers in each
-//! shard's machine; the shards are asked for them at each scrape ([`machines`]), so that no packet waits for
-//! monitoring. Names and labels are part of the server's interface: a test compares them with the Grafana dashboard
-//! and the alert rules in `docker/`.
+//! Infrequent events are counted where they occur ([`instruments`]). The packet path only
+//! increments plain integers in the state machine of each shard. These counters are collected on
+//! each scrape ([`machines`]), so monitoring never delays a packet.
+//!
+//! Metric names and labels are part of the server's public interface. A test checks them against
+//! the Grafana dashboard and the alert rules in `docker/`.
 
 mod format;
 pub(crate) mod instruments;

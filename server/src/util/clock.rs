@@ -1,4 +1,4 @@
-//! The wall clock, and timers for the timeouts of the state machines.
+//! The wall clock, and timers that drive state machine timeouts.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Pagination of lists.
+//! Pagination for list queries.
 
 /// The largest page: about 200 KB of JSON.
 pub(crate) const MAX_LIMIT: u32 = 500;

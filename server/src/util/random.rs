@@ -1,4 +1,5 @@
-//! Random bytes and texts for secrets and keys, from the system's generator.
+//! Generates random bytes and strings for secrets and keys, using the operating system's random
+//! number generator.
 
 use meetpoint_proto::id::Fingerprint;
 

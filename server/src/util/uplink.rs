@@ -1,4 +1,5 @@
-//! Finds the addresses by which others reach this machine, from its interfaces and routes.
+//! Determines the addresses at which other hosts can reach this machine, based on its interfaces
+//! and routes.
 
 use std::fs::read_to_string;
 use std::net::IpAddr;

@@ -1,4 +1,7 @@
-//! A byte buffer that holds no memory while it is empty. Most connections of nodes are idle, and a server has many thousands.
+//! A byte buffer that frees its allocation whenever it is empty.
+//!
+//! This saves memory because a server handles many thousands of node connections, most of which are
+//! idle.
 
 use std::io;
 use std::mem::MaybeUninit;

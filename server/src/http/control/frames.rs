@@ -1,4 +1,4 @@
-//! Common code of the WebSockets for programs: text frames, limits, and closing with a reason.
+//! Helpers shared by the WebSocket endpoints: text frames, limits, and closing with a reason.
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,13 +1,15 @@
-//! Limits the control connections whose nodes have not joined yet, and schedules the retries of
-//! the rejected ones.
+//! Limits the number of joins in progress, and tells rejected nodes when to retry.
 //!
-//! Joins in progress share the CPU. If there are more than the server completes within the
-//! handshake timeout, all of them time out, and their work is lost. So when even the fastest recent
-//! join was slow, the limit drops to what the server completes in [`TARGET_TIME`]. Only successful
-//! joins are measured, so a client without credentials cannot lower the limit.
+//! A join is in progress from the time its control connection opens until the node is admitted.
+//! Concurrent joins compete for the CPU. If the server accepts more of them than it can complete
+//! within the handshake timeout, they all time out and the work is wasted. When even the fastest
+//! recent join was slow, the limit is therefore lowered to the number of joins that the server can
+//! complete in [`TARGET_TIME`]. Only successful joins are measured, so a client without credentials
+//! cannot lower the limit.
 //!
-//! A rejection costs a TLS handshake too. Each rejected node therefore gets its own time to return,
-//! at about the rate at which joins complete. The agent does not count that wait as a failure.
+//! Even a rejection costs a TLS handshake, so each rejected node is assigned its own retry time.
+//! Retries are spaced at roughly the rate at which joins complete. The node's agent does not count
+//! this delay as a failure.
 
 use std::net::IpAddr;
 use std::sync::Arc;

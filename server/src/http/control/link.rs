@@ -1,12 +1,16 @@
-//! The control link: multiplexes all control connections that a server holds over one connection to the
-//! leader's broker.
+//! The control link, which multiplexes a server's control connections over a single connection to
+//! the leader's broker.
 //!
-//! The holding server does TLS, HTTP, the WebSocket and keep-alives, and reads no other message. The connections outlast the link: on the next one
-//! it has them resumed, by the records that the broker has sent. If the holding server leads itself, its link stays inside the process.
+//! The server that a node is connected to is called the *holding server*. It handles TLS, HTTP,
+//! WebSocket framing and keep-alives, and forwards all other messages without interpreting them.
+//! Control connections survive the loss of a link: the holding server resumes them on the next
+//! link, using resumption records that the broker sent earlier. If the holding server is itself the
+//! leader, the link is an in-process connection.
 //!
-//! * `frames`: what the two ends send.
-//! * `follower`: the holding server's end. `upgrade`: its HTTP.
-//! * `leader`: the broker's end.
+//! * `frames`: the messages exchanged over a link.
+//! * `follower`: the holding server's side of a link.
+//! * `upgrade`: the holding server's handling of WebSocket upgrade requests.
+//! * `leader`: the broker's side of a link.
 
 mod follower;
 mod frames;

@@ -1,7 +1,9 @@
-//! The control channel by HTTP long polling, for nodes whose network breaks WebSockets ([`meetpoint_proto::wire::polling`]).
+//! The control channel over HTTP long polling, for nodes on networks that block WebSockets.
 //!
-//! To the broker such a channel is a connection like any other, with the same limits. It outlives the HTTP connections that carry its
-//! requests: a random token names it, and a task ([`delivery`]) keeps the server's messages until the node has acknowledged them.
+//! See [`meetpoint_proto::wire::polling`] for the protocol. The broker treats a long-polling
+//! channel like any other connection and applies the same limits. A channel is identified by a
+//! random token, so it outlives the HTTP connections that carry its requests. A task for each
+//! channel ([`delivery`]) buffers the server's messages until the node acknowledges them.
 
 mod delivery;
 

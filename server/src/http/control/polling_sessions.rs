@@ -1,6 +1,7 @@
-//! Sessions of logs and of the relay by HTTP long polling, for nodes whose network breaks WebSockets.
+//! Log and relay sessions over HTTP long polling, for nodes on networks that block WebSockets.
 //!
-//! Unlike the control channel's, these requests are never repeated: after a failure the node opens a new session.
+//! Unlike requests on the control channel, these requests are never retried. After a failure, the
+//! node opens a new session.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! The authorization of a long-lived connection. The connection is closed when its authorization ends.
+//! Closes a long-lived connection when the credential that opened it is no longer valid.
 //!
-//! Handlers run their connection under [`Right::limit`] or [`Right::limit_body`]. The others are ended by the part that
-//! admits them: the broker, the relay, publishing, and the links of seeds. `tests/it/rights.rs` lists all routes.
+//! Handlers wrap their connection in [`Right::limit`] or [`Right::limit_body`]. The remaining
+//! long-lived connections are closed by the component that admitted them: the broker, the relay,
+//! the publish add-on or the seed link. `tests/it/rights.rs` lists all routes.
 
 use std::future::poll_fn;
 use std::task::Poll;

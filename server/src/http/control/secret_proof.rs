@@ -1,7 +1,12 @@
-//! Proves the cluster secret to a node that trusts this server by nothing else, if the node has proven it first.
+//! Authenticates this server to a node using the cluster secret.
 //!
-//! [`meetpoint_proto::secret::channel`] describes the proof. The node's join must still show a right of its own. A server that is not
-//! the cluster's home can't admit the node, so the answer also names the cluster's seeds.
+//! This is for nodes that have no other way to verify the server. The server only proves that it
+//! knows the secret after the node has done so. The proof is described in
+//! [`meetpoint_proto::secret::channel`]. It does not replace the credential that the node must
+//! present in its join request.
+//!
+//! Only the cluster's home server can admit the node, so the response also lists the cluster's
+//! seeds.
 
 use std::net::SocketAddr;
 

@@ -1,5 +1,8 @@
-//! Requests for a link: of a seed to this home server, and of a home server to this foreign one. Both sides prove their keys inside
-//! the link, so the requests have no token.
+//! HTTP endpoints for opening a link between a home server and a seed.
+//!
+//! As a home server, this server accepts links from its seeds. As a foreign server, it accepts
+//! links from home servers. The requests do not carry a token, because both sides authenticate with
+//! their keys during the link handshake.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,8 +1,13 @@
-//! TURN inside a WebSocket or by long polling, for nodes that reach only the HTTP port, perhaps through proxies.
+//! TURN over WebSocket or HTTP long polling, for nodes that can only reach the HTTP port, possibly
+//! through a proxy.
 //!
-//! The WebSocket has the control channel's path, so each proxy that passes that passes this too. Its binary messages carry the bytes of TURN
-//! over TCP, cut at any place. The relay authenticates the client, and has the limits and timeouts.
-//! A request with [`SEED_RELAY_HEADER`] is connected to a seed's relay instead of this server's.
+//! The WebSocket uses the same path as the control channel, so it works through any proxy that
+//! allows the control channel. Its binary messages carry the TURN-over-TCP byte stream, which may
+//! be split at arbitrary positions. The relay authenticates the client and enforces limits and
+//! timeouts.
+//!
+//! If the request includes [`SEED_RELAY_HEADER`], the client is connected to the relay on a seed
+//! instead of the one on this server.
 
 use std::future::ready;
 use std::net::SocketAddr;

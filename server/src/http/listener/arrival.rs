@@ -1,4 +1,4 @@
-//! A client's connection before it is served: accepted by this server, or forwarded by another one.
+//! An incoming client connection, either accepted directly or forwarded by another server.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,6 @@
-//! The entry points of the fuzz targets in `tests/fuzz`. They are not part of the API.
+//! Entry points for the fuzz targets in `tests/fuzz`.
+//!
+//! These functions are not part of the public API.
 
 use std::io;
 use std::sync::Arc;

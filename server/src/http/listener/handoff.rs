@@ -1,5 +1,7 @@
-//! The queue by which connections that were accepted elsewhere, on this server or another, reach this server's HTTP listener. Control
-//! links have a queue of the same kind.
+//! A queue that hands connections to the HTTP listener after they have been accepted elsewhere.
+//!
+//! The connections may have been accepted by another part of this server or by a different server.
+//! Control links are handed over using the same type of queue.
 
 use tokio::sync::{mpsc, watch};
 

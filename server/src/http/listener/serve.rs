@@ -1,7 +1,8 @@
-//! The listener: one port for HTTP and TURN, each with TLS and without.
+//! Serves HTTP and TURN, with or without TLS, on a single port.
 //!
-//! The first byte decides: 0x16 begins a TLS handshake record (RFC 8446, section 5.1), and no HTTP method. Everything that an
-//! unauthenticated client can keep open is limited in number and in time.
+//! TLS is detected from the first byte of a connection: a TLS handshake record starts with 0x16
+//! (RFC 8446, section 5.1), whereas an HTTP method never does. Every resource that an
+//! unauthenticated client can hold open is subject to both a count limit and a timeout.
 
 use std::io;
 use std::net::SocketAddr;

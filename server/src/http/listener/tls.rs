@@ -1,4 +1,5 @@
-//! Terminates the TLS of clients, at the leader and at the servers that forward clients to it.
+//! TLS termination for client connections, used by the leader and by servers that forward clients
+//! to it.
 
 mod exporter;
 mod stream;

@@ -1,7 +1,8 @@
-//! Closes connections whose client does not read.
+//! Closes a connection when the client stops reading from it.
 //!
-//! Requests and control connections have timeouts, but an event stream has no end: without this, a client that opens streams and
-//! reads nothing would occupy them for ever.
+//! Requests and control connections have their own timeouts, but event streams stay open
+//! indefinitely. Without a write timeout, a client could tie up streams forever by opening them and
+//! never reading.
 
 use std::future::Future;
 use std::io::{self, IoSlice};

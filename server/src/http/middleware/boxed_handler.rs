@@ -1,7 +1,8 @@
-//! Registers REST handlers without instantiating axum's services for each of them.
+//! Registers REST handlers without instantiating axum's generic services for each one.
 //!
-//! The compiler proves again for every generic wrapper of a handler that its future and [`App`] are
-//! `Send`. With more than a hundred handlers, that would be a large part of this crate's build time.
+//! For every generic wrapper around a handler, the compiler has to prove again that the handler's
+//! future and [`App`] are `Send`. With more than a hundred handlers, this would account for a large
+//! part of the crate's build time.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Extractors whose errors are problem details, and the check of tokens.
+//! Request extractors that validate tokens and report errors as problem details.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,9 +1,13 @@
-//! The client's address behind reverse proxies, from X-Forwarded-For and Forwarded (RFC 7239).
+//! Determines the address of a client behind a reverse proxy from the `X-Forwarded-For` and
+//! `Forwarded` (RFC 7239) headers.
 //!
-//! Clients can send these headers too, so they count only if the connection comes from a trusted proxy (`--trusted-proxy`). Each
-//! proxy appends the address that it was called from. The client is the last address that is no trusted proxy; everything
-//! before it could be forged and is ignored. Most proxies set one of the two headers and pass on the other: if they disagree,
-//! the request is refused.
+//! Clients can set these headers themselves, so they are only honored on connections from a trusted
+//! proxy (`--trusted-proxy`). Each proxy appends the address from which it received the request.
+//! The client address is therefore the last one that does not belong to a trusted proxy. Any
+//! earlier addresses could be forged and are ignored.
+//!
+//! Most proxies set one of the two headers and forward the other unchanged. If the headers
+//! disagree, the request is rejected.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Compressed answers, and their decompression for clients that don't accept gzip.
+//! Serves precompressed responses, decompressing them for clients that do not accept gzip.
 
 use std::io::{self, Read};
 

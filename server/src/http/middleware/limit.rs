@@ -1,6 +1,6 @@
-//! Limits of the REST interface: requests by caller, and the length of a request's head.
+//! Per-caller rate limits and URL and header size limits for the REST API.
 //!
-//! Requests are counted before their handlers run.
+//! A request is counted against the rate limit before its handler runs.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;

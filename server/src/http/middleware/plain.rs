@@ -1,4 +1,6 @@
-//! Notices clients that use plain HTTP from the public internet: their tokens can be read on the way, so the operator is warned.
+//! Warns the operator when clients connect over plain HTTP from the public internet.
+//!
+//! The tokens of these clients can be intercepted in transit.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

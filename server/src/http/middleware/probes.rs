@@ -1,4 +1,4 @@
-//! Accepts `/healthz`, `/readyz` and `/metrics` with a trailing slash.
+//! Allows a trailing slash on `/healthz`, `/readyz` and `/metrics`.
 
 use axum::http::{Request, Uri};
 

@@ -1,4 +1,6 @@
-//! Every refusal of the REST interface: RFC 9457 problem details with a stable code, a hint, and a page that explains it.
+//! Error responses of the REST API, formatted as RFC 9457 problem details.
+//!
+//! Each problem has a stable code, a hint, and a link to a page that explains it.
 
 pub(crate) mod pages;
 

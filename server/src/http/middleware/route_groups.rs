@@ -1,4 +1,5 @@
-//! The routes of the core or of an add-on, grouped by the limits and the middleware that they get.
+//! Groups the routes of the core or of an add-on according to the limits and middleware that apply
+//! to them.
 
 use axum::Router;
 use utoipa::openapi::OpenApi;

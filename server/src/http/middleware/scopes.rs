@@ -1,6 +1,8 @@
-//! Decides whether a token may use a route, by the method and the matched path. Every extractor of a token ends here.
+//! Checks whether a token is authorized for a route, based on the HTTP method and the matched path.
 //!
-//! The same table writes each operation's scopes into the contract. A route that it lacks needs all rights.
+//! All token extractors go through this check. The table that drives it is also used to document
+//! the scopes of each operation in the OpenAPI specification. A route that is missing from the
+//! table requires full permissions.
 
 mod table;
 

@@ -1,4 +1,4 @@
-//! Authenticates a node by its signature of a request.
+//! Authenticates a node by verifying the signature on its request.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! The node in whose process an embedded server runs.
+//! The identity of the local node when the server is embedded in a node's process.
 
 use std::sync::{Arc, OnceLock};
 

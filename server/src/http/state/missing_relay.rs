@@ -1,4 +1,5 @@
-//! Finds the clusters that lack a relay, either because none is configured or because a seed is down.
+//! Detects clusters that have no relay, either because none is configured or because a seed is
+//! down.
 
 use std::net::IpAddr;
 

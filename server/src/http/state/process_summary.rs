@@ -1,5 +1,6 @@
-//! The facts about a process that appear in responses about the whole service, such as
-//! `/v1/status`. They describe the process that the client connected to, which may be a follower.
+//! Per-process information that is included in service-wide responses such as `/v1/status`.
+//!
+//! It describes the process that the client is connected to, which may be a follower.
 
 use std::convert::Infallible;
 

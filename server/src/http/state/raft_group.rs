@@ -1,4 +1,4 @@
-//! The HTTP interface's view of the other servers, if this is one of several.
+//! Gives HTTP handlers access to the state of the other servers in a replicated deployment.
 
 use std::io;
 use std::sync::Arc;

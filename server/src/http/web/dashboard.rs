@@ -1,8 +1,10 @@
-//! The dashboard at `/`: static files that are compiled in.
+//! Serves the dashboard at `/` from static files embedded in the binary.
 //!
-//! The files are public, since they hold no data of this server: the page reads and changes by the REST interface, with the token
-//! that the operator enters. It sends the token in a header and has no cookie, so no other page can cause a request with the operator's
-//! rights. The content security policy forbids resources from other origins, framing, and markup made from text.
+//! The files do not require authentication because they contain no server data. The page reads and
+//! modifies data through the REST API, using a token that the operator enters. It sends the token
+//! in a header and does not use cookies, so other sites cannot trigger requests with the operator's
+//! permissions. The content security policy forbids cross-origin resources, framing, and creating
+//! markup from strings.
 
 use std::io::Write;
 use std::sync::LazyLock;

@@ -1,4 +1,6 @@
-//! The OpenAPI contract and its user interface, which is compiled in and loads nothing from elsewhere.
+//! Serves the OpenAPI specification and a web UI for browsing it.
+//!
+//! The UI is embedded in the binary and does not load any external resources.
 
 mod complete;
 mod path_parameters;

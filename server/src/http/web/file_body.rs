@@ -1,4 +1,4 @@
-//! A file as the body of a response.
+//! Streams a file as a response body.
 
 use std::io;
 

@@ -1,7 +1,9 @@
-//! `/install`, `/install.ps1` and `/programs`: the scripts with which a new machine gets its program, and the programs.
+//! Serves the installation scripts (`/install` and `/install.ps1`) and the binaries that they
+//! download (`/programs`).
 //!
-//! No token is needed: the machine has none yet, and the program is no secret. A script has the hash of each program, so only the script
-//! has to come over a trusted connection.
+//! These routes do not require a token, because a new machine does not have one yet and the
+//! binaries are not secret. The scripts include the hash of each binary, so only the script has to
+//! be fetched over a trusted connection.
 
 use std::net::SocketAddr;
 

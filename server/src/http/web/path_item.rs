@@ -1,4 +1,4 @@
-//! Iteration over the operations of one path in the OpenAPI contract.
+//! Iterates over the operations of a path in the OpenAPI specification.
 
 use utoipa::openapi::path::{Operation, PathItem};
 

@@ -1,4 +1,5 @@
-//! The checks that clients make of a certificate (validity, names, chain), so that the operator can be warned in time.
+//! Checks a certificate's validity period, names and chain as a client would, so that the operator
+//! can be warned early.
 
 use std::time::Duration;
 

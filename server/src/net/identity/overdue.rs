@@ -1,4 +1,4 @@
-//! Certificates that need the operator's attention.
+//! Reports certificates that are overdue for renewal or issuance and need the operator's attention.
 
 use super::Identity;
 use crate::util::clock::UnixMs;

@@ -1,4 +1,6 @@
-//! Reads PEM certificates and keys in the forms in which people save them. No error quotes the file, which may be the key.
+//! Parses PEM certificates and keys, tolerating common variations in how the files are saved.
+//!
+//! Error messages never include the contents of a file, because it may hold a private key.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;

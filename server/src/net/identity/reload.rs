@@ -1,5 +1,7 @@
-//! Reads the certificate again when its files have changed, because tools that renew certificates only replace the files, and logs the
-//! warnings about it. A reload that the operator asks for is in [`crate::lifecycle::config_reload`].
+//! Reloads the certificate when its files change, and logs any warnings about it.
+//!
+//! This is needed because certificate renewal tools only replace the files. Reloads requested by
+//! the operator are handled in [`crate::lifecycle::config_reload`].
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;

@@ -1,7 +1,10 @@
-//! The leader's end for one relay: carries requests to it, keeps its report, and notices its silence.
+//! The leader's handle to one relay, which sends it requests, stores its latest report and detects
+//! when it stops responding.
 //!
-//! Any byte from a relay is a sign of life, so an answer that waits behind other data is no silence. The tolerated silence grows with
-//! the slowest recent answer. It is counted in ticks, so that a pause of this process is not blamed on the relay.
+//! Any data received from a relay shows that it is alive, so a response that is queued behind other
+//! data does not cause a timeout. The timeout grows with the latency of the slowest recent
+//! response. It is measured in timer ticks instead of elapsed time, so that a pause in this process
+//! is not mistaken for a relay failure.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

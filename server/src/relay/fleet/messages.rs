@@ -1,4 +1,6 @@
-//! The leader's requests to a relay, and their answers, in JSON. A relay answers `null` to a request that it does not know.
+//! The JSON requests that the leader sends to a relay, and their responses.
+//!
+//! A relay responds with `null` to any request that it does not recognize.
 
 use std::net::{IpAddr, SocketAddr};
 

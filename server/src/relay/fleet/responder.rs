@@ -1,4 +1,7 @@
-//! A relay's end: answers the requests of its own service's leader, or of a home server that is its guest.
+//! Handles fleet requests on the relay side.
+//!
+//! Requests come either from the leader of this deployment, or from a home server that uses this
+//! relay as a guest.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

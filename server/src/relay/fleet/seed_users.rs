@@ -1,7 +1,9 @@
-//! The service's relay users at a seed: their credentials, restrictions and bytes.
+//! Manages the credentials, restrictions and traffic usage of relay users on a seed.
 //!
-//! A user is `PSEUDONYM/USER` there. The pseudonym is a keyed hash that the seed can't compute. So a seed can report sessions and bytes
-//! only for users who have come to it, and the restrictions, which have only pseudonyms, do not tell it the names of others.
+//! On a seed, a user is identified as `PSEUDONYM/USER`, where the pseudonym is a keyed hash that
+//! the seed cannot compute. As a result, a seed can only report sessions and traffic for users who
+//! have actually connected to it. Restrictions contain only pseudonyms, so they do not reveal the
+//! names of any other users.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

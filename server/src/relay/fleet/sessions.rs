@@ -1,7 +1,8 @@
-//! Lists and ends the allocations of all relays.
+//! Lists and terminates allocations across all relays.
 //!
-//! A session's id has its relay's number in the upper half, and its own number at that relay in the lower one. So ids and cursors stay
-//! valid when the leader changes, and those of a single server are small.
+//! The upper half of a session ID identifies the relay, and the lower half identifies the session
+//! on that relay. This keeps IDs and pagination cursors valid across leader changes, and keeps IDs
+//! small on a standalone server.
 
 use std::sync::Arc;
 use std::time::Duration;

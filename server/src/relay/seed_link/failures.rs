@@ -1,4 +1,4 @@
-//! Tracks why attempts to open a link fail, so that each cause is logged once per outage.
+//! Tracks failed attempts to open a link, so that each cause is logged only once per outage.
 
 /// How many distinct causes are logged during one outage.
 const MAX_CAUSES: usize = 16;

@@ -1,8 +1,12 @@
-//! The start of a link: TLS 1.3, and the proofs of both keys.
+//! The seed link handshake, which sets up TLS 1.3 and authenticates both sides.
 //!
-//! The seed is the TLS server, whoever has dialled. No certificate is verified. Each side signs the connection's channel binding
-//! instead, so a proof can't be passed on by somebody in between. The home server proves the cluster's key first; only then the seed
-//! shows its own, and the secret of its credentials. The home server's verdict ends the handshake.
+//! The seed always acts as the TLS server, regardless of which side opened the connection.
+//! Certificates are not verified. Instead, each side signs the channel binding of the connection,
+//! so a man in the middle cannot forward the signature to another connection.
+//!
+//! The home server first proves that it holds the cluster key. Only then does the seed reveal its
+//! own public key and the secret from which its relay credentials are derived. Finally, the home
+//! server accepts or rejects the seed.
 
 use std::io;
 use std::net::IpAddr;

@@ -1,8 +1,10 @@
-//! The seed's end of links: lends this machine's STUN server and relay to home servers.
+//! The seed side of a link, which makes this machine's STUN server and relay available to home
+//! servers.
 //!
-//! A foreign server has nodes of its own, and may serve several clusters. So each home server claims its
-//! presences, and receives only their observations. An observation may precede its claim, so the latest
-//! unclaimed ones are kept.
+//! A foreign server has its own nodes and may serve several clusters. Each home server therefore
+//! claims the sessions of its nodes, and only receives the STUN observations for those sessions. An
+//! observation can arrive before the corresponding claim, so the most recent unclaimed observations
+//! are buffered.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,7 @@
-//! The invitation of a seed, as one word: `mpi1`, then base32 of its fields and a checksum.
+//! Encodes and decodes seed invitations.
+//!
+//! An invitation is a single string that consists of the prefix `mpi1`, followed by the base32
+//! encoding of its fields and a checksum.
 
 use std::str::FromStr;
 

@@ -1,4 +1,6 @@
-//! The messages of a link: JSON, each after its length in two bytes. An empty one is a heartbeat.
+//! The messages exchanged over a seed link.
+//!
+//! Each message is encoded as JSON with a two-byte length prefix. An empty message is a heartbeat.
 
 use std::io;
 use std::net::IpAddr;

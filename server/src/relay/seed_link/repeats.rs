@@ -1,7 +1,10 @@
-//! Keeps most keep-alives of nodes off the link: the broker learns nothing from a Binding whose source it has.
+//! Filters out most node keep-alives so that they are not forwarded over the seed link.
 //!
-//! Only Bindings at the pace of keep-alives are dropped. A quicker or later one belongs to a discovery, or to a return from another
-//! server, after which the broker may have another address.
+//! A STUN Binding request is of no use to the broker if it already knows the source address.
+//! However, only requests that arrive at the normal keep-alive interval are dropped. A request that
+//! arrives sooner or later than that is either part of address discovery or comes from a node that
+//! is returning from another server. In those cases, the broker may have a different address on
+//! record.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;

@@ -1,4 +1,7 @@
-//! The connection that carries a link: HTTPS at the other side's usual port, upgraded as a WebSocket is.
+//! Opens the connection that carries a seed link.
+//!
+//! It is an HTTPS connection to the remote side's regular port, upgraded in the same way as a
+//! WebSocket.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,5 @@
-//! An invited seed's link to its home server, whichever of them dials.
+//! Maintains the link between an invited seed and its home server, regardless of which side opens
+//! it.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -1,7 +1,9 @@
-//! The seed's TCP port.
+//! Accepts and routes connections on the seed's TCP port.
 //!
-//! TLS is passed on to the home server unread, unless its ClientHello offers the link's protocol or prefers TURN. Plain HTTP is never
-//! passed on, because the seed could read it: it gets only the seed's health.
+//! TLS connections are forwarded to the home server without being decrypted, unless the
+//! `ClientHello` offers the seed link protocol or lists TURN first in ALPN. Plain HTTP is never
+//! forwarded, because the seed would be able to read it. Over plain HTTP, the seed only serves its
+//! health checks.
 
 use std::convert::Infallible;
 use std::io::{self, Cursor};

@@ -1,4 +1,7 @@
-//! Notifies nodes of this server's new addresses, and warns the operator if the name of its own seed resolves elsewhere.
+//! Notifies nodes when the addresses of this server change.
+//!
+//! It also warns the operator if the hostname of this server's own seed resolves to a different
+//! address.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,6 @@
-//! The server's background tasks, which serve no client: they watch addresses and seeds, and remove expired data.
+//! Background tasks that monitor addresses and seeds and remove expired data.
+//!
+//! None of these tasks serve clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

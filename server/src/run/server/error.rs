@@ -1,4 +1,4 @@
-//! The errors of the server's start and of its run.
+//! Errors that can occur while starting or running the server.
 
 use std::io;
 use std::path::PathBuf;

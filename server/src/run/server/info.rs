@@ -1,4 +1,4 @@
-//! The summary of a start for the operator: addresses, URL, tokens and warnings.
+//! The startup summary shown to the operator, including addresses, the URL, tokens and warnings.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

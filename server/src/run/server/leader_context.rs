@@ -1,4 +1,4 @@
-//! The resources that a replicated server keeps across changes of leader.
+//! Resources that a replicated server keeps across leader changes.
 
 use std::net::TcpListener;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Makes the parts of a server that deal with links to seeds and to home servers.
+//! Builds the components that manage links to seeds and to home servers.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The addresses on which a server or seed listens.
+//! The addresses that a server or seed listens on.
 
 use std::net::SocketAddr;
 

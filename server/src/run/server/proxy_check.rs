@@ -1,6 +1,6 @@
-//! Detects that the reverse proxy on this machine has stopped accepting connections.
+//! Detects when the reverse proxy on this machine stops accepting connections.
 //!
-//! Without the proxy no node reaches the server, although the server itself is healthy.
+//! If the proxy is down, nodes cannot reach the server even though the server itself is healthy.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

@@ -1,6 +1,7 @@
-//! Collects the relayed bytes of all servers into the registry.
+//! Collects relay traffic counters from all servers and stores them in the registry.
 //!
-//! A relay reports each byte once. So none is counted twice, and a report is lost if the leader fails before its commit.
+//! A relay reports each byte only once. Traffic is therefore never counted twice, but a report is
+//! lost if the leader fails before committing it.
 
 use std::time::Duration;
 

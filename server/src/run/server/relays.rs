@@ -1,4 +1,4 @@
-//! Keeps the relays of this server and of the other ones in the fleet.
+//! Keeps the relay fleet in sync with the current set of servers, including this one.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! The sockets that a server has before it serves.
+//! The sockets that a server binds before it starts serving.
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::Arc;

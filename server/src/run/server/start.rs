@@ -1,5 +1,7 @@
-//! The steps of a start: decides the cluster's type, registers the cluster and its seeds, and makes the settings of the
-//! parts.
+//! The steps of server startup.
+//!
+//! These determine the cluster's network type, register the cluster and its seeds, and build the
+//! settings for each component.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The trackers of the server's tasks, and the two stages of its shutdown.
+//! Task trackers and cancellation tokens for the server's two-stage shutdown.
 
 use meetpoint_io::tasks::Tasks;
 use tokio_util::sync::CancellationToken;

@@ -1,5 +1,7 @@
-//! Periodic removal of expired data: credential secrets that no credential needs any more, ephemeral nodes that did not come back after a
-//! restart, old audit entries, and the data of add-ons.
+//! Periodically removes expired data.
+//!
+//! This includes relay secrets that are no longer needed by any credential, ephemeral nodes that
+//! did not reconnect after a restart, old audit log entries, and expired add-on data.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A linked seed's relay as a member of the fleet.
+//! Adds the relay of a linked seed to the relay fleet.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
-//! A bounded queue with one sender, which holds no slots while it is empty. A channel of tokio keeps blocks of 32, and each node has a queue.
+//! A bounded single-producer queue that does not allocate any slots while it is empty.
+//!
+//! Tokio's channels keep blocks of 32 slots allocated, which adds up because every node has its own
+//! queue.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -1,4 +1,6 @@
-//! Reads a pass, and checks its claims as RFC 8725 asks. Messages quote no value, because they reach the audit log.
+//! Parses a pass (JWT) and validates its claims according to RFC 8725.
+//!
+//! Error messages never include claim values, because they are written to the audit log.
 
 use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::dangerous::insecure_decode;

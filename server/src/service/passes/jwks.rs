@@ -1,7 +1,9 @@
-//! Fetches the keys of issuers that have a JWKS address.
+//! Fetches the public keys of issuers that are configured with a JWKS URL.
 //!
-//! The registry keeps the last keys, so they outlast an outage of the backend, also across a restart or a change of the leader. A pass that
-//! no known key has signed waits for the next request instead of being refused, so forged passes can't keep a new key out.
+//! The most recently fetched keys are stored in the registry, so they remain available during a
+//! backend outage, even after a restart or a leader change. If a pass (JWT) is not signed by any
+//! known key, it waits for the next fetch instead of being rejected. This way, an attacker cannot
+//! use forged passes to prevent a new key from being picked up.
 
 use std::error::Error;
 use std::sync::Arc;

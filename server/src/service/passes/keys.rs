@@ -1,4 +1,6 @@
-//! Reads an issuer's public keys from PEM or from a JWK Set. Errors quote nothing, because the input may be a private key.
+//! Parses an issuer's public keys from PEM or from a JWK Set.
+//!
+//! Error messages never include the input, because it may be a private key.
 
 use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::Algorithm;

@@ -1,4 +1,7 @@
-//! Verifies the signatures of JWTs with ring. The JWT library's provider is process-wide, so it is left to a program that embeds the server.
+//! Verifies JWT signatures using `ring`.
+//!
+//! The JWT library's crypto provider is a process-wide setting, so this crate leaves it free for an
+//! application that embeds the server.
 
 use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::Algorithm;

@@ -1,7 +1,9 @@
-//! Invitations of seeds, and the decision whether a seed gets a link.
+//! Creates seed invitations, and decides whether to accept a link from a seed.
 //!
-//! An invitation is a join token of the scope `seed`, for one name and one use. Unlike other such tokens it carries the operator's
-//! approval. The seed makes its own key, which the first link pins. Until then the seed does not count for the cluster.
+//! An invitation is a single-use join token with the `seed` scope that is valid for one seed name.
+//! Unlike other tokens with that scope, it implies the operator's approval. The seed generates its
+//! own key, which is pinned when the first link is established. Until then, the seed is not counted
+//! as one of the cluster's seeds.
 
 use std::net::IpAddr;
 use std::time::Duration;

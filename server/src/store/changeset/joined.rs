@@ -1,6 +1,8 @@
-//! Merges the changesets from a burst of joins into one, which has the last content of each row.
+//! Merges the changesets from a burst of joins into one that contains only the final version of
+//! each row.
 //!
-//! Applied one by one, they would write the same pages of the file again and again, and a row once more if its class is measured.
+//! Applying them individually would rewrite the same database pages many times, and would write a
+//! node's row a second time once its network class has been measured.
 
 use std::collections::BTreeMap;
 

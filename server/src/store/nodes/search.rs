@@ -1,4 +1,4 @@
-//! The search among the registered nodes of a cluster.
+//! Searches the registered nodes of a cluster.
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::id::TokenId;

@@ -1,4 +1,4 @@
-//! The types of events. `asyncapi.yaml` is their contract.
+//! The event types, as specified in `asyncapi.yaml`.
 
 use std::fmt::{self, Display};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The ring buffer of events, and its readers.
+//! The event ring buffer and its readers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write;

@@ -1,7 +1,8 @@
-//! The two text formats of metrics, and which of them a scraper asks for.
+//! Content negotiation between the OpenMetrics and Prometheus text formats.
 //!
-//! The metrics are written as OpenMetrics. Prometheus' older text format 0.0.4 has the same samples, and differs in its
-//! comments: a counter's name there includes `_total`, and there is neither a type `info` nor a unit.
+//! Metrics are encoded as OpenMetrics. The older Prometheus text format (0.0.4) has the same
+//! samples and only differs in its comment lines: counter names include the `_total` suffix, and
+//! neither the `info` type nor units are supported.
 
 use std::fmt::Write;
 

@@ -1,12 +1,16 @@
-//! Counters and histograms of events. Each part of the server owns its instruments and updates them without locks;
-//! clones share their values.
+//! Counters and histograms for server events.
 //!
-//! Every label value is one of a few constants of this program. Names, ids, addresses and anything else that clients
-//! choose are never labels, so the number of series is bounded.
+//! Each component owns its instruments and updates them without locking. Clones of an instrument
+//! share the same values.
 //!
-//! Counters exist from the start: Prometheus sees no increase in a series that begins with 1, so an alert would miss the
-//! first of its kind, and no ratio has a value while one side is missing. HTTP requests are the exception: of their
-//! series, one for each route, method and status, most would stay 0 for ever.
+//! Every label value comes from a small set of constants. Names, IDs, addresses and other
+//! client-controlled values are never used as labels, so the number of time series is bounded.
+//!
+//! Counters are initialized to zero at startup. Prometheus does not detect an increase in a series
+//! that starts at 1, so an alert would otherwise miss the first occurrence, and a ratio has no
+//! value while either operand is missing. HTTP request counters are the exception, because there is
+//! one series for each combination of route, method and status, and most of them would stay at zero
+//! forever.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,7 @@
-//! The counters of the STUN and TURN machines. Each machine has its own, which only its thread changes; at each
-//! scrape they are collected and added up here.
+//! Aggregates the counters of the STUN and TURN state machines.
+//!
+//! Each state machine has its own counters, which are only modified by its own thread. This module
+//! collects and sums them on each scrape.
 
 use meetpoint_relay::ShardState;
 use meetpoint_turn::{Counters, ErrorCounters, RelayCounters, Traffic};

@@ -1,4 +1,4 @@
-//! The kinds of NAT by which the outcomes of introductions are counted.
+//! The NAT type labels for the metrics that count introduction outcomes.
 
 use meetpoint_broker::TicketSide;
 use meetpoint_proto::{Allocator, Filtering, Mapping, NetworkClass};

@@ -1,4 +1,4 @@
-//! Metrics of this process, under the usual names of Prometheus client libraries.
+//! Process metrics, using the same names as the standard Prometheus client libraries.
 
 use std::path::Path;
 use std::sync::LazyLock;

@@ -1,11 +1,13 @@
-//! The holding server's end of a control link. It keeps the nodes' connections open when the link is
+//! The follower side of a control link, which keeps node connections open while the link is being
 //! replaced.
 //!
-//! A node's messages are dropped while its connection has no link. The node resends them after the
-//! resumption.
+//! While there is no link, messages from a node are dropped. The node sends them again after its
+//! connection has been resumed.
 //!
-//! A new leader is busy with the nodes of the lost one, which have no server. So idle connections are resumed slowly meanwhile. One that is
-//! needed goes first: its node has sent more than a keep-alive, or a peer asks for it.
+//! After a failover, the new leader is busy admitting the nodes that were connected to the old
+//! leader and now have no server at all. Idle connections are therefore resumed slowly during that
+//! time. A connection gets priority if its node sends anything other than a keep-alive, or if a
+//! peer tries to connect to that node.
 
 mod keepalives;
 

@@ -1,7 +1,12 @@
-//! The messages of a control link. A frame has a list of them, in postcard's format, so new variants go at the end of their enum.
+//! The wire format of a control link.
 //!
-//! The holding server numbers the connections. Records are JSON, which servers of different releases can both read. An empty list is
-//! a heartbeat: a firewall may forget a link while the servers' other connections go on.
+//! Each frame is a list of messages encoded with postcard, so new enum variants must always be
+//! added at the end. Connection IDs are assigned by the server that holds the connections.
+//! Resumption records are encoded as JSON so that servers running different Meetpoint versions can
+//! read them.
+//!
+//! An empty frame is a heartbeat. Heartbeats are needed because a firewall can drop its state for a
+//! link while the other connections between the two servers keep working.
 
 use std::io;
 use std::net::SocketAddr;

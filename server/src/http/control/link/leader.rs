@@ -1,4 +1,6 @@
-//! The broker's end of control links. A connection on a link has no task and no queue of its own here.
+//! The leader side of a control link, which connects the link to the broker.
+//!
+//! The leader does not allocate a task or a queue for each connection on a link.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;

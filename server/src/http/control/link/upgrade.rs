@@ -1,4 +1,7 @@
-//! The HTTP of a server that holds control connections: it answers the request for the WebSocket, and no other.
+//! A minimal HTTP server that upgrades control connections to WebSockets on the server that holds
+//! them.
+//!
+//! It does not handle any other kind of request.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,7 +1,11 @@
-//! The task of a long-polling channel: keeps the broker's messages until the node has acknowledged them, and answers its polls.
+//! The task that buffers messages for one long-polling channel and responds to the node's polls.
 //!
-//! A node that merely stops polling is left to the broker's idle timeout, as on a silent WebSocket: it may be asleep, and its peers are
-//! told so. A node whose waiting poll is disconnected and not repeated has ended.
+//! Messages from the broker are kept until the node acknowledges them.
+//!
+//! If a node simply stops polling, the broker's idle timeout applies, just as it does for a silent
+//! WebSocket. The node may be asleep, and that is what is reported to its peers. If the connection
+//! of a pending poll closes and the node does not poll again, the node is considered to have
+//! exited.
 
 use std::collections::VecDeque;
 use std::future::pending;

@@ -1,7 +1,9 @@
-//! The channel binding of an unbuffered TLS connection.
+//! Computes the channel binding of an unbuffered TLS connection.
 //!
-//! The unbuffered API of rustls 0.23 lacks `export_keying_material`. Its key log hands out the exporter secret, from which the cipher
-//! suite's HKDF derives the same value (RFC 8446, section 7.5). That secret decrypts nothing, and is erased after the handshake.
+//! The unbuffered API of rustls 0.23 does not provide `export_keying_material`. This module obtains
+//! the exporter secret from the rustls key log instead, and derives the same value using the cipher
+//! suite's HKDF (RFC 8446, section 7.5). The exporter secret cannot be used to decrypt traffic, and
+//! it is erased after the handshake.
 
 use std::fmt;
 

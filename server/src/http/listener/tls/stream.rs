@@ -1,5 +1,7 @@
-//! The server's end of a TLS connection, on the unbuffered API of rustls. `tokio-rustls` keeps a read buffer of 4 KiB for each idle
-//! connection; this stream keeps none.
+//! A server-side TLS stream built on the unbuffered API of rustls.
+//!
+//! `tokio-rustls` keeps a 4 KiB read buffer for every idle connection. This stream does not keep
+//! any buffer while it is idle.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};

@@ -1,6 +1,7 @@
-//! A page for each problem, at the URI that its `type` names, and one that lists them all.
+//! Serves a help page for each problem type, plus an index of all problem types.
 //!
-//! The pages are for people who find a problem in a log and follow its link. They are static and contain nothing from a request.
+//! Each page is served at the URI in the problem's `type` field, so that someone who finds an error
+//! in a log can follow the link. The pages are static and never include data from the request.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! The scopes that each route needs.
+//! The table of scopes required by each route.
 
 use crate::types::api_scope::ApiScope::{self, Admin, Invite, Logs, Nodes, Read, RelayCredentials, Seeds};
 

@@ -1,7 +1,10 @@
-//! Adds to the contract what the handlers' attributes leave out: examples, and the problems that each operation can answer with.
+//! Adds examples and error responses to the OpenAPI specification, since the handler attributes
+//! omit them.
 //!
-//! Most problems follow from an operation's properties (it needs a token, has a body, is about a cluster, changes something); the
-//! rest is a table. Each operation also has the answer `default`, for what libraries and proxies refuse.
+//! Most error responses are derived from the properties of an operation, such as whether it
+//! requires a token, has a request body, refers to a cluster or modifies data. The rest are listed
+//! in a table. Each operation also gets a `default` response, which covers errors returned by
+//! libraries and proxies.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Describes the path parameters that many operations have in common, so that the handlers' attributes leave them out.
+//! Documents common path parameters in one place, so that the handler attributes do not have to
+//! repeat them.
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::id::TokenId;

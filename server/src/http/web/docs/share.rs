@@ -1,4 +1,5 @@
-//! Moves answers that many operations have in common into the contract's components.
+//! Moves responses that are shared by many operations into the `components` section of the OpenAPI
+//! specification.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,9 @@
-//! The periodic traffic of nodes, which ends at the holding server: pings, pongs and repeated Bindings.
+//! Handles periodic node traffic (pings, pongs and repeated STUN Binding requests) locally instead
+//! of forwarding it to the leader.
 //!
-//! A node takes a pong as a sign that the service works. So this server answers and sends pings only while it hears the leader, and passes
-//! on the first ping after any other message.
+//! A node treats a pong as evidence that the service as a whole is working. This server therefore
+//! only sends pings and pongs while it is receiving frames from the leader. The first ping that
+//! follows any other message is still forwarded to the leader.
 
 use std::net::SocketAddr;
 use std::time::Duration;
