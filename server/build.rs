@@ -1,5 +1,5 @@
 //! Locates the compile-time inputs that live outside this directory: the migrations,
-//! `asyncapi.yaml` and the SQLx query metadata.
+//! `asyncapi.yaml` and the `sqlx` query metadata.
 //!
 //! `cargo package` follows the symbolic links in this directory, so a packaged crate contains
 //! copies of these files. A build from a Git checkout uses the originals instead of the links,
