@@ -1,4 +1,5 @@
-//! Holds every operation to the table of callers in `docs/concepts/security.md`, and to its scopes in the contract.
+//! Checks every operation against the table of callers in `docs/concepts/security.md`, and against
+//! its scopes in the OpenAPI specification.
 
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -16,7 +17,7 @@ use crate::scoped_tokens::{add_cluster, create};
 
 const FLAGS: [&str; 4] = ["--relay-ip", "127.0.0.1", "--limit-rest", "1000000/24h"];
 
-/// The operations that need a token, each with its scopes.
+/// Returns the operations that require a token, along with the scopes that allow each one.
 fn guarded() -> Vec<(String, Vec<String>)> {
     let contract = contract();
     let mut guarded = Vec::new();
@@ -31,13 +32,14 @@ fn guarded() -> Vec<(String, Vec<String>)> {
     guarded
 }
 
-/// Whether a request passes the check of its token. Its names, query and body are wrong, so that it neither streams nor drains.
+/// Returns whether the server authorizes the request. The path parameters, query and body are
+/// deliberately invalid, so that the request cannot open a stream or drain the server.
 async fn is_let_in(server: &Running, token: Option<&str>, request: &str) -> bool {
     let (method, path) = request.split_once(' ').unwrap();
     let method: Method = method.to_uppercase().parse().unwrap();
-    let path = path.replace('~', "/v1/clusters/default").replace(['{', '}'], "");
+    let path = path.replace("...", "/v1/clusters/default").replace(['{', '}'], "");
     let body = if path == "/v1/relay/credentials" { json!({}) } else { json!({ "nodeId": "none" }) };
-    // Without a proxy's header, this machine gets the metrics without a token.
+    // Add a proxy header, because direct local requests can read the metrics without a token.
     let mut asked = call(method.clone(), &format!("{path}?for_s=0")).header("via", "1.1 proxy");
     if method != Method::GET {
         asked = asked.json(&body);
@@ -48,7 +50,7 @@ async fn is_let_in(server: &Running, token: Option<&str>, request: &str) -> bool
     !matches!(asked.send(server.info.http).await.status.as_u16(), 401 | 403)
 }
 
-/// Registers an issuer, and signs a pass with this further claim.
+/// Registers an issuer, and signs a pass that includes the given additional claim.
 async fn pass(server: &Running, claim: &str, value: Value) -> String {
     let key = SigningKey::from_bytes(&[7; 32]);
     let public = BASE64URL_NOPAD.encode(key.verifying_key().as_bytes());
@@ -82,7 +84,7 @@ async fn token_of(server: &Running, caller: &str) -> Option<String> {
 #[tokio::test]
 async fn each_caller_can_do_what_the_table_says() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/concepts/security.md");
-    let page = std::fs::read_to_string(page).unwrap().replace('`', "");
+    let page = std::fs::read_to_string(page).unwrap().replace('`', "").to_lowercase();
     let table = page.lines().skip_while(|line| !line.starts_with("| caller |")).skip(2);
     let rows: Vec<_> = table.take_while(|line| line.starts_with('|')).collect();
     let guarded = guarded();
@@ -92,7 +94,7 @@ async fn each_caller_can_do_what_the_table_says() {
     let (server, _dir) = Running::fresh(&FLAGS).await;
     for row in rows {
         let cells: Vec<_> = row.split('|').map(str::trim).collect();
-        let [_, caller, _, scope, can, cannot, _] = cells[..] else { panic!("{row}") };
+        let [_, caller, scope, can, cannot, _] = cells[..] else { panic!("{row}") };
         let token = token_of(&server, caller).await;
         let examples = [(can, true), (cannot, false)].into_iter().filter(|(request, _)| !request.is_empty());
         let all = guarded
