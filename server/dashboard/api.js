@@ -36,7 +36,7 @@ export function shareToken(received) {
 /** The server refused a request: its status, and its problem details if there are any. */
 export class Refused extends Error {
   constructor(status, problem, wait) {
-    super(problem?.detail ?? `the server answered ${status}`);
+    super(problem?.detail ?? `the server returned HTTP ${status}`);
     Object.assign(this, { status, problem, wait });
   }
 }

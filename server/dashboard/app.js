@@ -60,7 +60,7 @@ function onDemand(name, exported = name) {
       if (!heading.isConnected) return;
       shown = null;
       draw();
-    }, () => set(heading, 'This page could not be loaded. Reload it.'));
+    }, () => set(heading, 'Failed to load this page. Reload to try again.'));
     return { title: 'Loading', element: heading };
   };
 }
@@ -88,14 +88,14 @@ function open(key, words) {
   if (key === 'not encrypted') return unencrypted();
   if (key === 'sign in') return signIn();
   if (key === 'loading') return { title: 'Loading', element: [], show: waiting };
-  if (!store.cluster) return { title: 'No cluster', element: h('p', { class: 'empty' }, 'This server has no cluster.') };
+  if (!store.cluster) return { title: 'No clusters', element: h('p', { class: 'empty' }, 'This server does not have any clusters yet.') };
   const found = page(words);
   if (found) return found(store, words.slice(1));
   return { title: 'Not found', element: [h('h1', {}, 'Page not found'), h('p', {}, h('a', { href: '#/' }, 'Go to the overview'))] };
 }
 
 function waiting() {
-  set(main, h('div', { class: 'loading' }, h('h1', {}, store.link === 'away' ? 'The server does not answer' : 'Loading…'), h('p', {}, store.reason)));
+  set(main, h('div', { class: 'loading' }, h('h1', {}, store.link === 'away' ? 'The server is not responding' : 'Loading…'), h('p', {}, store.reason)));
 }
 
 function frame(first) {
@@ -109,13 +109,13 @@ function frame(first) {
   }
   const cut = inside && store.loaded ? (view.lists ?? []).filter((list) => store.isCut(list)) : [];
   by('cut').hidden = cut.length === 0;
-  by('cut').textContent = `This page lists and counts only the first ${cut.map((list) => `${count(MAX_LISTED[list])} ${list}`).join(' and ')}. ${view.beyond ?? ''}`;
+  by('cut').textContent = `Lists and totals on this page include only the first ${cut.map((list) => `${count(MAX_LISTED[list])} ${list === 'sessions' ? 'allocations' : list}`).join(' and ')}. ${view.beyond ?? ''}`;
   by('role').textContent = inside && store.loaded ? store.role ?? '' : '';
   const names = store.clusters.map((one) => one.name);
   cluster.hidden = !inside || names.length < 2;
   if (names.join() !== [...choice.options].map((option) => option.value).join()) set(choice, names.map((name) => h('option', { value: name }, name)));
   choice.value = store.cluster?.name ?? '';
-  if (store.status) by('version').textContent = `meetpoint ${store.status.version}`;
+  if (store.status) by('version').textContent = `Meetpoint ${store.status.version}`;
   connection(inside);
 }
 
@@ -132,12 +132,12 @@ function connection(inside) {
   }
   said = words;
   if (!inside) set(link);
-  else if (store.link === 'live') set(link, reason ? state('warn', `live, but: ${reason}`) : state('good', 'live'));
+  else if (store.link === 'live') set(link, reason ? state('warn', `Degraded: ${reason}`) : state('good', 'Live'));
   // Hidden from screen readers, which would read the number out each second.
   else if (store.link === 'away') {
-    set(link, state('bad', reason || `The server does not answer.${location.protocol === 'https:' ? ' If its certificate has changed, reload this page.' : ''}`), h('span', { 'aria-hidden': 'true' }, 'Retrying in ', h('span', { class: 'left num' }, span(left))),
+    set(link, state('bad', reason ? `Disconnected: ${reason}` : `The server is not responding.${location.protocol === 'https:' ? ' If its certificate has changed, reload this page.' : ''}`), h('span', { 'aria-hidden': 'true' }, 'Retrying in ', h('span', { class: 'left num' }, span(left))),
       h('button', { type: 'button', class: 'quiet', onclick: () => store.tryNow() }, 'Retry now'));
-  } else set(link, state('idle', 'connecting'));
+  } else set(link, state('idle', 'Connecting…'));
 }
 
 // Signing in.
@@ -150,13 +150,13 @@ function unencrypted() {
   const there = (port) => `https://${location.hostname}${port && `:${port}`}/`;
   // The port that answered plain HTTP answers TLS too. At port 80 it is more often a proxy, which has another port for TLS.
   const link = (port, attributes) => h('a', { href: there(port) + location.hash, ...attributes }, there(port));
-  const element = h('section', { class: 'card narrow', 'aria-label': 'Not encrypted' }, h('header', {}, h('h1', {}, 'This page is not encrypted')), h('div', { class: 'body' },
-    h('p', {}, 'Others could read a token that is typed here. Sign in at the encrypted address:'),
+  const element = h('section', { class: 'card narrow', 'aria-label': 'Insecure connection' }, h('header', {}, h('h1', {}, 'This connection is not secure')), h('div', { class: 'body' },
+    h('p', {}, 'A token entered on this page could be intercepted. Sign in over HTTPS instead:'),
     h('p', {}, link(location.port, { class: 'main' })),
-    !location.port && h('p', { class: 'soft' }, 'If nothing answers there, and no proxy is in front of the server: ', link(80)),
-    h('p', { class: 'soft' }, 'The browser warns of a certificate that the server has made itself. Compare its SHA-256 fingerprint with the one that ', h('code', {}, 'meetpoint serve'), ' has printed at its start, and has in its log as ', h('code', {}, 'certificate_sha256'), '.'),
-    h('p', { class: 'soft' }, 'Behind a proxy without TLS, use a tunnel: ', h('code', {}, 'ssh -L 8080:127.0.0.1:8080 SERVER'), ', and open ', h('code', {}, 'http://localhost:8080/'), '.')));
-  return { title: 'Not encrypted', element };
+    !location.port && h('p', { class: 'soft' }, 'If that link does not work and the server is not behind a proxy, try ', link(80)),
+    h('p', { class: 'soft' }, 'If the server uses a self-signed certificate, your browser will show a warning. Before you continue, check that the certificate’s SHA-256 fingerprint matches the one that ', h('code', {}, 'meetpoint serve'), ' printed at startup. It also appears in the server log as ', h('code', {}, 'certificate_sha256'), '.'),
+    h('p', { class: 'soft' }, 'If the server is behind a proxy without TLS, use an SSH tunnel: run ', h('code', {}, 'ssh -L 8080:127.0.0.1:8080 SERVER'), ', then open ', h('code', {}, 'http://localhost:8080/'), '.')));
+  return { title: 'Insecure connection', element };
 }
 
 function signIn() {
@@ -166,14 +166,14 @@ function signIn() {
     event.preventDefault();
     const text = input.value.trim();
     // Other characters are not allowed in a header.
-    if (!/^[\x21-\x7e]+$/.test(text)) { wrong.textContent = 'A token consists of letters, digits and punctuation, without spaces.'; return; }
-    if (text.startsWith('mpj1')) { wrong.textContent = 'This is a join token, for nodes. The dashboard needs the admin token or the viewer token.'; return; }
+    if (!/^[\x21-\x7e]+$/.test(text)) { wrong.textContent = 'Invalid token. Tokens contain only ASCII letters, digits and punctuation, with no spaces.'; return; }
+    if (text.startsWith('mpj1')) { wrong.textContent = 'This is a join token, which only nodes can use. Sign in with the admin token or the viewer token.'; return; }
     token.set(text);
     tellTabs();
     begin();
   } },
-  h('p', { class: 'soft', id: 'token-help' }, 'The admin token lets you make changes; the viewer token only shows. They are in the files ', h('code', {}, 'admin-token'), ' and ', h('code', {}, 'viewer-token'), ' of the server’s data directory, which is ', h('code', {}, 'meetpoint-data'), ', or ', h('code', {}, '/var/lib/meetpoint'), ' with systemd, or ', h('code', {}, '/data'), ' in a container. The browser forgets the token when its tabs are closed.'),
-  h('label', { class: 'field' }, h('span', {}, 'Access token'), input), wrong, h('div', {}, h('button', { type: 'submit', class: 'main' }, 'Open the dashboard')));
+  h('p', { class: 'soft', id: 'token-help' }, 'Use the admin token to make changes, or the viewer token for read-only access. You can find them in the ', h('code', {}, 'admin-token'), ' and ', h('code', {}, 'viewer-token'), ' files in the server’s data directory (', h('code', {}, 'meetpoint-data'), ' by default, ', h('code', {}, '/var/lib/meetpoint'), ' with systemd, or ', h('code', {}, '/data'), ' in a container). You stay signed in until you sign out or close all dashboard tabs.'),
+  h('label', { class: 'field' }, h('span', {}, 'Access token'), input), wrong, h('div', {}, h('button', { type: 'submit', class: 'main' }, 'Sign in')));
   return { title: 'Sign in', element: h('section', { class: 'card narrow', 'aria-label': 'Sign in' }, h('header', {}, h('h1', {}, 'Meetpoint dashboard')), form), show() {} };
 }
 
@@ -215,7 +215,7 @@ function closeMenu() {
 function paint(wanted) {
   if (wanted === 'auto') delete document.documentElement.dataset.theme;
   else document.documentElement.dataset.theme = wanted;
-  theme.textContent = { auto: 'Theme: auto', light: 'Theme: light', dark: 'Theme: dark' }[wanted];
+  theme.textContent = { auto: 'Theme: Auto', light: 'Theme: Light', dark: 'Theme: Dark' }[wanted];
   view?.theme?.();
 }
 

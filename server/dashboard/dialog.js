@@ -42,7 +42,7 @@ export function confirm(store, { title, fields = [], effects, command, verb, dan
     set(wrong);
     if (forecast) set(forecast);
     set(list, effects(values()).filter(Boolean).map((words) => h('li', {}, words)));
-    set(line, copyable('The same as a command', commandLine(store, command(values())), 'command'));
+    set(line, copyable('Equivalent command', commandLine(store, command(values())), 'command'));
   }
   async function showForecast() {
     if (!form.reportValidity()) return;
@@ -52,7 +52,7 @@ export function confirm(store, { title, fields = [], effects, command, verb, dan
       const sentences = await preview(asked);
       if (JSON.stringify(asked) === JSON.stringify(values())) set(forecast, sentences.map((words) => h('li', {}, h('b', {}, words))));
     } catch (error) {
-      set(wrong, error.problem ? failure(error) : 'The server did not answer.');
+      set(wrong, error.problem ? failure(error) : 'The server did not respond.');
     }
   }
   async function send(event) {
@@ -120,9 +120,9 @@ export function notify(words) {
 /** The reason of a failed change, and the remedy. */
 function failure(error) {
   // A proxy's own error page has no problem details.
-  if (!error.problem) return 'The server did not answer. The change may have been made all the same: look at the audit log.';
+  if (!error.problem) return 'The server did not respond, but the change may still have been applied. Check the audit log before you try again.';
   // The hint for an invalid field only refers to the detail.
-  return sentence(`${[error.message, error.problem.code !== 'invalid' && error.problem.hint].filter(Boolean).join('; ')}.`);
+  return sentence(`Error: ${[error.message, error.problem.code !== 'invalid' && error.problem.hint].filter(Boolean).join('; ')}.`);
 }
 
 function open(title) {

@@ -55,17 +55,23 @@ const SHAPES = {
 };
 
 const CLASSES = {
-  PublicOpen: 'Public, open to strangers',
+  PublicOpen: 'Public, accepts unsolicited connections',
   PublicReachable: 'Public, reachable',
-  PublicUndefined: 'Public, unproven',
+  PublicUndefined: 'Public, unverified',
   Private: 'Private',
   Loopback: 'Loopback',
   Unreachable: 'Unreachable',
 };
 const DASHES = { direct: undefined, relay: '6 3', none: '1.500 4' };
-const PATHS = { direct: 'direct', relay: 'relayed', none: 'no path' };
+const PATHS = { direct: 'Direct', relay: 'Relayed', none: 'No path' };
+const REACHABILITIES = {
+  public: { label: 'Public', draw: SHAPES.PublicReachable },
+  hole_punching: { label: 'Hole punching', draw: SHAPES.PublicUndefined },
+  private_only: { label: 'Private only', draw: SHAPES.Private },
+  relay_only: { label: 'Relay only', draw: SHAPES.Unreachable },
+};
 
-export const classNames = Object.keys(CLASSES);
+export const reachabilityNames = Object.keys(REACHABILITIES);
 
 /** The shape of a node's class. */
 export function shape(name) {
@@ -77,11 +83,23 @@ export function shape(name) {
 
 /** A node's class: its shape and its name. */
 export function kind(name) {
-  return h('span', { class: 'what' }, shape(name), CLASSES[name] ?? (name ? String(name) : 'not classified yet'));
+  return h('span', { class: 'what' }, shape(name), CLASSES[name] ?? (name ? String(name) : 'Not classified yet'));
 }
 
 /** The reachability of a node or of its event, in words. A node that is not connected has none. */
-export const reachability = (node) => node.reachability?.replaceAll('_', ' ') ?? '–';
+export const reachability = (node) => REACHABILITIES[node.reachability]?.label ?? '–';
+
+/** The shape that represents a node's reachability. */
+export function reachabilityShape(node) {
+  const known = REACHABILITIES[node.reachability];
+  if (!known) return shape('unknown');
+  const inside = known.draw();
+  inside.setAttribute('class', `r-${node.reachability}`);
+  return s('svg', { class: 'shape', viewBox: '0 0 13 13', 'aria-hidden': 'true' }, inside);
+}
+
+/** Turns an enumerated value from the API into a label. */
+export const capitalized = (word) => word && word[0].toUpperCase() + word.slice(1);
 
 /** A kind of path: its line and its name. */
 export function path(name) {
@@ -119,7 +137,7 @@ export function bytes(value) {
 }
 
 export function count(value) {
-  return String(value).replace(/\B(?=(\d{3})+$)/g, '\u202f');
+  return String(value).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
 export function plural(value, one, many = `${one}s`) {

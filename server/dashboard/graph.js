@@ -3,10 +3,10 @@
 // Few nodes are drawn as a ring, with a line for each path. Where their names would overlap, nodes are drawn in groups by the state
 // of their paths, as large as the room allows, and the paths of a node appear when the pointer is on it.
 
-import { classNames, h, kind, ms, path as pathBadge, plural, s, shape } from './dom.js';
+import { h, ms, path as pathBadge, plural, reachability, reachabilityNames, reachabilityShape, s } from './dom.js';
 
 /** The groups: nodes that need attention come first. */
-const GROUPS = { none: 'Can’t reach some peers', relay: 'Relayed to some peers', direct: 'Direct to all peers', idle: 'Not connected to peers', refused: 'Refused', away: 'Offline' };
+const GROUPS = { none: 'Some peers unreachable', relay: 'Some connections relayed', direct: 'All connections direct', idle: 'No peer connections', refused: 'Rejected', away: 'Offline' };
 /** Sizes of a node in a group, from the largest: width, height, and whether there is room for its name. */
 const CELLS = [[180, 34, true], [128, 26, true], [104, 22, true], ...[28, 24, 20, 17, 15, 13, 12, 11, 10, 9].map((size) => [size, size, false])];
 /** Height of a group's title, and the free space around the groups. */
@@ -24,18 +24,18 @@ export function graph(store, go) {
     const place = target.closest('[data-go]')?.dataset.go;
     if (place) go(place);
   } }, lines, points);
-  const legend = h('ul', { class: 'legend', 'aria-label': 'Meaning of the shapes and lines' });
-  const element = h('section', { class: 'card', 'aria-label': 'Connections' }, h('header', {}, h('h2', {}, 'Connections'), h('p', { class: 'soft push groups-only' }, 'Point at a node to see its paths.')), frame, legend);
+  const legend = h('ul', { class: 'legend', 'aria-label': 'Legend' });
+  const element = h('section', { class: 'card', 'aria-label': 'Connections' }, h('header', {}, h('h2', {}, 'Connections'), h('p', { class: 'soft push groups-only' }, 'Hover over a node to see its paths.')), frame, legend);
   /** The drawn nodes by their ids, and the paths that are drawn while the pointer is on no node. */
   let drawn = new Map();
   let always = [];
   let last = '';
 
   function show() {
-    const nodes = [...store.nodes.values()].sort((a, b) => classNames.indexOf(a.class) - classNames.indexOf(b.class) || a.name.localeCompare(b.name));
+    const nodes = [...store.nodes.values()].sort((a, b) => reachabilityNames.indexOf(a.reachability) - reachabilityNames.indexOf(b.reachability) || a.name.localeCompare(b.name));
     const paths = [...store.paths.values()].filter((path) => store.nodes.has(path.a) && store.nodes.has(path.b));
     const room = [frame.clientWidth, frame.clientHeight];
-    const now = JSON.stringify([room, nodes.map((node) => [node.id, node.name, node.class, !node.presence]), paths.map(({ a, b, path, rtt_ms: rtt }) => [a, b, path, rtt])]);
+    const now = JSON.stringify([room, nodes.map((node) => [node.id, node.name, node.reachability, !node.presence]), paths.map(({ a, b, path, rtt_ms: rtt }) => [a, b, path, rtt])]);
     if (now === last) return;
     last = now;
     drawn = new Map();
@@ -50,7 +50,7 @@ export function graph(store, go) {
   }
 
   function point(node, name) {
-    const what = h('span', { class: node.presence ? 'point' : 'point away', 'data-go': `#/nodes/${node.id}`, title: node.name }, shape(node.class), name && h('span', {}, node.name));
+    const what = h('span', { class: node.presence ? 'point' : 'point away', 'data-go': `#/nodes/${node.id}`, title: node.name }, reachabilityShape(node), name && h('span', {}, node.name));
     what.addEventListener('mouseenter', () => connect([...store.pathsOf(node.id)], node.id));
     what.addEventListener('mouseleave', () => connect(always));
     drawn.set(node.id, what);
@@ -75,7 +75,7 @@ export function graph(store, go) {
     }
     const of = (node) => (node.presence ? worst.get(node.id) ?? 'idle' : node.refused ? 'refused' : 'away');
     const found = Object.keys(GROUPS).map((name) => [name, nodes.filter((node) => of(node) === name)]).filter(([, members]) => members.length);
-    // If there are too many, each group shows some from all of its classes.
+    // If there are too many, each group shows some nodes of every reachability.
     const share = Math.min(1, MAX_NODES / nodes.length);
     const shown = found.map(([name, members]) => [name, members.length, members.filter((_, at) => at === 0 || Math.floor(at * share) > Math.floor((at - 1) * share))]);
     const tall = ([cell, line]) => shown.reduce((sum, [, , members]) => sum + TITLE + line * Math.ceil(members.length / Math.floor((width - 2 * SPACE) / cell)), SPACE);
@@ -117,9 +117,9 @@ export function graph(store, go) {
     const kinds = ['direct', 'relay', 'none'];
     const [direct, relayed, none] = kinds.map((kind) => paths.filter((path) => path.path === kind).length);
     const here = nodes.filter((node) => node.presence).length;
-    frame.setAttribute('aria-label', `Connections of the cluster: ${plural(here, 'node')}, ${direct} direct, ${relayed} relayed, ${none} without a path. The lists of nodes and of paths have the details.`);
-    const classes = classNames.filter((name) => nodes.some((node) => node.class === name));
-    legend.replaceChildren(...classes.map((name) => h('li', {}, kind(name))), ...kinds.map((name) => h('li', {}, pathBadge(name))));
+    frame.setAttribute('aria-label', `Cluster connection graph: ${plural(here, 'node')} online, ${plural(direct, 'direct path')}, ${plural(relayed, 'relayed path')}, ${plural(none, 'pair')} with no path. See the Nodes and Paths pages for details.`);
+    const examples = reachabilityNames.map((name) => nodes.find((node) => node.reachability === name)).filter(Boolean);
+    legend.replaceChildren(...examples.map((node) => h('li', {}, h('span', { class: 'what' }, reachabilityShape(node), reachability(node)))), ...kinds.map((name) => h('li', {}, pathBadge(name))));
   }
 
   const resize = new ResizeObserver(show);

@@ -16,7 +16,7 @@ export const both = (store, { a, b }) => [h('bdi', {}, store.name(a)), ' – ', 
 export const head = (title, ...more) => h('div', { class: 'head' }, h('h1', {}, title), ...more);
 
 export const some = (fitting, all, one, many) => (fitting.length === all.length ? '' : `${count(fitting.length)} of `) + plural(all.length, one, many);
-export const yes = (value) => (value === null || value === undefined ? 'unknown' : value ? 'yes' : 'no');
+export const yes = (value) => (value === null || value === undefined ? 'Unknown' : value ? 'Yes' : 'No');
 
 /** A page's heading with its buttons, of which a viewer has none. */
 export const withActions = (heading, ...buttons) => h('div', { class: 'row top' }, heading, buttons.some(Boolean) && h('div', { class: 'buttons push' }, buttons));
@@ -24,7 +24,7 @@ export const withActions = (heading, ...buttons) => h('div', { class: 'row top' 
 export const actionColumn = (store, cell) => store.mayChange() && { title: 'Actions', actions: true, cell };
 
 /** A page that a foreign server has no data for. */
-export const atHomeOnly = (title) => ({ title, element: [head(title), h('p', { class: 'empty' }, 'Only the home server of this cluster has this page.')] });
+export const atHomeOnly = (title) => ({ title, element: [head(title), h('p', { class: 'empty' }, 'This page is only available on the cluster’s home server.')] });
 
 /** The names of some nodes, for a sentence. */
 export function names(nodes) {
@@ -33,10 +33,10 @@ export function names(nodes) {
 }
 
 export function presence(node, skew) {
-  return node.presence ? state('good', 'online for ', span((Date.now() + skew - node.presence.since_unix_ms) / 1000))
-    : node.refused ? state('bad', 'refused ', ago(node.refused.last_unix_ms, skew))
-    : node.announced_unix_ms ? state('good', 'online without a connection, seen ', ago(node.announced_unix_ms, skew))
-      : state('idle', 'offline, seen ', ago(node.last_seen_unix_ms, skew));
+  return node.presence ? state('good', 'Online for ', span((Date.now() + skew - node.presence.since_unix_ms) / 1000))
+    : node.refused ? state('bad', 'Rejected ', ago(node.refused.last_unix_ms, skew))
+    : node.announced_unix_ms ? state('good', 'Online (HTTP only), last seen ', ago(node.announced_unix_ms, skew))
+      : state('idle', 'Offline, last seen ', ago(node.last_seen_unix_ms, skew));
 }
 
 /** Why a node is refused, and what to do about it. */
@@ -54,7 +54,7 @@ export function filter(label, change) {
 }
 
 /** Saves the rows of a table that are shown, for a spreadsheet. */
-export const saving = (list) => h('button', { type: 'button', class: 'quiet', onclick: () => list.save() }, 'Save as CSV');
+export const saving = (list) => h('button', { type: 'button', class: 'quiet', onclick: () => list.save() }, 'Export CSV');
 /** A time that sorts, and that spreadsheets understand. */
 export const moment = (unixMs) => new Date(unixMs).toISOString();
 
@@ -81,6 +81,6 @@ export function asking(store, notes, ask, everyMs = POLL_MS) {
 export const needsAddOn = (feature) => (error) => Promise.reject(error.problem?.code === 'not_found' ? Object.assign(error, { feature }) : error);
 
 export function problem(error) {
-  if (error.feature) return h('p', { class: 'empty no-add-on' }, 'This server was built without the add-on ', h('code', {}, error.feature), '.');
-  return h('div', { class: 'note bad' }, h('b', {}, 'No answer'), h('p', {}, error.message, error.problem?.hint && ` – ${error.problem.hint}`));
+  if (error.feature) return h('p', { class: 'empty no-add-on' }, 'This server was built without the ', h('code', {}, error.feature), ' add-on.');
+  return h('div', { class: 'note bad' }, h('b', {}, 'Request failed'), h('p', {}, error.message, error.problem?.hint && ` – ${error.problem.hint}`));
 }

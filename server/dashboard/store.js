@@ -171,7 +171,7 @@ export class Store {
     } catch {
       return false;
     }
-    this.reason = 'the browser blocks /v1/events, so changes appear late. Allow it in your ad blocker';
+    this.reason = 'updates are delayed because your browser is blocking /v1/events. Allow it in your ad blocker.';
     return true;
   }
 
@@ -216,7 +216,7 @@ export class Store {
 
   #failed(error) {
     if (error?.name === 'AbortError' || this.#refused(error)) return;
-    this.failure = error instanceof Refused ? error.message : 'a request got no answer';
+    this.failure = error instanceof Refused ? error.message : 'the server did not respond to a request';
     this.changed();
   }
 

@@ -26,17 +26,17 @@ export const isSegment = (name) => new RegExp(`^${SEGMENT}`).test(name);
  */
 export function saveRules(store, checked, isStale, saved) {
   confirm(store, {
-    title: 'Save the access rules',
+    title: 'Save access rules',
     effects: () => [
-      isStale && 'The rules on the server have changed since you began to edit. That change will be lost.',
-      `The cluster ${store.cluster.name} will have ${plural(checked.rules.length, 'rule')}. Whatever no rule allows is denied, and such connections end at once.`,
+      isStale && 'The rules were changed on the server after you started editing. Saving will overwrite those changes.',
+      `Cluster “${store.cluster.name}” will have ${plural(checked.rules.length, 'rule')}. Anything that the rules do not allow will be denied, and existing connections that are no longer allowed will be closed immediately.`,
     ],
     command: () => ['rules', 'set', 'rules.json'],
     verb: 'Save',
     danger: isStale,
     async run() {
       saved(await change('PUT', `${store.base()}/rules`, checked));
-      return 'The rules are saved.';
+      return 'Access rules saved.';
     },
   });
 }
@@ -44,14 +44,14 @@ export function saveRules(store, checked, isStale, saved) {
 /** @type {(store: Store) => void} */
 export function removeRules(store) {
   confirm(store, {
-    title: 'Remove the access rules',
-    effects: () => ['Every node may then see and reach every other, also those of other users.'],
+    title: 'Remove access rules',
+    effects: () => ['All nodes will be able to see and connect to each other, including nodes that belong to different users.'],
     command: () => ['rules', 'remove'],
     verb: 'Remove',
     danger: true,
     async run() {
       await change('DELETE', `${store.base()}/rules`);
-      return 'The rules are removed.';
+      return 'Access rules removed.';
     },
   });
 }
@@ -62,24 +62,24 @@ export function addIssuer(store, known) {
   const isUrl = (keys) => /^https?:/.test(keys);
   // A private key must not leave the browser. In a JWK it is the member `d`.
   /** @type {(event: { target: HTMLTextAreaElement }) => void} */
-  const oninput = ({ target }) => target.setCustomValidity(/PRIVATE KEY|"d"\s*:/.test(target.value) ? 'This is a private key. Give only the public one.' : '');
+  const oninput = ({ target }) => target.setCustomValidity(/PRIVATE KEY|"d"\s*:/.test(target.value) ? 'This is a private key. Enter the public key instead.' : '');
   confirm(store, {
-    title: 'Add an issuer',
+    title: 'Add issuer',
     fields: [
       field('name', 'Name', { required: true, maxlength: 63, pattern: SEGMENT }),
-      field('keys', 'Public keys', { required: true, rows: 4, oninput, help: 'In PEM, or the URL of a JWK Set.' }),
-      field('issuer', 'Claim iss', { maxlength: 255, placeholder: 'the name' }),
-      field('audience', 'Claim aud', { maxlength: 255, placeholder: `meetpoint:${store.cluster.name}` }),
+      field('keys', 'Public keys', { required: true, rows: 4, oninput, help: 'Paste the keys in PEM format, or enter a JWKS URL.' }),
+      field('issuer', 'Issuer claim (iss)', { maxlength: 255, placeholder: 'Defaults to the name' }),
+      field('audience', 'Audience claim (aud)', { maxlength: 255, placeholder: `meetpoint:${store.cluster.name}` }),
     ],
     effects: (/** @type {Fields} */ { name }) => [
-      `Whoever has the private key can admit nodes to the cluster ${store.cluster.name}, with any owner and tags.`,
-      known.some((one) => one.name === name) && `This replaces the issuer ${name}.`,
+      `Anyone with the matching private key will be able to add nodes to cluster “${store.cluster.name}”, with any owner and tags.`,
+      known.some((one) => one.name === name) && `This will replace the existing issuer “${name}”.`,
     ],
     command: (/** @type {Fields} */ { name, keys, issuer, audience }) => ['issuers', 'add', name || 'NAME', isUrl(keys) ? flag('jwks-url', keys) : flag('key', 'public.pem'), flag('issuer', issuer), flag('audience', audience)],
     verb: 'Add',
     async run(/** @type {Fields} */ { name, keys, issuer, audience }) {
       await change('PUT', `${store.base()}/issuers/${seg(name)}`, { [isUrl(keys) ? 'jwks_url' : 'public_key']: keys, issuer: issuer || undefined, audience: audience || undefined });
-      return `The issuer ${name} is added.`;
+      return `Issuer ${name} added.`;
     },
   });
 }
@@ -87,14 +87,14 @@ export function addIssuer(store, known) {
 /** @type {(store: Store, issuer: Issuer) => void} */
 export function removeIssuer(store, { name }) {
   confirm(store, {
-    title: `Remove the issuer ${name}`,
-    effects: () => ['Its passes are refused, and the nodes that have joined with them are disconnected.'],
+    title: `Remove issuer ${name}`,
+    effects: () => ['Passes (JWTs) signed by this issuer will be rejected, and nodes that joined with them will be disconnected.'],
     command: () => ['issuers', 'remove', name],
     verb: 'Remove',
     danger: true,
     async run() {
       await change('DELETE', `${store.base()}/issuers/${seg(name)}`);
-      return `The issuer ${name} is removed.`;
+      return `Issuer ${name} removed.`;
     },
   });
 }
@@ -102,18 +102,18 @@ export function removeIssuer(store, { name }) {
 /** @type {(store: Store) => void} */
 export function lockUser(store) {
   confirm(store, {
-    title: 'Lock out a user',
-    fields: [field('user', 'User', { required: true, maxlength: 255, pattern: SEGMENT, help: 'The owner of nodes, which is the claim sub of passes.' })],
+    title: 'Lock out user',
+    fields: [field('user', 'User', { required: true, maxlength: 255, pattern: SEGMENT, help: 'The node owner, as specified in the “sub” claim of the user’s passes (JWTs).' })],
     effects: (/** @type {Fields} */ { user }) => [
-      'The user’s nodes are disconnected and can’t join, and the user’s relay credentials end.',
-      user && !store.isCut('nodes') && `Connected now: ${names(store.present().filter((node) => node.owner === user)) || 'none'}.`,
+      'This user’s nodes will be disconnected and blocked from joining, and the user’s relay credentials will stop working.',
+      user && !store.isCut('nodes') && `Nodes currently online: ${names(store.present().filter((node) => node.owner === user)) || 'none'}.`,
     ],
     command: (/** @type {Fields} */ { user }) => ['users', 'lock', user || 'USER'],
     verb: 'Lock out',
     danger: true,
     async run(/** @type {Fields} */ { user }) {
       await change('PUT', `${store.base()}/lockouts/${seg(user)}`);
-      return `${isolated(user)} is locked out.`;
+      return `User ${isolated(user)} locked out.`;
     },
   });
 }
@@ -121,13 +121,13 @@ export function lockUser(store) {
 /** @type {(store: Store, lockout: Lockout) => void} */
 export function unlockUser(store, { owner }) {
   confirm(store, {
-    title: `Unlock ${isolated(owner)}`,
-    effects: () => ['The user’s nodes can join again.'],
+    title: `Unlock user ${isolated(owner)}`,
+    effects: () => ['This user’s nodes will be able to join again.'],
     command: () => ['users', 'unlock', owner],
     verb: 'Unlock',
     async run() {
       await change('DELETE', `${store.base()}/lockouts/${seg(owner)}`);
-      return `${isolated(owner)} may join again.`;
+      return `User ${isolated(owner)} unlocked.`;
     },
   });
 }

@@ -7,27 +7,27 @@ import { asking } from '../parts.js';
 import { tokenPath } from './tokens.js';
 
 const DEFAULT_LIFETIME_S = 600;
-const LIFETIMES = [[DEFAULT_LIFETIME_S, '10 min'], [3600, '1 hour'], [86_400, '1 day']];
+const LIFETIMES = [[DEFAULT_LIFETIME_S, '10 minutes'], [3600, '1 hour'], [86_400, '1 day']];
 /** How often an open invitation is read: no event reports its use. */
 const POLL_MS = 2000;
 /** The light modules around a QR code (ISO/IEC 18004). */
 const QUIET_ZONE = 4;
 
-export const inviteButton = (store) => action(store, 'Invite a machine', () => invite(store), { main: true });
+export const inviteButton = (store) => action(store, 'Invite machine', () => invite(store), { main: true });
 
 function invite(store) {
   confirm(store, {
-    title: 'Invite a machine',
+    title: 'Invite machine',
     fields: [
-      h('div', { class: 'pair' }, field('lifetime', 'Expires in', { choices: LIFETIMES }), field('offers', 'Offers', { placeholder: 'ssh=22' })),
-      field('url', 'URL of this server', { inputmode: 'url', placeholder: 'found by the server', help: 'The URL at which the other machine reaches it.' }),
+      h('div', { class: 'pair' }, field('lifetime', 'Expires in', { choices: LIFETIMES }), field('offers', 'Services to offer', { placeholder: 'ssh=22' })),
+      field('url', 'Server URL', { inputmode: 'url', placeholder: 'Detected automatically', help: 'The URL that the new machine will use to connect to this server.' }),
     ],
     effects: ({ lifetime, offers }) => [
-      `You get a line to paste on the other machine. It works once, for ${span(Number(lifetime))}: whoever has it can join the cluster ${store.cluster.name}.`,
-      offers && `If the line installs the program, the machine offers ${listed(offers).join(', ')} to the other nodes.`,
+      `You will get a command to run on the new machine. It can be used once and expires in ${span(Number(lifetime))}. Anyone who has it can join cluster “${store.cluster.name}”.`,
+      offers && `If you use one of the install commands, the machine will offer these services to other nodes: ${listed(offers).join(', ')}.`,
     ],
     command: ({ lifetime, offers, url }) => ['invite', flag('url', url), flag('expires-in', Number(lifetime) !== DEFAULT_LIFETIME_S && `${lifetime}s`), ...listed(offers).map((offer) => flag('offer', offer))],
-    verb: 'Invite',
+    verb: 'Create invitation',
     async run({ lifetime, offers, url }) {
       return waiting(store, await change('POST', `${store.base()}/invitations`, { url: url || undefined, expires_in_s: Number(lifetime), offers: listed(offers) }));
     },
@@ -36,33 +36,33 @@ function invite(store) {
 
 /** Shows the lines until the invitation is used, withdrawn or expired. */
 function waiting(store, { invitation, login, install, install_powershell: powershell }) {
-  const status = h('p', { role: 'status' }, state('idle', 'Waiting for the machine'));
+  const status = h('p', { role: 'status' }, state('idle', 'Waiting for the machine to join…'));
   const notes = h('div', {});
   const lines = h('div', { class: 'lines-to-paste' },
-    h('p', {}, 'Paste one of these on the other machine. It works once, until ', clock(invitation.expires_unix_ms), ', also if you close this.'),
-    install && copyable('Linux and macOS', install.line, 'install'), powershell && copyable('Windows, in PowerShell', powershell.line, 'powershell'),
-    copyable('A machine that has the program', login.line, 'login'), login.qr && qrCode(login.qr, 'QR code of the line for a machine that has the program'),
-    h('div', {}, action(store, 'Withdraw', () => withdraw(store, invitation))));
+    h('p', {}, 'Run one of these commands on the new machine. The invitation can be used once and is valid until ', clock(invitation.expires_unix_ms), ', even if you close this dialog.'),
+    install && copyable('Install on Linux or macOS', install.line, 'install'), powershell && copyable('Install on Windows (PowerShell)', powershell.line, 'powershell'),
+    copyable('If Meetpoint is already installed', login.line, 'login'), login.qr && qrCode(login.qr, 'QR code for the login command'),
+    h('div', {}, action(store, 'Revoke invitation', () => withdraw(store, invitation))));
   const end = asking(store, notes, async (signal) => {
     const now = await get(`${store.base()}/invitations/${seg(invitation.id)}`, signal);
     if (now.state === 'open') return;
     end();
     lines.remove();
-    set(status, now.state === 'used' ? state('good', h('b', {}, now.machine), ` has joined the cluster ${store.cluster.name}`) : state('bad', `The invitation is ${now.state}`));
+    set(status, now.state === 'used' ? state('good', h('b', {}, now.machine), ` joined cluster “${store.cluster.name}”.`) : state('bad', now.state === 'expired' ? 'This invitation has expired.' : 'This invitation was revoked.'));
   }, POLL_MS);
   return { title: 'Invitation', element: [status, notes, lines], end };
 }
 
 function withdraw(store, invitation) {
   confirm(store, {
-    title: 'Withdraw the invitation',
-    effects: () => ['Its lines admit no machine any more.'],
+    title: 'Revoke invitation',
+    effects: () => ['The commands in this invitation will stop working.'],
     command: () => ['tokens', 'revoke', invitation.id],
-    verb: 'Withdraw',
+    verb: 'Revoke',
     danger: true,
     async run() {
       await change('DELETE', tokenPath(store, invitation));
-      return 'The invitation is withdrawn.';
+      return 'Invitation revoked.';
     },
   });
 }

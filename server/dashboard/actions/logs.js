@@ -8,23 +8,23 @@ const logPath = (store, log) => `${store.base()}/logs/${seg(log)}`;
 export const groupPath = (store, log, group) => `${logPath(store, log)}/groups/${seg(group)}`;
 
 export function deleteLog(store, log) {
-  remove(store, `the log ${log}`, logPath(store, log), ['log', 'delete', log], [
-    ['All entries and groups of ', h('b', {}, log), ' are deleted on all servers. Only a backup brings them back.'],
-    'Its readers and writers get an error. A program that opens it again creates an empty log, which begins at number 1.',
+  remove(store, `log ${log}`, logPath(store, log), ['log', 'delete', log], [
+    ['All entries and consumer groups in ', h('b', {}, log), ' will be deleted from every server. They can only be recovered from a backup.'],
+    'Active readers and writers will receive an error. If an application opens the log again, it will be recreated empty, starting at sequence number 1.',
   ]);
 }
 
 export function deleteGroup(store, log, group) {
-  remove(store, `the group ${group}`, groupPath(store, log, group), ['log', 'delete-group', log, group], [
-    ['The log ', h('b', {}, log), ' forgets which entries ', h('b', {}, group), ' has done. If it keeps entries only until they are read, it no longer waits for this group.'],
-    'The group’s readers get an error. One that joins again creates it anew, and may get entries that were done already.',
+  remove(store, `consumer group ${group}`, groupPath(store, log, group), ['log', 'delete-group', log, group], [
+    ['The progress of ', h('b', {}, group), ' in log ', h('b', {}, log), ' will be lost. If the log retains entries only until they are read, it will stop waiting for this group.'],
+    'Active consumers will receive an error. If a consumer joins again, the group will be recreated and may receive entries that were already processed.',
   ]);
 }
 
 export function deleteKept(store, member) {
-  remove(store, `the messages for ${member}`, `${store.base()}/mailboxes/${seg(member)}`, ['log', 'mailboxes', 'delete', member], [
-    ['All messages that are kept for ', h('b', {}, member), ' are deleted, of every name.'],
-    'Their senders are not told.',
+  remove(store, `stored messages for ${member}`, `${store.base()}/mailboxes/${seg(member)}`, ['log', 'mailboxes', 'delete', member], [
+    ['All messages stored for ', h('b', {}, member), ' will be deleted, including those in the member’s other mailboxes.'],
+    'The senders will not be notified.',
   ]);
 }
 
@@ -49,12 +49,12 @@ export function retry(store, log, group, number) {
   const [what, query, argument] = chosen(number);
   confirm(store, {
     title: `Retry ${what}`,
-    effects: () => [['The readers of ', h('b', {}, group.name), ` get ${what} again.`], `An entry becomes a dead letter again after ${plural(group.max_failures, 'failure')}.`],
+    effects: () => [[`This will redeliver ${what} to consumer group `, h('b', {}, group.name), '.'], `An entry will become a dead letter again after ${plural(group.max_failures, 'failure')}.`],
     command: () => ['log', 'retry', log, group.name, argument],
     verb: 'Retry',
     async run() {
       await change('POST', `${groupPath(store, log, group.name)}/dead-letters/retry${query}`);
-      return `${group.name} gets ${what} again.`;
+      return `Queued ${what} for redelivery to ${group.name}.`;
     },
   });
 }
@@ -63,7 +63,7 @@ export function dismiss(store, log, group, number) {
   const [what, query, argument] = chosen(number);
   confirm(store, {
     title: `Dismiss ${what}`,
-    effects: () => [['The group ', h('b', {}, group.name), ` counts ${what} as done, although no reader has finished the work.`]],
+    effects: () => [[`This will mark ${what} as processed for consumer group `, h('b', {}, group.name), ', without retrying.']],
     command: () => ['log', 'dismiss', log, group.name, argument],
     verb: 'Dismiss',
     danger: true,

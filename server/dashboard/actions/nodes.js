@@ -7,29 +7,29 @@ import { names } from '../parts.js';
 import { tokenName, tokenPath } from './tokens.js';
 
 const removeNode = (store, { id }) => change('DELETE', `${store.base()}/nodes/${seg(id)}`);
-const REMOVAL = 'is disconnected, and its peers close their connections to it. Its key is refused until you lift the removal.';
+const REMOVAL = 'will be disconnected from the server and from all of its peers. It cannot rejoin with the same key until you unblock it.';
 
 /** The changes that apply to a node, each with the words of its button. */
 export function changesOf(node) {
-  const ofMachines = node?.ephemeral ? [] : [['Rename', rename], ['Replace', replace], ['Owner and tags', setAttributes]];
+  const ofMachines = node?.ephemeral ? [] : [['Rename', rename], ['Replace', replace], ['Edit owner and tags', setAttributes]];
   return [...ofMachines, ['Remove', remove], ['Lock out', lockOut]];
 }
 
 /** Who asks. The machine chooses its name, so only its id shows that it is the expected one. */
-const applicant = (one) => [h('b', {}, one.name), ' asks from ', h('code', {}, one.source), ', with the join token ', h('b', {}, one.token_label || one.join_token), '.'];
+const applicant = (one) => [h('b', {}, one.name), ' is requesting to join from ', h('code', {}, one.source), ' using join token ', h('b', {}, one.token_label || one.join_token), '.'];
 
 export function approve(store, one) {
   confirm(store, {
     title: `Approve ${isolated(one.name)}`,
     effects: () => [
-      applicant(one), ['Check that the machine shows the id ', h('code', {}, one.id.slice(0, 8)), '.'],
-      `It becomes a member of the cluster ${store.cluster.name}${one.login ? ', and gets a join token of its own' : ''}.`,
+      applicant(one), ['Before you approve it, check that the machine displays the ID ', h('code', {}, one.id.slice(0, 8)), '.'],
+      `The machine will join cluster “${store.cluster.name}”${one.login ? ' and receive its own join token' : ''}.`,
     ],
     command: () => ['nodes', 'approve', one.id],
     verb: 'Approve',
     async run() {
       await change('POST', `${store.base()}/pending/${seg(one.id)}/approve`);
-      return `${isolated(one.name)} is approved.`;
+      return `Approved ${isolated(one.name)}.`;
     },
   });
 }
@@ -37,27 +37,27 @@ export function approve(store, one) {
 export function deny(store, one) {
   confirm(store, {
     title: `Deny ${isolated(one.name)}`,
-    effects: () => [applicant(one), 'Its key is refused until you lift the removal. The join token stays valid.'],
+    effects: () => [applicant(one), 'The machine cannot join with this key until you unblock it. The join token will remain valid.'],
     command: () => ['nodes', 'deny', one.id],
     verb: 'Deny',
     danger: true,
     async run() {
       await change('POST', `${store.base()}/pending/${seg(one.id)}/deny`);
-      return `${isolated(one.name)} is denied.`;
+      return `Denied the request from ${isolated(one.name)}.`;
     },
   });
 }
 
 function setAttributes(store, node) {
   confirm(store, {
-    title: `Owner and tags of ${isolated(node.name)}`,
-    fields: [field('owner', 'Owner', { maxlength: 255, value: node.owner }), field('tags', 'Tags', { value: node.tags?.join(', '), help: 'Separated by commas.' })],
-    effects: () => ['The access rules apply to them at once. Connections that the rules then forbid end.'],
+    title: `Edit owner and tags for ${isolated(node.name)}`,
+    fields: [field('owner', 'Owner', { maxlength: 255, value: node.owner }), field('tags', 'Tags', { value: node.tags?.join(', '), help: 'Separate multiple tags with commas.' })],
+    effects: () => ['The change takes effect immediately. Connections that the access rules no longer allow will be closed.'],
     command: ({ owner, tags }) => ['nodes', 'set', node.name, '--clear', flag('owner', owner), flag('tag', listed(tags).join())],
-    verb: 'Set',
+    verb: 'Save',
     async run({ owner, tags }) {
       await change('PUT', `${store.base()}/nodes/${seg(node.id)}/attributes`, { owner: owner || undefined, tags: listed(tags) });
-      return `The owner and tags of ${isolated(node.name)} are set.`;
+      return `Updated the owner and tags of ${isolated(node.name)}.`;
     },
   });
 }
@@ -67,14 +67,14 @@ function rename(store, { id, name: former }) {
     title: `Rename ${isolated(former)}`,
     fields: [field('name', 'New name', { required: true, maxlength: 63, value: former })],
     effects: () => [
-      'The node takes the name at once, or when it comes back. Its connections go on.',
-      sentence(`Lists of --allow and ssh settings that name ${isolated(former)} have to be changed: they would mean whoever is called ${isolated(former)} next. Ids and tags go on working.`),
+      'The new name takes effect immediately, or when the node is next online. Existing connections are not interrupted.',
+      sentence(`Update any --allow lists and SSH settings that refer to ${isolated(former)}. Otherwise, they will apply to the next node that uses this name. References by ID or tag are not affected.`),
     ],
     command: ({ name }) => ['nodes', 'rename', former, name || 'NAME'],
     verb: 'Rename',
     async run({ name }) {
       const renamed = await change('PATCH', `${store.base()}/nodes/${seg(id)}`, { name });
-      return `${isolated(former)} is now ${isolated(renamed.name)}.`;
+      return `Renamed ${isolated(former)} to ${isolated(renamed.name)}.`;
     },
   });
 }
@@ -83,8 +83,8 @@ function replace(store, node) {
   confirm(store, {
     title: `Replace ${isolated(node.name)}`,
     effects: () => [
-      ['Invite the new machine first, and log it in under the name ', h('b', {}, node.name), '.'],
-      'The old machine is locked out. The new one gets its name and its grant to publish.',
+      ['Before you continue, invite the new machine and log in on it with the name ', h('b', {}, node.name), '.'],
+      'The old machine will be locked out, and the new machine will take over its name and publishing permission.',
     ],
     command: () => ['nodes', 'replace', node.name],
     verb: 'Replace',
@@ -92,7 +92,7 @@ function replace(store, node) {
     async run() {
       await change('POST', `${store.base()}/nodes/${seg(node.id)}/replace`);
       location.hash = '#/nodes';
-      return `${isolated(node.name)} is replaced.`;
+      return `Replaced ${isolated(node.name)}.`;
     },
   });
 }
@@ -100,14 +100,14 @@ function replace(store, node) {
 function remove(store, node) {
   confirm(store, {
     title: `Remove ${isolated(node.name)}`,
-    effects: () => [[h('b', {}, node.name), ` ${REMOVAL}`], 'Its join token is not revoked. While that is valid, the machine can join with a new key: lock out a machine that is lost.'],
+    effects: () => [[h('b', {}, node.name), ` ${REMOVAL}`], 'Its join token will not be revoked, so the machine can rejoin with a new key while the token is valid. If the machine is lost or stolen, use “Lock out” instead.'],
     command: () => ['revocations', 'add', node.id],
     verb: 'Remove',
     danger: true,
     async run() {
       await removeNode(store, node);
       location.hash = '#/nodes';
-      return `${isolated(node.name)} is removed.`;
+      return `Removed ${isolated(node.name)}.`;
     },
   });
 }
@@ -124,17 +124,17 @@ async function lockOutPlan(store, node) {
 }
 
 async function lockOut(store, node) {
-  const plan = await lockOutPlan(store, node).catch((error) => notify(`Nothing was changed: ${error.message}.`));
+  const plan = await lockOutPlan(store, node).catch((error) => notify(`Failed to load join tokens: ${error.message}. No changes were made.`));
   if (!plan) return;
   const { tokens, further, others } = plan;
   confirm(store, {
     title: `Lock out ${isolated(node.name)}`,
     effects: () => [
       [h('b', {}, node.name), ` ${REMOVAL}`],
-      ...tokens.map((one) => ['The join token ', h('b', {}, tokenName(one)), ' is revoked, and admits nobody any more.']),
-      tokens.length === 0 && 'It came by no join token that still holds. If it knows a cluster secret, replace that.',
-      further.length > 0 && ['Its other keys, and temporary nodes that came by the same token, are removed too: ', names(further), '.'],
-      others.length > 0 && ['These came by the same token. They stay, but invite them anew: ', names(others), '.'],
+      ...tokens.map((one) => ['The join token “', h('b', {}, tokenName(one)), '” will be revoked, so no new nodes can join with it.']),
+      tokens.length === 0 && 'This node has no join token to revoke. If it has a cluster secret, rotate that secret.',
+      further.length > 0 && ['The machine’s other nodes, and any ephemeral nodes that joined with the same token, will also be removed: ', names(further), '.'],
+      others.length > 0 && ['Other machines that joined with the same token will stay in the cluster, but you should invite them again: ', names(others), '.'],
     ],
     command: () => ['revocations', 'add', node.name],
     verb: 'Lock out',
@@ -145,20 +145,20 @@ async function lockOut(store, node) {
       // A node may have left or gone with its token, and an earlier attempt may have got halfway.
       for (const one of [node, ...further]) await removeNode(store, one).catch(unlessGone);
       location.hash = '#/nodes';
-      return `${isolated(node.name)} is locked out.`;
+      return `Locked out ${isolated(node.name)}.`;
     },
   });
 }
 
 export function lift(store, removed) {
   confirm(store, {
-    title: `Lift the removal of ${isolated(removed.name)}`,
-    effects: () => [[h('b', {}, removed.name), ' may join again. Like a new node, it needs an invitation, a valid join token or a cluster secret.']],
+    title: `Unblock ${isolated(removed.name)}`,
+    effects: () => [[h('b', {}, removed.name), ' will be allowed to join again. Like any new node, it will need an invitation, a valid join token or a cluster secret.']],
     command: () => ['revocations', 'lift', removed.id],
-    verb: 'Lift',
+    verb: 'Unblock',
     async run() {
       await change('DELETE', `${store.base()}/revocations/${seg(removed.id)}`);
-      return `${isolated(removed.name)} can join again.`;
+      return `Unblocked ${isolated(removed.name)}.`;
     },
   });
 }

@@ -10,12 +10,12 @@ const counts = (seed) => seed.public && seed.approved;
 export const seedAddress = ({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 const mayBecomePublic = ({ cluster }) => cluster.type === 'DYNAMIC' && cluster.effective === 'PRIVATE';
 const placementFields = ({ region, capacity }) => h('div', { class: 'pair' }, field('region', 'Region', { maxlength: 63, value: region }),
-  field('capacity', 'Max. allocations', { type: 'number', min: 1, value: capacity, placeholder: 'its own limit' }));
+  field('capacity', 'Allocation limit', { type: 'number', min: 1, value: capacity, placeholder: 'Set by the seed' }));
 
 export function addSeed(store) {
   const typed = ({ name, host, port, region, capacity }) => ({ name, host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port), region: region || undefined, capacity: Number(capacity) || undefined });
   confirm(store, {
-    title: 'Add a seed',
+    title: 'Add seed',
     fields: [
       // A name of dots alone would be a step in the request's path.
       field('name', 'Name', { required: true, maxlength: 63, pattern: '.*[^.\\s].*' }),
@@ -25,9 +25,9 @@ export function addSeed(store) {
     effects({ name }) {
       const known = store.seeds.find((seed) => seed.name.toLowerCase() === name.toLowerCase());
       return [
-        known && ['This replaces the seed ', h('b', {}, known.name), ' at ', h('code', {}, seedAddress(known)), '.'],
-        'This server verifies the seed, and pins the key that it proves first. Nodes learn of it as a server of the cluster.',
-        mayBecomePublic(store) && 'If its address is public, the cluster becomes effectively PUBLIC.',
+        known && ['This will replace the existing seed ', h('b', {}, known.name), ' at ', h('code', {}, seedAddress(known)), '.'],
+        'The server will verify the seed and pin its key on first contact. The seed’s address will then be advertised to the nodes in this cluster.',
+        mayBecomePublic(store) && 'If the seed has a public address, the cluster will become effectively PUBLIC.',
       ];
     },
     command: (values) => ['seeds', 'put', `${values.name || 'NAME'}@${seedAddress(typed({ ...values, host: values.host || 'HOST' }))}`, flag('region', values.region), flag('capacity', Number(values.capacity))],
@@ -41,10 +41,10 @@ export function addSeed(store) {
 
 export function approveSeed(store, seed) {
   confirm(store, {
-    title: `Approve the seed ${seed.name}`,
+    title: `Approve seed ${seed.name}`,
     effects: () => [
-      ['The server at ', h('code', {}, seedAddress(seed)), ' counts as a seed of the cluster from now on.'],
-      seed.public && mayBecomePublic(store) && 'The cluster becomes effectively PUBLIC.',
+      ['The server at ', h('code', {}, seedAddress(seed)), ' will become a seed for this cluster.'],
+      seed.public && mayBecomePublic(store) && 'The cluster will become effectively PUBLIC.',
     ],
     command: () => ['seeds', 'approve', seed.name],
     verb: 'Approve',
@@ -55,44 +55,44 @@ export function approveSeed(store, seed) {
 export function changeSeed(store, seed) {
   const { name, host, port, network_type } = seed;
   confirm(store, {
-    title: `Change the seed ${name}`,
+    title: `Edit seed ${name}`,
     fields: [placementFields(seed)],
-    effects: () => ['A backend can ask for relays by their region. A seed that is full gets no new pairs.'],
+    effects: () => ['Application backends can request relays by region. Once a seed reaches its allocation limit, no new connections are assigned to it.'],
     command: ({ region, capacity }) => ['seeds', 'put', `${name}@${seedAddress(seed)}`, flag('network-type', network_type),
       flag('region', region || '-'), flag('capacity', capacity || '0')],
-    verb: 'Change',
-    ...requests('changed', (query, { region, capacity }) => change('PUT', seedPath(store, name) + query, { host, port, network_type, region, capacity: Number(capacity) })),
+    verb: 'Save',
+    ...requests('updated', (query, { region, capacity }) => change('PUT', seedPath(store, name) + query, { host, port, network_type, region, capacity: Number(capacity) })),
   });
 }
 
 export function drainSeed(store, { name }) {
   confirm(store, {
-    title: `Drain the seed ${name}`,
-    effects: () => ['Nodes move to other relays, and their streams go on. The seed gets no new pairs or clients until you undrain it.'],
+    title: `Drain seed ${name}`,
+    effects: () => ['Nodes will move to other relays without interrupting their streams. No new connections or TURN clients will be assigned to this seed until you undrain it.'],
     command: () => ['seeds', 'drain', name],
     verb: 'Drain',
-    run: () => change('PUT', `${seedPath(store, name)}/drain`).then(() => `The seed ${name} is draining.`),
+    run: () => change('PUT', `${seedPath(store, name)}/drain`).then(() => `Seed ${name} is draining.`),
   });
 }
 
 export function undrainSeed(store, { name }) {
   confirm(store, {
-    title: `Undrain the seed ${name}`,
-    effects: () => ['The seed takes pairs and clients again.'],
+    title: `Undrain seed ${name}`,
+    effects: () => ['The seed will start accepting new connections and TURN clients again.'],
     command: () => ['seeds', 'undrain', name],
     verb: 'Undrain',
-    run: () => change('DELETE', `${seedPath(store, name)}/drain`).then(() => `The seed ${name} is no longer draining.`),
+    run: () => change('DELETE', `${seedPath(store, name)}/drain`).then(() => `Seed ${name} is no longer draining.`),
   });
 }
 
 export function deleteSeed(store, seed) {
   const isLastPublic = counts(seed) && store.seeds.filter(counts).length === 1;
   confirm(store, {
-    title: `Delete the seed ${seed.name}`,
+    title: `Delete seed ${seed.name}`,
     effects: () => [
-      ['The server at ', h('code', {}, seedAddress(seed)), ' is no longer a seed of the cluster.'],
-      isLastPublic && store.cluster.type === 'DYNAMIC' && h('b', {}, 'It is the last public seed: the cluster becomes effectively PRIVATE, and refuses nodes from public addresses.'),
-      seed.origin === 'flag' && sentence('The server’s --seed names it, so it is back after the next start unless you take it out there too.'),
+      ['The server at ', h('code', {}, seedAddress(seed)), ' will no longer be a seed for this cluster.'],
+      isLastPublic && store.cluster.type === 'DYNAMIC' && h('b', {}, 'This is the last public seed. The cluster will become effectively PRIVATE and reject nodes that connect from public addresses.'),
+      seed.origin === 'flag' && sentence('This seed is configured with --seed. Unless you also remove it from the server’s configuration, it will be added again when the server restarts.'),
     ],
     command: () => ['seeds', 'delete', seed.name],
     verb: 'Delete',
@@ -111,8 +111,8 @@ function requests(done, send) {
 
 /** A notice, or a view that stays open if the change affects the nodes. */
 function outcome({ seed, warning, effect }, done) {
-  const title = `The seed ${seed.name} is ${done}`;
-  if (effect.effective === effect.effective_before) return `${title}${warning ? `, but ${warning}` : ''}.`;
-  const sentences = [...effect.summary, warning && `${warning}.`].filter(Boolean);
+  const title = `Seed ${seed.name} ${done}`;
+  if (effect.effective === effect.effective_before) return `${title}${warning ? `. Warning: ${warning}` : ''}.`;
+  const sentences = [...effect.summary, warning && `Warning: ${warning}.`].filter(Boolean);
   return { title, element: h('ul', { id: 'effects' }, sentences.map((words) => h('li', {}, sentence(words)))) };
 }

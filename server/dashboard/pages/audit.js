@@ -16,17 +16,17 @@ export function audit(store) {
   /** The number of the last entry that the server has dropped. */
   let dropped = 0;
   const notes = h('div', {});
-  const found = filter('Find', show);
+  const found = filter('Search', show);
   const total = h('p', { class: 'soft push', role: 'status' });
-  const earlier = h('button', { type: 'button', class: 'quiet', onclick: () => readEarlier().catch((error) => set(notes, problem(error))) }, 'Show earlier');
+  const earlier = h('button', { type: 'button', class: 'quiet', onclick: () => readEarlier().catch((error) => set(notes, problem(error))) }, 'Show earlier entries');
   const list = table('Audit log', [
     { title: 'Time', cell: (entry) => clock(entry.at_unix_ms), value: (entry) => moment(entry.at_unix_ms) },
     { title: 'Action', cell: (entry) => h('code', {}, entry.action), value: (entry) => entry.action },
     { title: 'Target', cut: true, cell: (entry) => h('span', { title: entry.target }, target(store, entry)), value: (entry) => entry.target },
-    { title: 'By', cut: true, cell: (entry) => h('span', { title: actor(entry) }, actor(entry).replace(/(:[a-z2-7]{8})[a-z2-7]{44}/, '$1…')), value: actor },
+    { title: 'Actor', cut: true, cell: (entry) => h('span', { title: actor(entry) }, actor(entry).replace(/(:[a-z2-7]{8})[a-z2-7]{44}/, '$1…')), value: actor },
     { title: 'Details', cut: true, long: true, cell: (entry) => h('span', { title: details(entry) }, details(entry) || '–'), value: details },
-    { title: 'Entry', minor: true, right: true, cell: (entry) => count(entry.seq), value: (entry) => entry.seq },
-  ], 'No matching entries.');
+    { title: 'Sequence', minor: true, right: true, cell: (entry) => count(entry.seq), value: (entry) => entry.seq },
+  ], 'No entries found.');
   function show() {
     const fitting = entries.filter((entry) => !found.isSet() || found.fits(entry.action, entry.target, target(store, entry), actor(entry), details(entry)));
     total.textContent = some(fitting, entries, 'entry', 'entries');
@@ -48,7 +48,7 @@ export function audit(store) {
     if (newest && (same?.hash !== newest.hash || last - newest.seq > STEP)) entries = [];
     if (entries[0]?.seq !== last) await read(entries[0]?.seq ?? last - STEP, signal);
   });
-  const about = h('p', { class: 'soft' }, sentence('What operators and the server did, in all clusters, newest first. `meetpoint audit verify` checks that no entry was changed.'));
+  const about = h('p', { class: 'soft' }, sentence('Actions by operators and the server across all clusters, newest first. Run `meetpoint audit verify` to check the log for tampering.'));
   const rows = h('section', { class: 'card', 'aria-label': 'Audit log' }, h('header', {}, found.element, total, earlier, saving(list)), list.element);
   return { title: 'Audit', element: [head('Audit log', about), notes, rows], show, end };
 }

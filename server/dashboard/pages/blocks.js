@@ -13,14 +13,14 @@ function regions({ regionDistribution }) {
 /** Hidden while the cluster has no blocks. */
 export function blocks(store) {
   const total = h('p', { class: 'soft push' });
-  const rare = table('Rare blocks', [
-    { title: 'Rare block', cut: true, cell: (block) => h('code', { title: block.blockId }, block.blockId) },
+  const rare = table('Under-replicated blocks', [
+    { title: 'Under-replicated block', cut: true, cell: (block) => h('code', { title: block.blockId }, block.blockId) },
     { title: 'Copies', right: true, cell: (block) => `${count(block.activeHolders)} of ${count(block.redundancy)}` },
-  ], 'Enough online nodes have each block.');
-  const nodes = table('Blocks of each node', [
+  ], 'All blocks have enough copies online.');
+  const nodes = table('Blocks per node', [
     { title: 'Node', cut: true, cell: (node) => nodeLink(store, node.nodeId, node.name) },
     { title: 'Blocks', right: true, cell: (node) => count(node.blocks) },
-  ], 'No node with blocks is online.');
+  ], 'None of the nodes that store blocks are online.');
   const element = card('Blocks', total, h('div', { class: 'two' }, rare.element, nodes.element));
   function show() {
     const found = store.blocks;
@@ -28,7 +28,7 @@ export function blocks(store) {
     if (!found) return;
     const size = found.items.length;
     const scarce = size === 0 ? 'none' : `${found.next ? 'more than ' : ''}${count(size)}`;
-    total.textContent = `${plural(found.totalBlocks, 'block')}, ${scarce} of them rare; ${found.averageRedundancy.toFixed(1)} copies online on average; ${plural(found.activeNodes, 'node')} online${regions(found)}`;
+    total.textContent = `${plural(found.totalBlocks, 'block')} (${scarce} under-replicated) · ${found.averageRedundancy.toFixed(1)} copies online on average · ${plural(found.activeNodes, 'node')} online${regions(found)}`;
     rare.show(found.items);
     nodes.show(found.nodes);
   }

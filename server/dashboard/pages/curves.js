@@ -20,9 +20,9 @@ const timeOfDay = (unixS) => new Date(unixS * 1000).toTimeString().slice(0, 5);
 /** @type {Curve[]} */
 const CURVES = [
   { title: 'Nodes online', member: 'nodes', format: rounded, minTop: 4 },
-  { title: 'Joins a minute', member: 'joins_per_minute', format: rounded, minTop: 4 },
-  { title: 'Direct pairs', member: 'direct_share', format: (share) => `${Math.round(share * 100)} %`, minTop: 1 },
-  { title: 'Relayed', member: 'relayed_bytes_per_second', format: (rate) => `${bytes(rate)}/s`, minTop: 1000 },
+  { title: 'Joins per minute', member: 'joins_per_minute', format: rounded, minTop: 4 },
+  { title: 'Direct paths', member: 'direct_share', format: (share) => `${Math.round(share * 100)}%`, minTop: 1 },
+  { title: 'Relay traffic', member: 'relayed_bytes_per_second', format: (rate) => `${bytes(rate)}/s`, minTop: 1000 },
 ];
 
 /**
@@ -48,7 +48,7 @@ function chart({ title, member, format, minTop }) {
     const axis = (label) => ({ stroke: colour('soft'), font: '11px system-ui, sans-serif', grid: { stroke: colour('line'), width: 1 }, ticks: { show: false },
       values: (/** @type {unknown} */ _, /** @type {number[]} */ splits) => splits.map(label) });
     caption(null);
-    box.ariaLabel = `${title}: ${known.length ? `between ${format(Math.min(...known))} and ${format(Math.max(...known))}` : 'no values'}`;
+    box.ariaLabel = `${title}: ${known.length ? `between ${format(Math.min(...known))} and ${format(Math.max(...known))}` : 'no data'}`;
     plot?.destroy();
     plot = new (/** @type {any} */ (window).uPlot)({
       width: box.clientWidth, height: 130, legend: { show: false }, cursor: { drag: { x: false }, y: false },

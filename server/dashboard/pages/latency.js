@@ -9,15 +9,15 @@ export function latency(store) {
   const map = h('div', { class: 'chart' });
   const under = h('p', { class: 'soft', role: 'status' });
   const histogram = h('div', { class: 'chart' });
-  const figures = h('dl', { class: 'figures', 'aria-label': 'Round trips' });
+  const figures = h('dl', { class: 'figures', 'aria-label': 'Round-trip time summary' });
   const which = h('p', { class: 'soft' });
-  const nothing = h('p', { class: 'empty' }, 'No round trips yet. They are measured when two nodes connect.');
+  const nothing = h('p', { class: 'empty' }, 'No measurements yet. Round-trip times are measured when two nodes connect.');
   const slow = table('Slowest paths', [
     { title: 'Nodes', cut: true, cell: (row) => pairLink(row.a, row.b, both(store, row)) },
-    { title: 'Path', cell: (row) => path(row.path) }, { title: 'Round trip', right: true, cell: (row) => ms(row.rtt_ms) },
-  ], 'No round trips yet.');
-  const mapCard = card('Round trips between nodes', which, map, nothing, h('div', { class: 'legend' }, scale(), h('span', {}, 'in milliseconds; R = relayed'), under));
-  const spreadCard = card('Paths by round trip', h('p', { class: 'soft' }, 'in milliseconds; left bars: direct, right bars: relayed'), histogram);
+    { title: 'Path', cell: (row) => path(row.path) }, { title: 'RTT', right: true, cell: (row) => ms(row.rtt_ms) },
+  ], 'No measurements yet.');
+  const mapCard = card('Round-trip time (RTT) between nodes', which, map, nothing, h('div', { class: 'legend' }, scale(), h('span', {}, 'Values are in milliseconds. R marks a relayed path.'), under));
+  const spreadCard = card('RTT distribution', h('p', { class: 'soft' }, 'Direct (left) and relayed (right) paths by RTT in milliseconds.'), histogram);
   let drawn = [];
   let last = '';
   function show(force) {
@@ -28,15 +28,15 @@ export function latency(store) {
     const { ids, of } = chosen(store);
     nothing.hidden = ids.length > 0;
     map.hidden = histogram.hidden = ids.length === 0;
-    which.textContent = of > ids.length ? `${ids.length} of ${of} nodes, those with the most paths` : '';
+    which.textContent = of > ids.length ? `Showing the ${ids.length} nodes with the most paths, out of ${count(of)}.` : '';
     const now = JSON.stringify([map.clientWidth, ids, list.map((path) => [path.a, path.b, path.rtt_ms, path.path])]);
     if (!ids.length || (!force && now === last)) return;
     last = now;
     drawn.forEach((plot) => plot.destroy());
     drawn = [heatMap(map, ids, store, (words) => { under.textContent = words; }), spread(histogram, list)];
-    for (const [plot, name] of [[drawn[0], 'Heat map of round trips'], [drawn[1], 'Number of paths by round trip']]) {
+    for (const [plot, name] of [[drawn[0], 'Heat map of round-trip times'], [drawn[1], 'Histogram of round-trip times']]) {
       plot.root.setAttribute('role', 'img');
-      plot.root.setAttribute('aria-label', `${name}. ${plural(list.length, 'path')}, median ${ms(known.middle)}, maximum ${ms(known.last)}. The list of paths has the numbers.`);
+      plot.root.setAttribute('aria-label', `${name}. ${plural(list.length, 'path')}, median ${ms(known.middle)}, maximum ${ms(known.last)}. See the Paths page for individual values.`);
     }
   }
   const resize = new ResizeObserver(() => show());

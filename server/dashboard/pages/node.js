@@ -3,21 +3,21 @@
 import { changesOf } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
-import { ago, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
+import { ago, capitalized, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
 import { asking, head, nodeLink, pairLink, presence, refusal, withActions, yes } from '../parts.js';
 import { table } from '../table.js';
 import { log } from './events.js';
 import { offers } from './nodes.js';
 
-const depth = (nats) => (!nats ? 'unknown' : nats.at_most === 1 ? `1${nats.proven ? '' : ', probably'}` : `at most ${nats.at_most}`);
+const depth = (nats) => (!nats ? 'Unknown' : nats.at_most === 1 ? `1${nats.proven ? '' : ' (estimated)'}` : `At most ${nats.at_most}`);
 
 /** The offers of a node, and links to those that use them. */
 function offerList(store, node) {
-  if (!offers(node).length) return h('p', { class: 'soft' }, 'None.');
+  if (!offers(node).length) return h('p', { class: 'soft' }, 'This node does not offer any services.');
   const ids = new Map(store.present().map((one) => [one.name, one.id]));
   const user = (name) => h('li', {}, ids.has(name) ? nodeLink(store, ids.get(name)) : h('b', {}, name));
   return facts(offers(node).map(({ name, used_by: users }) => [name,
-    users.length ? h('ul', { class: 'users', 'aria-label': `Nodes that use ${name}` }, users.map(user)) : 'not in use']));
+    users.length ? h('ul', { class: 'users', 'aria-label': `Nodes that use ${name}` }, users.map(user)) : 'Not in use']));
 }
 
 export function node(store, [id]) {
@@ -31,20 +31,20 @@ export function node(store, [id]) {
   const profile = h('div', { class: 'body' });
   const happened = h('div', { class: 'body' });
   const other = (row) => (row.a === id ? row.b : row.a);
-  const paths = table('Paths of this node', [
+  const paths = table('Paths to peers', [
     { title: 'Peer', cut: true, cell: (row) => pairLink(id, other(row), store.name(other(row))) },
     { title: 'Path', cell: (row) => path(row.path) },
-    { title: 'Round trip', right: true, cell: (row) => ms(row.rtt_ms) },
+    { title: 'RTT', right: true, cell: (row) => ms(row.rtt_ms) },
     { title: 'Time to connect', right: true, minor: true, cell: (row) => ms(row.elapsed_ms) },
-    { title: 'Reported', minor: true, cell: (row) => ago(row.said_unix_ms, store.skew) },
-  ], 'No paths since this node connected.');
+    { title: 'Last reported', minor: true, cell: (row) => ago(row.said_unix_ms, store.skew) },
+  ], 'This node has no paths to any peers.');
   const buttons = changesOf(store.nodes.get(id)).map(([words, ask]) => action(store, words, () => ask(store, store.nodes.get(id)))).filter(Boolean);
   const element = [
     withActions(head(h('span', {}, h('span', { class: 'crumb' }, h('a', { href: '#/nodes' }, 'Nodes'), ' / '), title), sub), ...buttons), notes, refused,
-    h('div', { class: 'two' }, card('Reachability', null, evidence), card('Connection to the server', null, presenceBox)),
+    h('div', { class: 'two' }, card('Reachability', null, evidence), card('Server connection', null, presenceBox)),
     card('Offers', null, offered),
     card('Paths', null, paths.element),
-    h('div', { class: 'two' }, card('Profile', null, profile), card('Events', null, happened)),
+    h('div', { class: 'two' }, card('Details', null, profile), card('Events', null, happened)),
   ];
   let fresh = null;
   function show() {
@@ -59,28 +59,28 @@ export function node(store, [id]) {
     if (!known) return;
     title.textContent = known.name;
     const { presence: here } = known;
-    if (known.refused) set(refused, h('b', {}, 'Refused'), h('p', {}, refusal(known.refused), ' It came from ', h('code', {}, known.refused.source), ', last ', ago(known.refused.last_unix_ms, store.skew), '.'));
+    if (known.refused) set(refused, h('b', {}, 'Rejected'), h('p', {}, refusal(known.refused), ' The last attempt was ', ago(known.refused.last_unix_ms, store.skew), ', from ', h('code', {}, known.refused.source), '.'));
     set(sub, kind(known.class), presence(known, store.skew));
     set(evidence, facts([
       ['Reachability', [reachability(known), known.public_address && [' at ', h('code', {}, known.public_address)]]],
-      ['Class', kind(known.class)], ['Evidence', known.evidence ?? 'none yet'], ['Declared type', known.declared ?? 'none'],
-      ['Observed address', known.observed ? h('code', {}, known.observed) : 'none'],
-      ['NAT mapping', here?.mapping ?? 'unknown'], ['NAT filtering', here?.filtering ?? 'unknown'],
-      ['NAT mapping lifetime', here?.nat_lifetime_s ? `over ${span(here.nat_lifetime_s)}` : 'unknown'],
-      ['Double NAT', yes(here?.double_nat)], ['Number of NATs', depth(here?.nat_depth)],
-      ['UDP blocked', here ? yes(here.udp_blocked) : 'unknown'],
+      ['Class', kind(known.class)], ['Evidence', capitalized(known.evidence) ?? 'None yet'], ['Declared type', known.declared ?? 'None'],
+      ['Observed address', known.observed ? h('code', {}, known.observed) : 'None'],
+      ['NAT mapping', capitalized(here?.mapping) ?? 'Unknown'], ['NAT filtering', capitalized(here?.filtering) ?? 'Unknown'],
+      ['NAT mapping lifetime', here?.nat_lifetime_s ? `At least ${span(here.nat_lifetime_s)}` : 'Unknown'],
+      ['Double NAT', yes(here?.double_nat)], ['NAT layers', depth(here?.nat_depth)],
+      ['UDP blocked', here ? yes(here.udp_blocked) : 'Unknown'],
     ]));
     set(presenceBox, here ? facts([
       ['Connected for', span((Date.now() + store.skew - here.since_unix_ms) / 1000)], ['Source address', h('code', {}, here.source)],
-      ['Observed mappings', here.observed.length ? here.observed.map((address) => h('div', {}, h('code', {}, address))) : 'none'],
+      ['Observed mappings', here.observed.length ? here.observed.map((address) => h('div', {}, h('code', {}, address))) : 'None'],
       ['Control channel', here.long_polling ? 'HTTP long polling' : 'WebSocket'],
-      ['Round trip', ms(here.rtt_ms)], ['Presence ID', h('code', {}, here.session)],
-    ]) : h('p', { class: 'soft' }, known.announced_unix_ms ? 'None: it speaks only HTTP. Last seen ' : 'Offline. Last seen ', ago(known.announced_unix_ms ?? known.last_seen_unix_ms, store.skew), '.'));
+      ['Round-trip time', ms(here.rtt_ms)], ['Session ID', h('code', {}, here.session)],
+    ]) : h('p', { class: 'soft' }, known.announced_unix_ms ? 'This node uses HTTP only and has no control channel. Last seen ' : 'Offline. Last seen ', ago(known.announced_unix_ms ?? known.last_seen_unix_ms, store.skew), '.'));
     set(offered, offerList(store, known));
     set(profile, facts([
-      ['Node ID', h('code', {}, known.id)], ['System', known.system ?? 'unknown'], ['Version', known.version], ['Capabilities', known.capabilities.join(', ') || 'none'],
+      ['Node ID', h('code', {}, known.id)], ['Operating system', known.system ?? 'Unknown'], ['Version', known.version], ['Capabilities', known.capabilities.join(', ') || 'None'],
       ['Data center', known.datacenter ?? '–'], ['Rack', known.rack ?? '–'], ['Ephemeral', yes(known.ephemeral)],
-      known.owner && ['Owner', h('bdi', {}, known.owner)], known.tags?.length && ['Tags', known.tags.join(', ')], known.issuer && ['Issuer of its pass', known.issuer],
+      known.owner && ['Owner', h('bdi', {}, known.owner)], known.tags?.length && ['Tags', known.tags.join(', ')], known.issuer && ['Pass issuer', known.issuer],
       ['First seen', ago(known.first_seen_unix_ms, store.skew)],
       ...Object.entries(known.metadata).map(([name, value]) => [h('code', {}, name), value]),
     ]));

@@ -12,11 +12,11 @@ import { troubles } from './members.js';
 import { firstSteps } from './nodes.js';
 
 export function overview(store) {
-  const figures = h('dl', { class: 'figures', 'aria-label': 'Key figures' });
+  const figures = h('dl', { class: 'figures', 'aria-label': 'Cluster summary' });
   const notes = h('div', { class: 'head' });
   const recent = h('div', { class: 'body' });
   const drawn = graph(store, (place) => { location.hash = place; });
-  const events = card('Latest events', h('a', { class: 'push', href: '#/events' }, 'All events'), recent);
+  const events = card('Recent events', h('a', { class: 'push', href: '#/events' }, 'All events'), recent);
   const grid = h('div', { class: 'wide' }, drawn.element, events);
   const spread = blocks(store);
   const history = curves(store);
@@ -25,7 +25,7 @@ export function overview(store) {
   const element = [withActions(head(title), inviteButton(store)), notes, figures, steps, grid, history.element, spread.element];
   function show() {
     const { cluster, nodes, paths } = store;
-    title.textContent = `Cluster ${cluster.name}`;
+    title.textContent = `Cluster: ${cluster.name}`;
     const isCut = store.isCut('nodes');
     const here = isCut ? store.status.clusters.find(({ name }) => name === cluster.name)?.nodes_present ?? 0 : store.present().length;
     const list = [...paths.values()];
@@ -34,15 +34,15 @@ export function overview(store) {
     const up = store.seeds.filter((seed) => seed.status === 'up').length;
     const trouble = troubles(store.members);
     const [refused, ...others] = store.refusals;
-    set(notes, store.pending.length > 0 && h('div', { class: 'note' }, h('b', {}, 'Approval'), h('p', {}, h('a', { href: '#/nodes' }, `${plural(store.pending.length, 'machine waits', 'machines wait')} for approval`), ': ', names(store.pending), '.')),
-      refused && h('div', { class: 'note bad' }, h('b', {}, 'Refused'), h('p', {}, h('bdi', {}, refused.name), ': ', refusal(refused.refused), ' ',
-      h('a', { href: '#/nodes' }, others.length ? `${plural(others.length, 'more node')} refused` : 'All nodes'))), trouble.length > 0 && h('div', { class: 'note bad' }, h('b', {}, 'Members'), h('p', {}, trouble.join(' '), ' ', h('a', { href: '#/members' }, 'All members'))),
+    set(notes, store.pending.length > 0 && h('div', { class: 'note' }, h('b', {}, 'Pending'), h('p', {}, h('a', { href: '#/nodes' }, `${plural(store.pending.length, 'machine is waiting', 'machines are waiting')} for approval`), ': ', names(store.pending), '.')),
+      refused && h('div', { class: 'note bad' }, h('b', {}, 'Rejected'), h('p', {}, h('bdi', {}, refused.name), ': ', refusal(refused.refused), ' ',
+      h('a', { href: '#/nodes' }, others.length ? `View ${plural(others.length, 'more rejected node')}` : 'View all nodes'))), trouble.length > 0 && h('div', { class: 'note bad' }, h('b', {}, 'Members'), h('p', {}, trouble.join(' '), ' ', h('a', { href: '#/members' }, 'View all members'))),
       store.status.warnings.map((warning) => h('div', { class: 'note' }, h('b', {}, 'Warning'), h('p', {}, sentence(warning.message)))));
     notes.hidden = !notes.childElementCount;
     set(figures,
       figure('Nodes online', count(here), !isCut && `of ${count(nodes.size)}`), figure('Direct paths', count(of('direct'))), figure('Relayed paths', count(of('relay'))),
-      figure('Pairs without a path', count(of('none'))), figure('Median round trip', rtts ? ms(rtts.middle) : '–'),
-      figure('Seeds up', count(up), `of ${count(store.seeds.length)}`), figure(cluster.type === cluster.effective ? 'Network' : `Network, ${cluster.type}`, cluster.effective));
+      figure('Pairs with no path', count(of('none'))), figure('Median RTT', rtts ? ms(rtts.middle) : '–'),
+      figure('Seeds online', count(up), `of ${count(store.seeds.length)}`), figure(cluster.type === cluster.effective ? 'Network' : `Network (${cluster.type})`, cluster.effective));
     const isEmpty = nodes.size === 0 && here === 0;
     grid.hidden = isEmpty;
     set(steps, isEmpty && firstSteps(store));
@@ -51,7 +51,7 @@ export function overview(store) {
     drawn.element.hidden = isCut;
     grid.classList.toggle('wide', !isCut);
     if (!isEmpty && !isCut) drawn.show();
-    set(recent, log(store, store.events, 12));
+    set(recent, log(store, store.events, 12, { brief: true }));
     spread.show();
   }
   return { title: 'Overview', element, show, lists: ['paths'], theme: history.draw, end() { drawn.end(); history.end(); } };

@@ -6,7 +6,7 @@ import { table } from '../table.js';
 
 export function relay(store) {
   const figures = h('dl', { class: 'figures', 'aria-label': 'Relay traffic' });
-  const off = h('div', { class: 'note' }, h('b', {}, 'Off'), h('p', {}, 'This server does not relay. Start it with ', h('code', {}, '--relay-ip'), ' to connect nodes that have no direct path.'));
+  const off = h('div', { class: 'note' }, h('b', {}, 'Disabled'), h('p', {}, 'The relay is not enabled on this server. Start the server with ', h('code', {}, '--relay-ip'), ' to relay traffic between nodes that cannot connect directly.'));
   const missing = h('div', { class: 'note' });
   const list = table('Allocations', [
     { title: 'User', cut: true, cell: (one) => user(store, one.user) },
@@ -17,7 +17,7 @@ export function relay(store) {
     { title: 'Sent to peers', right: true, cell: (one) => bytes(one.to_peer.bytes) },
     { title: 'Sent to client', right: true, cell: (one) => bytes(one.to_client.bytes) },
     { title: 'Expires in', right: true, minor: true, cell: (one) => span(one.lifetime_left_s) },
-  ], 'No allocations.');
+  ], 'No active allocations.');
   const rows = card('Allocations', null, list.element);
   function show() {
     off.hidden = store.sessions !== null;
@@ -25,19 +25,19 @@ export function relay(store) {
     // Several pages may name the same relay.
     const gaps = [...new Set(store.missingRelays.map(gap))];
     missing.hidden = gaps.length === 0;
-    set(missing, h('b', {}, 'Incomplete'), h('p', {}, `Some allocations are not listed: ${gaps.join('; ')}.`));
+    set(missing, h('b', {}, 'Partial results'), h('p', {}, `Some allocations could not be listed: ${gaps.join('; ')}.`));
     const all = store.sessions ?? [];
     const sum = (of) => all.reduce((total, one) => total + of(one), 0);
     set(figures, figure('Allocations', count(all.length)), figure('Sent to peers', bytes(sum((one) => one.to_peer.bytes)), plural(sum((one) => one.to_peer.packets), 'packet')),
       figure('Sent to clients', bytes(sum((one) => one.to_client.bytes)), plural(sum((one) => one.to_client.packets), 'packet')));
     list.show(all);
   }
-  return { title: 'Relay', lists: ['sessions'], element: [head('Relay', h('p', { class: 'soft' }, 'TURN allocations at all servers and seeds.')), off, missing, figures, rows], show };
+  return { title: 'Relay', lists: ['sessions'], element: [head('Relay', h('p', { class: 'soft' }, 'Active TURN allocations across all servers and seeds.')), off, missing, figures, rows], show };
 }
 
 /** @type {(missing: { relay: string, cluster: string | null, reason: string }) => string} */
 function gap({ relay: id, cluster, reason }) {
-  return `${id}${cluster ? ` of ${cluster}` : ''} ${reason === 'outdated' ? 'needs an upgrade' : 'does not answer'}`;
+  return `${id}${cluster ? ` in cluster “${cluster}”` : ''} ${reason === 'outdated' ? 'needs to be upgraded' : 'is not responding'}`;
 }
 
 /** The owner of an allocation: a node, or another TURN user. */

@@ -26,9 +26,9 @@ export function rulesEditor(store) {
   let stored = '';
   const about = h('p', { class: 'soft' });
   const verdict = h('p', { id: 'verdict', role: 'status' });
-  const input = h('textarea', { rows: 14, wrap: 'off', spellcheck: 'false', autocapitalize: 'none', readonly: !store.mayChange(), 'aria-label': 'Rules in JSON', 'aria-describedby': 'verdict', oninput() { draft.text = input.value; set(verdict); } }, draft.text);
-  const remove = action(store, 'Remove the rules', () => removeRules(store));
-  const buttons = h('div', { class: 'buttons' }, action(store, 'Check', check), action(store, 'Save', save, { main: true }), action(store, 'Discard changes', reset), remove);
+  const input = h('textarea', { rows: 14, wrap: 'off', spellcheck: 'false', autocapitalize: 'none', readonly: !store.mayChange(), 'aria-label': 'Access rules (JSON)', 'aria-describedby': 'verdict', oninput() { draft.text = input.value; set(verdict); } }, draft.text);
+  const remove = action(store, 'Remove all rules', () => removeRules(store));
+  const buttons = h('div', { class: 'buttons' }, action(store, 'Validate', check), action(store, 'Save', save, { main: true }), action(store, 'Discard changes', reset), remove);
   const body = h('div', { class: 'body stack', hidden: true }, input, verdict, buttons);
   function reset() {
     input.value = draft.text = draft.base = stored;
@@ -38,7 +38,7 @@ export function rulesEditor(store) {
   function show(rules) {
     stored = format(rules ?? EXAMPLE);
     if (draft.text === draft.base && draft.base !== stored) reset();
-    about.textContent = rules ? 'Whatever no rule allows is denied.' : `The cluster has none: every node may reach every other.${remove ? ' The text below is not saved.' : ''}`;
+    about.textContent = rules ? 'Anything that these rules do not allow is denied.' : `This cluster has no access rules, so all nodes can connect to each other.${remove ? ' The rules below take effect only if you save them.' : ''}`;
     body.hidden = !rules && !remove;
     if (remove) remove.hidden = !rules;
   }
@@ -48,18 +48,18 @@ export function rulesEditor(store) {
     const answer = await change('PUT', `${store.base()}/rules?dry_run=true`, text || '{}').catch((error) => error);
     if (text !== draft.text || !input.isConnected) return null;
     if (!(answer instanceof Error)) {
-      set(verdict, `The document is valid, with ${plural(answer.rules.length, 'rule')} and ${plural(answer.tests?.length ?? 0, 'test')}.`);
+      set(verdict, `Validation passed: ${plural(answer.rules.length, 'rule')} and ${plural(answer.tests?.length ?? 0, 'test')}.`);
       return answer;
     }
     const range = locate(text, answer.message);
-    set(verdict, h('span', { class: 'wrong' }, range && `Line ${select(input, range)}: `, 'problem' in answer && answer.problem ? sentence(answer.message) : 'The server did not answer.'));
+    set(verdict, h('span', { class: 'wrong' }, range && `Line ${select(input, range)}: `, 'problem' in answer && answer.problem ? sentence(answer.message) : 'The server did not respond.'));
     return null;
   }
   async function save() {
     const checked = await check();
     if (checked) saveRules(store, checked, draft.base !== stored, (rules) => { show(rules); reset(); });
   }
-  return { element: card('Rules', about, body), show };
+  return { element: card('Access rules', about, body), show };
 }
 
 /**

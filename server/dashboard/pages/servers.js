@@ -4,7 +4,7 @@
 import { addSeed, approveSeed, changeSeed, deleteSeed, drainSeed, seedAddress, undrainSeed } from '../actions/seeds.js';
 import { get } from '../api.js';
 import { action } from '../dialog.js';
-import { ago, bytes, card, count, h, ms, sentence, set, state } from '../dom.js';
+import { ago, bytes, capitalized, card, count, h, ms, sentence, set, state } from '../dom.js';
 import { actionColumn, asking, head, withActions } from '../parts.js';
 import { table } from '../table.js';
 
@@ -14,28 +14,28 @@ import { table } from '../table.js';
 /** @type {Record<string, string>} */
 const STATES = { open: 'good', up: 'good', full: 'warn', draining: 'warn', failing: 'bad', down: 'bad', refused: 'bad' };
 /** @type {Record<string, string>} */
-const ORIGINS = { flag: '--seed', self: 'itself' };
+const ORIGINS = { flag: 'from --seed', operator: 'added manually', self: 'self-registered' };
 
 /** @type {(title: string, member: string, format: (value: number) => string) => Column} */
 const number = (title, member, format) => ({ title, right: true, cell: (row) => (typeof row[member] === 'number' ? format(row[member]) : '–') });
 /** @type {(first: unknown, second: unknown) => HTMLElement} */
 const twoLines = (first, second) => h('div', { class: 'two-lines' }, h('div', {}, first), h('div', { class: 'soft' }, second));
 /** @type {(word: string) => HTMLElement} */
-const stateOf = (word) => state(STATES[word] ?? 'idle', word);
+const stateOf = (word) => state(STATES[word] ?? 'idle', capitalized(word));
 
 /** @type {Column[]} */
 const RELAY_COLUMNS = [
   { title: 'Region', cell: (row) => h('bdi', {}, row.region ?? '–') },
   { title: 'Version', cell: (row) => h('bdi', {}, row.version ?? '–') },
-  { title: 'Round trip', right: true, cell: (row) => twoLines(`nodes ${ms(row.node_rtt_ms)}`, `leader ${ms(row.link_rtt_ms)}`) },
+  { title: 'RTT', right: true, cell: (row) => twoLines(`Nodes: ${ms(row.node_rtt_ms)}`, `Leader: ${ms(row.link_rtt_ms)}`) },
   { title: 'Allocations', right: true, cell: (row) => `${count(row.allocations ?? '–')}${row.capacity ? ` of ${count(row.capacity)}` : ''}` },
-  number('Relayed', 'relayed_bytes', bytes),
+  number('Relay traffic', 'relayed_bytes', bytes),
 ];
 
 /** @type {Column[]} */
 const SERVER_COLUMNS = [
   { title: 'Name', cell: (row) => twoLines(h('b', {}, row.name), [row.role, ', ', h('code', {}, row.id)]) },
-  { title: 'State', cell: (row) => stateOf(row.state) },
+  { title: 'Status', cell: (row) => stateOf(row.state) },
   ...RELAY_COLUMNS,
   number('Nodes', 'nodes', count),
   number('Free disk', 'disk_free_bytes', bytes),
@@ -46,8 +46,8 @@ const SERVER_COLUMNS = [
 function seedTable(store) {
   /** @type {Column[]} */
   const columns = [
-    { title: 'Name', cell: (seed) => twoLines([h('b', {}, seed.name), ` ${seed.public ? 'public' : 'private'}, by ${ORIGINS[seed.origin] ?? seed.origin}`], h('code', {}, seedAddress(seed))) },
-    { title: 'State', cell: (seed) => twoLines(stateOf(seedState(seed)), seed.verified_unix_ms ? ['verified ', ago(seed.verified_unix_ms, store.skew)] : 'never verified') },
+    { title: 'Name', cell: (seed) => twoLines([h('b', {}, seed.name), ` ${seed.public ? 'public' : 'private'}, ${ORIGINS[seed.origin] ?? seed.origin}`], h('code', {}, seedAddress(seed))) },
+    { title: 'Status', cell: (seed) => twoLines(stateOf(seedState(seed)), seed.verified_unix_ms ? ['Verified ', ago(seed.verified_unix_ms, store.skew)] : 'Never verified') },
     ...RELAY_COLUMNS,
   ];
   /** @param {Row} seed */
@@ -58,14 +58,14 @@ function seedTable(store) {
     const button = (words, ask) => action(store, words, () => ask(store, current()), { about: seed.name });
     const drain = seed.draining ? button('Undrain', undrainSeed) : button('Drain', drainSeed);
     // Only a seed with a relay of its own has a state.
-    return [seed.state && [button('Change', changeSeed), drain], !seed.approved && button('Approve', approveSeed), button('Delete', deleteSeed)];
+    return [seed.state && [button('Edit', changeSeed), drain], !seed.approved && button('Approve', approveSeed), button('Delete', deleteSeed)];
   }
   return table('Seeds', [...columns, actionColumn(store, buttons)], 'This cluster has no seeds.');
 }
 
 /** @param {Row} seed */
 function seedState(seed) {
-  if (!seed.approved) return 'not approved';
+  if (!seed.approved) return 'pending approval';
   return seed.status === 'up' ? seed.state ?? 'up' : seed.status;
 }
 
@@ -80,7 +80,7 @@ export function servers(store) {
   function show() {
     /** @type {Row[]} */
     const seeds = store.seeds;
-    set(troubles, seeds.filter((seed) => seed.reason).map((seed) => h('div', { class: 'note bad' }, h('b', {}, seed.name), h('p', {}, h('code', {}, seed.reason), seed.hint && [': ', sentence(seed.hint)], seed.link_error && [h('br', {}), sentence(`no link: ${seed.link_error}`)]))));
+    set(troubles, seeds.filter((seed) => seed.reason).map((seed) => h('div', { class: 'note bad' }, h('b', {}, seed.name), h('p', {}, h('code', {}, seed.reason), seed.hint && [': ', sentence(seed.hint)], seed.link_error && [h('br', {}), sentence(`Failed to connect to the seed: ${seed.link_error}`)]))));
     serverList.show(sites.filter((site) => site.role !== 'seed'));
     seedList.show(seeds.map((seed) => ({ ...seed, ...sites.find((site) => site.cluster === store.cluster.name && site.name === seed.name) })));
   }
@@ -89,9 +89,9 @@ export function servers(store) {
     show();
   });
   const element = [
-    withActions(head('Servers and seeds'), action(store, 'Add a seed', () => addSeed(store), { main: true })), notes, troubles,
-    card('Servers', h('p', { class: 'soft' }, 'The lag is the number of changes to the registry, logs and blocks that a server still lacks.'), serverList.element),
-    card('Seeds', h('p', { class: 'soft' }, 'Nodes of this cluster join and relay there.'), seedList.element),
+    withActions(head('Servers and seeds'), action(store, 'Add seed', () => addSeed(store), { main: true })), notes, troubles,
+    card('Servers', h('p', { class: 'soft' }, 'Lag is the number of registry, log and block changes that a server has not replicated yet.'), serverList.element),
+    card('Seeds', h('p', { class: 'soft' }, 'Nodes use these addresses to join the cluster and to relay traffic.'), seedList.element),
   ];
   return { title: 'Servers', element, show, end };
 }

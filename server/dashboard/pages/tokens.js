@@ -3,29 +3,29 @@
 import { createToken, joinedBy, revokeToken, tokenName } from '../actions/tokens.js';
 import { all } from '../api.js';
 import { action } from '../dialog.js';
-import { count, date, h, state } from '../dom.js';
+import { capitalized, count, date, h, state } from '../dom.js';
 import { actionColumn, asking, atHomeOnly, filter, head, some, withActions } from '../parts.js';
 import { table } from '../table.js';
 
 /** The states of tokens, in the order of the list: their shape and their word. */
-const STATES = { active: ['good', 'active'], used_up: ['idle', 'used up'], expired: ['idle', 'expired'], revoked: ['bad', 'revoked'] };
+const STATES = { active: ['good', 'Active'], used_up: ['idle', 'Used up'], expired: ['idle', 'Expired'], revoked: ['bad', 'Revoked'] };
 
 export function tokens(store) {
   if (store.cluster.foreign) return atHomeOnly('Tokens');
   let known = [];
   const notes = h('div', {});
-  const found = filter('Find', show);
+  const found = filter('Search', show);
   const total = h('p', { class: 'soft push', role: 'status' });
   const list = table('Join tokens', [
     { title: 'Label', cut: true, cell: (one) => h('b', { title: one.label }, one.label || '–'), value: (one) => one.label },
-    { title: 'Id', cell: (one) => h('code', {}, one.id), value: (one) => one.id },
-    { title: 'State', cell: (one) => state(...STATES[one.state]), value: (one) => one.state },
+    { title: 'ID', cell: (one) => h('code', {}, one.id), value: (one) => one.id },
+    { title: 'Status', cell: (one) => state(...STATES[one.state]), value: (one) => one.state },
     { title: 'Uses', right: true, cell: (one) => count(one.uses) + (one.max_uses ? ` of ${count(one.max_uses)}` : ''), value: (one) => one.uses },
-    { title: 'Admits', minor: true, cell: (one) => [one.kind === 'invitation' ? 'an invited machine' : `${one.scope}s`, one.name_pattern && [' ', h('code', {}, one.name_pattern)], one.kind === 'approval' && ', after approval'] },
-    { title: 'Expires', cell: (one) => (one.expires_unix_ms ? date(one.expires_unix_ms) : 'never'), value: (one) => one.expires_unix_ms },
+    { title: 'Usable by', minor: true, cell: (one) => [one.kind === 'invitation' ? 'One invited machine' : `${capitalized(one.scope)}s`, one.name_pattern && [' matching ', h('code', {}, one.name_pattern)], one.kind === 'approval' && ' (approval required)'] },
+    { title: 'Expires', cell: (one) => (one.expires_unix_ms ? date(one.expires_unix_ms) : 'Never'), value: (one) => one.expires_unix_ms },
     { title: 'Created', minor: true, cell: (one) => date(one.created_unix_ms), value: (one) => one.created_unix_ms },
     actionColumn(store, (one) => revoking(store, one)),
-  ], 'No matching tokens.');
+  ], 'No tokens found.');
   function show() {
     const rank = (one) => Object.keys(STATES).indexOf(one.state);
     const fitting = known.filter((one) => found.fits(one.label, one.id, STATES[one.state][1], one.name_pattern));
@@ -36,9 +36,9 @@ export function tokens(store) {
     known = await all(`${store.base()}/join-tokens`, signal);
     show();
   });
-  const about = h('p', { class: 'soft' }, 'A node needs a join token for its first join only. Afterwards its key lets it in.');
+  const about = h('p', { class: 'soft' }, 'A node needs a join token only the first time it joins. After that, the server recognizes it by its key.');
   const rows = h('section', { class: 'card', 'aria-label': 'Join tokens' }, h('header', {}, found.element, total), list.element);
-  return { title: 'Tokens', element: [withActions(head('Tokens', about), action(store, 'Create a token', () => createToken(store), { main: true })), notes, rows], show, end };
+  return { title: 'Tokens', element: [withActions(head('Tokens', about), action(store, 'Create token', () => createToken(store), { main: true })), notes, rows], show, end };
 }
 
 function revoking(store, one) {

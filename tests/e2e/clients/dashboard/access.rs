@@ -18,33 +18,33 @@ fn an_admin_decides_who_may_reach_whom() {
     let _nodes = ["laptop", "nas"].map(|name| up(&server, name, &server.join_token(), &["--offer", &offer]));
     let mut admin = Operator::sign_in(&server, "admin-token");
     admin.click("Nodes");
-    admin.sees("main", "nas online");
+    admin.sees("main", "nas Online");
     admin.click("laptop");
-    admin.click("Owner and tags");
+    admin.click("Edit owner and tags");
     admin.fill("owner", "ann");
     admin.fill("tags", "eu");
-    admin.confirm("at once", "nodes set laptop --clear --owner ann --tag eu", "Set");
-    admin.sees("section[aria-label=Profile]", "Owner ann Tags eu");
+    admin.confirm("takes effect immediately", "nodes set laptop --clear --owner ann --tag eu", "Save");
+    admin.sees("section[aria-label=Details]", "Owner ann Tags eu");
     assert_eq!(admin.new_entries().len(), 1);
     edit_rules(&mut admin);
-    admin.click("From node");
+    admin.click("Source node");
     admin.page.write("laptop");
-    admin.click("To node");
+    admin.click("Destination node");
     admin.page.write("nas");
-    admin.click("Explain");
-    admin.sees("main", "rules[0] (backups) lets laptop reach nas: connect");
+    admin.click("Check");
+    admin.sees("main", "rules[0] (backups) allows laptop to reach nas: connect");
     change_issuers_and_users(&mut admin);
-    admin.click("Remove the rules");
-    admin.confirm("reach every other", "rules remove", "Remove");
-    admin.is_told("The rules are removed.", &["rules.remove default"]);
+    admin.click("Remove all rules");
+    admin.confirm("connect to each other", "rules remove", "Remove");
+    admin.is_told("Access rules removed.", &["rules.remove default"]);
     // The cluster had no rules, and the first document had a mistake.
     admin.check_console(&[404, 422]);
 }
 
 fn edit_rules(admin: &mut Operator<'_>) {
     admin.click("Access");
-    admin.click("Check");
-    admin.sees("#verdict", "valid, with 1 rule and 1 test");
+    admin.click("Validate");
+    admin.sees("#verdict", "Validation passed: 1 rule and 1 test");
     admin.page.click(EDITOR);
     admin.page.eval(&format!("{EDITOR}.select()"));
     admin.page.write(RULES);
@@ -60,31 +60,31 @@ fn edit_rules(admin: &mut Operator<'_>) {
     admin.sees("#effects", "will have 1 rule");
     assert_eq!(admin.new_entries(), [""; 0]);
     admin.click("Save");
-    admin.is_told("The rules are saved.", &["rules.put default"]);
+    admin.is_told("Access rules saved.", &["rules.put default"]);
     assert_eq!(admin.get(&format!("{CLUSTER}/rules"))["rules"][0]["to"][1], "name:nas");
 }
 
 fn change_issuers_and_users(admin: &mut Operator<'_>) {
-    admin.click("Add an issuer");
+    admin.click("Add issuer");
     admin.fill("name", "app");
     admin.fill("keys", &KEY.replace("PUBLIC", "PRIVATE"));
     admin.page.until("!document.querySelector('dialog form').checkValidity()");
     admin.fill("keys", KEY);
     admin.click("Add");
-    admin.is_told("app is added.", &["issuer.put default/app"]);
+    admin.is_told("Issuer app added.", &["issuer.put default/app"]);
     admin.sees("section[aria-label=Issuers]", "meetpoint:default EdDSA");
-    admin.click("Lock out a user");
+    admin.click("Lock out user");
     admin.fill("user", "ann");
-    admin.confirm("Connected now: laptop", "users lock ann", "Lock out");
+    admin.confirm("currently online: laptop", "users lock ann", "Lock out");
     admin.sees("section[aria-label='Locked-out users']", "ann");
     assert!(admin.new_entries().iter().any(|entry| entry == "user.lock default/ann"));
     admin.check_dialog("access");
     admin.click("Remove: app");
-    admin.confirm("passes are refused", "issuers remove app", "Remove");
-    admin.is_told("app is removed.", &["issuer.remove default/app"]);
-    admin.sees("main", "No backend may sign passes");
+    admin.confirm("signed by this issuer will be rejected", "issuers remove app", "Remove");
+    admin.is_told("Issuer app removed.", &["issuer.remove default/app"]);
+    admin.sees("main", "No issuers yet");
     admin.click("Unlock: ann");
-    admin.confirm("can join again", "users unlock ann", "Unlock");
-    admin.sees("main", "Nobody is locked out");
+    admin.confirm("able to join again", "users unlock ann", "Unlock");
+    admin.sees("main", "No users are locked out");
     assert!(admin.new_entries().iter().any(|entry| entry == "user.unlock default/ann"));
 }

@@ -51,7 +51,7 @@ fn an_admin_manages_tokens_nodes_and_seeds() {
 /// Returns the token.
 fn creates_a_token(admin: &mut Operator) -> String {
     admin.click("Tokens");
-    admin.click("Create a token");
+    admin.click("Create token");
     admin.fill("label", "Ann's <b>");
     admin.fill("uses", "5");
     // A refusal is shown in the dialog, which keeps what was typed.
@@ -62,14 +62,18 @@ fn creates_a_token(admin: &mut Operator) -> String {
     let command = r"tokens create --label 'Ann'\''s <b>' --name-pattern '*' --expires-in 86400 --max-uses 5";
     // A second click before the answer creates no second token.
     admin.page.eval("document.querySelector('dialog form').addEventListener('submit', ({ target }) => setTimeout(() => target.requestSubmit()), { once: true })");
-    admin.confirm("can join 5 nodes named * to the cluster default, within 1 day", command, "Create");
+    admin.confirm(
+        "can add 5 nodes matching * to cluster “default”. The token expires in 1 day",
+        command,
+        "Create",
+    );
     let secret = admin.text("dialog .secret");
     let made = admin.find("join-tokens", "label", "Ann's <b>");
     assert_eq!(made["max_uses"], 5);
     assert_eq!(made["id"], admin.created_token());
     admin.page.press("Escape");
     admin.sees("tbody", "0 of 5");
-    admin.page.until("document.activeElement.innerText === 'Create a token'");
+    admin.page.until("document.activeElement.innerText === 'Create token'");
     assert!(!word(&admin.page.eval("document.documentElement.outerHTML")).contains(&secret));
     secret
 }
@@ -81,24 +85,28 @@ fn locks_out_and_lifts(admin: &mut Operator) {
     admin.click("laptop");
     admin.click("Lock out");
     // The focus is on "Cancel", so that a key that is pressed once too often changes nothing.
-    admin.sees("#effects", "removed too: passing.");
+    admin.sees("#effects", "will also be removed: passing.");
     admin.page.press("Enter");
     admin.page.until("!document.querySelector('dialog')");
     admin.click("Lock out");
-    admin.confirm("They stay, but invite them anew: desk.", "revocations add laptop", "Lock out");
+    admin.confirm(
+        "stay in the cluster, but you should invite them again: desk.",
+        "revocations add laptop",
+        "Lock out",
+    );
     let entries = [
         format!("join_token.revoke default/{token}"),
         format!("node.remove default/{id}"),
         format!("node.remove default/{passing}"),
     ];
-    admin.is_told("laptop is locked out.", &entries);
+    admin.is_told("Locked out laptop.", &entries);
     assert_eq!(admin.find("join-tokens", "id", &token)["state"], "revoked");
     assert_eq!(admin.find("revocations", "id", &id)["name"], "laptop");
     admin.sees("section[aria-label=Nodes] header", "2 nodes");
 
-    admin.click("Lift: laptop");
-    admin.confirm("laptop may join again", &format!("revocations lift {id}"), "Lift");
-    admin.is_told("laptop can join again.", &[format!("node.restore default/{id}")]);
+    admin.click("Unblock: laptop");
+    admin.confirm("laptop will be allowed to join again", &format!("revocations lift {id}"), "Unblock");
+    admin.is_told("Unblocked laptop.", &[format!("node.restore default/{id}")]);
     assert_eq!(admin.find("revocations", "id", &id), json!(null));
 }
 
@@ -109,8 +117,8 @@ fn removes_a_node(admin: &mut Operator) {
     admin.sees("section[aria-label=Nodes]", std::env::consts::OS);
     admin.click("Manage: printer");
     admin.click("Remove");
-    admin.confirm("Its join token is not revoked", &format!("revocations add {id}"), "Remove");
-    admin.is_told("printer is removed.", &[format!("node.remove default/{id}")]);
+    admin.confirm("Its join token will not be revoked", &format!("revocations add {id}"), "Remove");
+    admin.is_told("Removed printer.", &[format!("node.remove default/{id}")]);
     admin.sees("section[aria-label='Removed nodes']", "printer");
     assert_eq!(admin.find("join-tokens", "id", &token)["state"], "active");
 }
@@ -120,33 +128,33 @@ fn revokes_tokens(admin: &mut Operator) {
     let id = word(&first["id"]);
     admin.click("Tokens");
     admin.click(&format!("Revoke: {}", word(&first["label"])));
-    admin.confirm("No new node can join with it", &format!("tokens revoke {id}"), "Revoke");
-    admin.is_told("The join token is revoked.", &[format!("join_token.revoke default/{id}")]);
+    admin.confirm("New nodes will no longer be able to join", &format!("tokens revoke {id}"), "Revoke");
+    admin.is_told("Join token revoked.", &[format!("join_token.revoke default/{id}")]);
     assert_eq!(admin.find("join-tokens", "id", &id)["state"], "revoked");
 
     let desk = admin.find("nodes", "name", "desk");
     let [id, token] = [&desk["id"], &desk["join_token"]].map(word);
     admin.click("Remove nodes: Ann's <b>");
     admin.confirm(
-        "lift their removal: desk.",
+        "until you unblock them: desk.",
         &format!("tokens revoke {token} --with-nodes"),
         "Remove nodes",
     );
     let entries = [format!("join_token.revoke default/{token}"), format!("node.remove default/{id}")];
-    admin.is_told("1 node is removed", &entries);
+    admin.is_told("1 node removed", &entries);
     assert_eq!(admin.find("nodes", "name", "desk"), json!(null));
 }
 
 fn manages_seeds(admin: &mut Operator, server: &Server) {
     let (second, _dir) = super::server();
     admin.click("Servers and seeds");
-    admin.click("Add a seed");
+    admin.click("Add seed");
     admin.fill("name", " second ");
     admin.fill("host", "127.0.0.1");
     admin.fill("port", &second.http.port().to_string());
     admin.fill("region", "eu");
-    admin.confirm("verifies the seed", &format!("seeds put second@{} --region eu", second.http), "Add");
-    admin.is_told("The seed second is added.", &["seed.put default/second"]);
+    admin.confirm("will verify the seed", &format!("seeds put second@{} --region eu", second.http), "Add");
+    admin.is_told("Seed second added.", &["seed.put default/second"]);
     assert_eq!(admin.find("seeds", "name", "second")["port"], second.http.port());
     assert_eq!(admin.find("seeds", "name", "second")["region"], "eu");
     admin.sees("section[aria-label=Servers]", "single, server:0");
@@ -155,13 +163,13 @@ fn manages_seeds(admin: &mut Operator, server: &Server) {
     admin.new_entries();
     admin.page.eval("dispatchEvent(new Event('online'))");
     admin.click("Approve: second");
-    admin.confirm("counts as a seed", "seeds approve second", "Approve");
-    admin.is_told("The seed second is approved.", &["seed.approve default/second"]);
+    admin.confirm("will become a seed", "seeds approve second", "Approve");
+    admin.is_told("Seed second approved.", &["seed.approve default/second"]);
     assert_eq!(admin.find("seeds", "name", "second")["approved"], true);
 
     admin.click("Delete: second");
-    admin.confirm("is no longer a seed", "seeds delete second", "Delete");
-    admin.is_told("The seed second is deleted.", &["seed.delete default/second"]);
+    admin.confirm("will no longer be a seed", "seeds delete second", "Delete");
+    admin.is_told("Seed second deleted.", &["seed.delete default/second"]);
     assert_eq!(admin.find("seeds", "name", "second"), json!(null));
     admin.page.until("!document.querySelector('[aria-label=Seeds] tbody').innerText.includes('second')");
 }
@@ -176,15 +184,15 @@ fn a_seeds_effect_is_shown_before_and_after_the_change() {
         let _bob = joined(&server, "bob", &server.join_token(), &[]);
         let mut admin = Operator::sign_in(&server, "admin-token");
         admin.click("Nodes");
-        admin.sees("main", "private only");
+        admin.sees("main", "Private only");
         admin.click("Servers and seeds");
-        admin.click("Add a seed");
+        admin.click("Add seed");
         admin.fill("name", "main");
         admin.fill("host", "20.0.0.1");
         admin.click("Dry run");
         admin.sees("#forecast", "1 node (bob) will be rejected");
         admin.check_dialog("seed-dry-run");
-        admin.confirm("verifies the seed", "seeds put main@20.0.0.1:8080", "Add");
+        admin.confirm("will verify the seed", "seeds put main@20.0.0.1:8080", "Add");
         admin.sees("#effects", "1 node (bob) will be rejected");
         admin.check_dialog("seed-added");
         assert_eq!(admin.new_entries(), ["seed.put default/main"]);
@@ -196,7 +204,7 @@ fn a_seeds_effect_is_shown_before_and_after_the_change() {
 /// An open dialog does not outlive its token.
 fn is_signed_out_with_a_replaced_token(admin: &mut Operator, server: &Server) {
     admin.click("Tokens");
-    admin.click("Create a token");
+    admin.click("Create token");
     assert_eq!(server.operate_here("POST", "/v1/api-tokens/admin", r#"{"overlap_s":0}"#).0, 201);
     admin.page.eval("document.querySelector('dialog form')?.requestSubmit()");
     admin.sees("main", "Sign-in failed");
@@ -223,8 +231,8 @@ fn viewers_and_other_pages_change_nothing() {
     let mut viewer = Operator::sign_in(&server, "viewer-token");
     assert_eq!(viewer.text("#role"), "viewer");
     for (link, shown) in [
-        ("Tokens", "active"),
-        ("Published", "publishes nothing"),
+        ("Tokens", "Active"),
+        ("Published", "Publishing is disabled"),
         ("Servers and seeds", "--seed"),
         ("Nodes", "bob"),
         ("bob", "Loopback"),

@@ -57,22 +57,24 @@ fn the_dashboard_shows_real_nodes_live() {
     page.press("Tab");
     assert_eq!(page.eval("document.activeElement.id"), "skip");
     sign_in(&mut page, "mpv1wrong");
-    page.until("document.querySelector('.wrong').textContent.includes('neither the admin token nor the viewer token')");
+    page.until(
+        "document.querySelector('.wrong').textContent.includes('expected the admin token, the viewer token')",
+    );
     // The browser logs the 401 of the refused token.
     page.complaints.retain(|complaint| !complaint.contains("401"));
     sign_in(&mut page, &token(&server, "viewer-token"));
     page.until(
-        "document.title === 'Overview · Meetpoint' && document.querySelector('#link').innerText === 'live'",
+        "document.title === 'Overview · Meetpoint' && document.querySelector('#link').innerText === 'Live'",
     );
-    page.until("document.querySelector('.graph').ariaLabel.includes('1 node, 0 direct')");
+    page.until("document.querySelector('.graph').ariaLabel.includes('1 node online, 0 direct')");
     page.until("document.querySelector('.log').innerText.includes('bob joined')");
 
     // A second node joins and connects to the first; the page shows that without a reload.
     let mut alice = node(&server, "alice", &["--connect", "bob"]);
     alice.event("echo");
-    page.until("document.querySelector('.graph').ariaLabel.includes('2 nodes, 1 direct')");
+    page.until("document.querySelector('.graph').ariaLabel.includes('2 nodes online, 1 direct')");
     page.until("document.querySelector('.log').innerText.includes('alice joined')");
-    page.until("document.querySelector('.log').innerText.includes('direct')");
+    page.until("document.querySelector('.log').innerText.includes('Direct')");
     walk(&mut page);
     keeps_no_secret(&mut page, &token(&server, "viewer-token"), &origin);
     assert_eq!(page.complaints, [""; 0], "the console");
@@ -123,7 +125,7 @@ fn walk(page: &mut Page) {
     tab_to(page, "main a[href^='#/paths/']");
     page.press("Enter");
     page.until("document.title === 'alice and bob · Meetpoint'");
-    page.until("document.querySelector('main').innerText.includes('they met directly')");
+    page.until("document.querySelector('main').innerText.includes('they established a direct path')");
     check_access(page, "a pair's page");
     page.eval("history.back()");
     page.until("document.title === 'alice · Meetpoint'");
@@ -146,12 +148,12 @@ fn keeps_no_secret(page: &mut Page, token: &str, origin: &str) {
 fn comes_back(page: &mut Page, mut server: Server) {
     let (port, data) = (server.http.port(), server.data.clone());
     server.process.terminate().expect("it ends");
-    page.until("document.querySelector('#link').innerText.includes('does not answer')");
+    page.until("document.querySelector('#link').innerText.includes('is not responding')");
     check_access(page, "while the server is away");
     let again = Server::on_loopback_at(port, &data, &["--stun-tcp", "off", "--stun-tls", "off"]);
-    page.until("document.querySelector('#link').innerText === 'live'");
+    page.until("document.querySelector('#link').innerText === 'Live'");
     page.eval("location.hash = '#/relay'");
-    page.until("document.querySelector('main').innerText.includes('does not relay')");
+    page.until("document.querySelector('main').innerText.includes('relay is not enabled')");
     drop(again);
 }
 
@@ -164,9 +166,9 @@ fn a_failed_request_is_reported_until_the_next_one_succeeds() {
     let mut page = Page::open();
     page.go(&format!("http://{}/", server.http));
     sign_in(&mut page, &token(&server, "viewer-token"));
-    page.until("document.querySelector('#link').innerText === 'live'");
+    page.until("document.querySelector('#link').innerText === 'Live'");
     for (blocked, expected) in
-        [(json!(["*/seeds"]), "live, but: a request got no answer"), (json!([]), "live")]
+        [(json!(["*/seeds"]), "Degraded: the server did not respond to a request"), (json!([]), "Live")]
     {
         page.call("Network.setBlockedURLs", &json!({ "urls": blocked }));
         page.eval("dispatchEvent(new Event('online'))");
@@ -204,7 +206,7 @@ fn signing_in_from_another_machine_leads_to_https() {
     for size in [DESKTOP, PHONE] {
         page.emulate(size, "light");
         page.go(&format!("http://meetpoint.test:{port}/#/nodes"));
-        page.until("document.title === 'Not encrypted · Meetpoint'");
+        page.until("document.title === 'Insecure connection · Meetpoint'");
         assert_eq!(page.eval("document.querySelectorAll('input').length"), 0);
         check_access(&mut page, "not encrypted");
         check_width(&mut page, "not encrypted");
@@ -213,7 +215,7 @@ fn signing_in_from_another_machine_leads_to_https() {
     page.until(&format!("location.href === 'https://meetpoint.test:{port}/#/nodes'"));
     sign_in(&mut page, &token(&server, "viewer-token"));
     page.until(
-        "document.title === 'Nodes · Meetpoint' && document.querySelector('#link').innerText === 'live'",
+        "document.title === 'Nodes · Meetpoint' && document.querySelector('#link').innerText === 'Live'",
     );
     // A link that is opened in a new tab needs no new sign-in.
     page.open_tab();

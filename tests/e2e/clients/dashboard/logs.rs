@@ -28,30 +28,34 @@ fn an_admin_decides_on_failed_entries() {
     let mut admin = Operator::sign_in(&server, "admin-token");
     admin.click("Logs");
     admin.sees("section[aria-label=Logs]", "orders 3 3 117 B");
-    admin.sees("section[aria-label=Groups]", "orders / billing 0 0 0 3 0");
+    admin.sees("section[aria-label='Consumer groups']", "orders / billing 0 0 0 3 0");
     let (status, _) =
         server.operate_here("POST", &format!("{CLUSTER}/logs/orders/entries"), r#"{"text": "x"}"#);
     assert_eq!(status, 200);
     admin.page.until(r"/[1-9]\/s/.test(document.querySelector('section[aria-label=Logs] tbody').innerText)");
 
-    admin.click("3 dead letters of billing in orders");
+    admin.click("3 dead letters for billing in orders");
     admin.sees("section[aria-label=Entries]", "2 1 <b>no price</b>");
     admin.click("Dismiss: entry 2");
-    admin.confirm("counts entry 2 as done", "log dismiss orders billing 2", "Dismiss");
+    admin.confirm("mark entry 2 as processed", "log dismiss orders billing 2", "Dismiss");
     admin.is_told("Dismissed entry 2.", &["log.dismiss default/orders"]);
     admin.click("Retry all");
     admin.confirm("after 1 failure", "log retry orders billing --all", "Retry");
-    admin.is_told("billing gets all dead letters", &["log.retry default/orders"]);
-    admin.sees("main", "The group has no dead letters.");
+    admin.is_told("all dead letters for redelivery to billing", &["log.retry default/orders"]);
+    admin.sees("main", "This consumer group has no dead letters.");
 
     admin.click("Logs");
-    admin.sees("section[aria-label=Groups]", "orders / billing 3 none 0 0 0");
-    admin.click("Delete: group billing of orders");
-    admin.confirm("forgets which entries", "log delete-group orders billing", "Delete");
-    admin.is_told("Deleted the group billing.", &["log.delete_group default/orders"]);
+    admin.sees("section[aria-label='Consumer groups']", "orders / billing 3 None 0 0 0");
+    admin.click("Delete: group billing in orders");
+    admin.confirm(
+        "progress of billing in log orders will be lost",
+        "log delete-group orders billing",
+        "Delete",
+    );
+    admin.is_told("Deleted consumer group billing.", &["log.delete_group default/orders"]);
     admin.click("Delete: log orders");
-    admin.confirm("Only a backup", "log delete orders", "Delete");
-    admin.is_told("Deleted the log orders.", &["log.delete default/orders"]);
+    admin.confirm("only be recovered from a backup", "log delete orders", "Delete");
+    admin.is_told("Deleted log orders.", &["log.delete default/orders"]);
     assert_eq!(admin.find("logs", "name", "orders"), json!(null));
     admin.check_console(&[]);
 }

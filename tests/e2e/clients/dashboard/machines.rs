@@ -23,11 +23,11 @@ fn an_admin_invites_approves_and_renames_machines() {
 
 /// Returns the id of the invitation.
 fn invite(admin: &mut Operator, server: &Server) -> String {
-    admin.click("Invite a machine");
+    admin.click("Invite machine");
     admin.fill("url", &server.url());
     admin.fill("offers", "ssh=22, web=80");
     let command = format!("invite --url {} --offer ssh=22 --offer web=80", server.url());
-    admin.confirm("It works once, for 10 min", &command, "Invite");
+    admin.confirm("used once and expires in 10 min", &command, "Create invitation");
     admin.sees("dialog .install", "--offer ssh=22 --offer web=80");
     admin.created_token()
 }
@@ -41,25 +41,25 @@ fn invites_and_withdraws(admin: &mut Operator, server: &Server) {
     let words: Vec<&str> = line.split(' ').skip(1).collect();
     let login = command_at(server, "laptop", &words).output().expect("it runs");
     assert!(login.status.success(), "{login:?}");
-    admin.sees("dialog [role=status]", "laptop has joined the cluster default");
+    admin.sees("dialog [role=status]", "laptop joined cluster “default”");
     assert_eq!(admin.page.eval("document.querySelectorAll('dialog pre, dialog .qr').length"), 0);
     admin.click("Close");
 
     let id = invite(admin, server);
-    admin.click("Withdraw");
-    admin.confirm("admit no machine", &format!("tokens revoke {id}"), "Withdraw");
-    admin.is_told("The invitation is withdrawn.", &[format!("join_token.revoke default/{id}")]);
+    admin.click("Revoke invitation");
+    admin.confirm("will stop working", &format!("tokens revoke {id}"), "Revoke");
+    admin.is_told("Invitation revoked.", &[format!("join_token.revoke default/{id}")]);
     assert_eq!(admin.find("join-tokens", "id", &id)["state"], "revoked");
 }
 
 /// Returns the approved machine.
 fn approves_and_denies(admin: &mut Operator, server: &Server) -> Process {
     admin.click("Tokens");
-    admin.click("Create a token");
+    admin.click("Create token");
     admin.fill("uses", "2");
-    admin.click("Each machine needs my approval");
+    admin.click("Require approval for each machine");
     admin.confirm(
-        "until you approve it",
+        "until you approve them",
         "tokens create --expires-in 86400 --max-uses 2 --approval",
         "Create",
     );
@@ -68,18 +68,18 @@ fn approves_and_denies(admin: &mut Operator, server: &Server) -> Process {
     admin.click("Close");
     admin.click("Overview");
     let [nas, _stranger] = ["nas", "stranger"].map(|name| up(server, name, &token, &[]));
-    admin.click("2 machines wait for approval");
+    admin.click("2 machines are waiting for approval");
 
     let [id, other] = ["nas", "stranger"].map(|name| word(&admin.find("pending", "name", name)["id"]));
     admin.click("Approve: nas");
-    admin.confirm(&format!("shows the id {}.", &id[..8]), &format!("nodes approve {id}"), "Approve");
-    admin.is_told("nas is approved.", &[format!("node.approve default/{id}")]);
+    admin.confirm(&format!("displays the ID {}.", &id[..8]), &format!("nodes approve {id}"), "Approve");
+    admin.is_told("Approved nas.", &[format!("node.approve default/{id}")]);
 
     admin.click("Deny: stranger");
-    admin.confirm("stranger asks from 127.0.0.1", &format!("nodes deny {other}"), "Deny");
-    admin.is_told("stranger is denied.", &[format!("node.deny default/{other}")]);
+    admin.confirm("stranger is requesting to join from 127.0.0.1", &format!("nodes deny {other}"), "Deny");
+    admin.is_told("Denied the request from stranger.", &[format!("node.deny default/{other}")]);
     admin.sees("section[aria-label='Removed nodes']", "stranger");
-    admin.sees("section[aria-label=Nodes]", "nas online");
+    admin.sees("section[aria-label=Nodes]", "nas Online");
     assert_eq!(admin.find("pending", "id", &other), json!(null));
     nas
 }
@@ -90,15 +90,19 @@ fn renames(admin: &mut Operator) {
     admin.click("Rename");
     admin.fill("name", "the attic");
     admin.click("Rename");
-    admin.sees("dialog [role=alert]", "a name has only ASCII letters");
+    admin.sees("dialog [role=alert]", "contain only ASCII letters");
     admin.fill("name", "attic");
-    admin.confirm("whoever is called nas next", "nodes rename nas attic", "Rename");
-    admin.is_told("nas is now attic.", &[format!("node.rename default/{id}")]);
+    admin.confirm(
+        "refer to nas. Otherwise, they will apply to the next node",
+        "nodes rename nas attic",
+        "Rename",
+    );
+    admin.is_told("Renamed nas to attic.", &[format!("node.rename default/{id}")]);
     assert_eq!(admin.find("nodes", "id", &id)["name"], "attic");
     admin.sees("h1", "attic");
     admin.sees("section[aria-label=Events]", "nas was renamed to attic");
     admin.click("Replace");
-    admin.confirm("The old machine is locked out", "nodes replace attic", "Replace");
+    admin.confirm("The old machine will be locked out", "nodes replace attic", "Replace");
     admin.sees("dialog [role=alert]", "has logged in as attic");
     admin.click("Cancel");
 }

@@ -90,7 +90,7 @@ impl<'a> Operator<'a> {
         shell.env("MEETPOINT_SERVER", format!("http://{}", self.server.http));
         let output = shell.env("MEETPOINT_ADMIN_TOKEN_FILE", self.server.data.join("viewer-token")).output();
         let complaint = String::from_utf8(output.expect("a shell").stderr).expect("text");
-        assert!(complaint.contains("the viewer token does not suffice"), "{words}: {complaint}");
+        assert!(complaint.contains("the viewer token is not permitted"), "{words}: {complaint}");
     }
 
     /// Waits for the report of a change, and checks its entries in the audit log, each as its action and target.

@@ -24,35 +24,39 @@ fn an_admin_decides_who_may_publish() {
     let mut home = up(&server, "home", &server.join_token(), &["--offer", &offer, "--publish", "web=photos"]);
     let mut admin = Operator::sign_in(&server, "admin-token");
     admin.click("Nodes");
-    admin.sees("section[aria-label=Nodes]", "home online");
+    admin.sees("section[aria-label=Nodes]", "home Online");
     let id = word(&admin.find("nodes", "name", "home")["id"]);
 
     admin.click("Published");
-    admin.sees("main", "names below example.test");
+    admin.sees("main", "subdomains of example.test");
     admin.click("Allow publishing");
     admin.page.until("document.activeElement.name === 'publisher'");
     admin.page.press("ArrowDown");
     admin.fill("addresses", "photos");
-    admin.confirm("home may publish offers at photos", "publish allow home --address photos", "Allow");
-    admin.is_told("Publishing is allowed for home.", &[format!("publisher.put default/{id}")]);
-    admin.sees(ADDRESSES, "photos.example.test home:web online anybody");
+    admin.confirm(
+        "allows home to publish services on photos",
+        "publish allow home --address photos",
+        "Allow",
+    );
+    admin.is_told("Saved the publishing permission for home.", &[format!("publisher.put default/{id}")]);
+    admin.sees(ADDRESSES, "photos.example.test home:web Online Public");
 
-    admin.click("Change: home");
+    admin.click("Edit: home");
     admin.fill("most", "3");
     let command = "publish allow home --address photos --max-addresses 3 --max-connections 4096";
-    admin.confirm("Anybody on the internet", command, "Allow");
-    admin.is_told("Publishing is allowed for home.", &[format!("publisher.put default/{id}")]);
+    admin.confirm("exposed to the public internet", command, "Save");
+    admin.is_told("Saved the publishing permission for home.", &[format!("publisher.put default/{id}")]);
     assert_eq!(admin.find("publishers", "publisher", &id)["max_addresses"], 3);
 
     home.terminate().expect("it ends");
     admin.click("Release: photos.example.test");
-    admin.confirm("no longer kept for home", "publish release photos.example.test", "Release");
-    admin.is_told("photos.example.test is released.", &["publication.release default"]);
+    admin.confirm("no longer be reserved for home", "publish release photos.example.test", "Release");
+    admin.is_told("Released photos.example.test.", &["publication.release default"]);
     admin.sees(ADDRESSES, "Nothing is published");
 
-    admin.click("Deny: home");
-    admin.confirm("visitors are cut off", "publish deny home", "Deny");
-    admin.is_told("Publishing is denied for home.", &[format!("publisher.remove default/{id}")]);
+    admin.click("Revoke: home");
+    admin.confirm("visitors will be disconnected", "publish deny home", "Revoke");
+    admin.is_told("Revoked the publishing permission for home.", &[format!("publisher.remove default/{id}")]);
     assert_eq!(admin.find("publishers", "publisher", &id), json!(null));
     // This server has no relay whose allocations could be listed.
     admin.check_console(&[409]);

@@ -160,7 +160,7 @@ fn pages_name_the_addon_that_the_server_lacks() {
     for (route, feature) in [("logs", "logs"), ("published", "publish"), ("logs/orders/billing", "logs")] {
         show(&mut page, route);
         page.until(&format!(
-            "document.querySelector('main').innerText.includes('built without the add-on {feature}.')"
+            "document.querySelector('main').innerText.includes('built without the {feature} add-on.')"
         ));
         let has_more = "[...document.querySelectorAll('main :is(table, button, .note)')].some((one) => one.checkVisibility())";
         assert_eq!(page.eval(has_more), json!(false), "{route}");
@@ -198,20 +198,58 @@ fn offers_and_their_users_are_on_the_page_of_a_node() {
         }
     }
     let text = page.eval(OFFERS).as_str().expect("text").to_owned();
-    assert!(text.contains("offer-01 not in use") && text.contains("offer-03"), "{text}");
+    assert!(text.contains("offer-01 Not in use") && text.contains("offer-03"), "{text}");
     let user = format!(
         "document.querySelector(\"section[aria-label=Offers] a[href='#/nodes/{}']\").innerText",
         id(4)
     );
     assert_eq!(page.eval(&user), "node-0004");
     show(&mut page, &format!("nodes/{}", id(6)));
-    assert_eq!(page.eval(OFFERS), "Offers None.");
+    assert_eq!(page.eval(OFFERS), "Offers This node does not offer any services.");
     // The search in the list of nodes finds offers too.
     show(&mut page, "nodes");
     page.eval("document.querySelector('input').focus(); 0");
     page.write("offer-29");
     page.until("document.querySelectorAll('section[aria-label=Nodes] tbody a').length === 4");
     assert_eq!(page.complaints, [""; 0], "the console");
+}
+
+#[test]
+fn the_overview_and_the_node_list_show_only_reachability() {
+    if !has_browser("the_overview_and_the_node_list_show_only_reachability") {
+        return;
+    }
+    let (server, _dir) = server();
+    let mut page = open(serve(Cluster::of(14), server.http));
+
+    let node_list = "section[aria-label=Nodes]";
+    for (route, selector) in [("", ".legend"), ("nodes", node_list)] {
+        show(&mut page, route);
+        let text = text_of(&mut page, selector);
+        for reachability in ["Private only", "Hole punching", "Relay only", "Public"] {
+            assert!(text.contains(reachability), "{reachability} is missing from {selector}: {text}");
+        }
+        let text = text_of(&mut page, "main").to_lowercase();
+        for detail in ["class", "public,", "loopback", "evidence", "observed"] {
+            assert!(!text.contains(detail), "{detail} appears on #/{route}: {text}");
+        }
+    }
+
+    show(&mut page, "");
+    let events = text_of(&mut page, ".log");
+    assert!(events.contains("Reachability of node-0004: Private only"), "{events}");
+
+    show(&mut page, &format!("nodes/{}", id(2)));
+    let details = text_of(&mut page, "section[aria-label=Reachability]");
+    let expected = "Reachability Hole punching Class Public, unverified Evidence Observed";
+    assert!(details.contains(expected), "{details}");
+    assert_eq!(page.complaints, [""; 0], "the console");
+}
+
+/// Returns the visible text of an element, with whitespace collapsed.
+fn text_of(page: &mut Page, selector: &str) -> String {
+    let text = page.eval(&format!("document.querySelector({selector:?}).innerText.replace(/\\s+/g, ' ')"));
+    text.as_str().expect("text").to_owned()
 }
 
 /// The card about blocks, as text.
@@ -233,8 +271,9 @@ fn rare_blocks_are_on_the_overview() {
         }
     }
     let text = page.eval(BLOCKS).as_str().expect("text").to_owned();
-    let numbers = "24 000 blocks, more than 100 of them rare; 2.8 copies online on average; 13 nodes online";
-    for words in [numbers, "films/5 2 of 3", "node-0004 11 996"].into_iter().chain(HOSTILE) {
+    let numbers =
+        "24,000 blocks (more than 100 under-replicated) · 2.8 copies online on average · 13 nodes online";
+    for words in [numbers, "films/5 2 of 3", "node-0004 11,996"].into_iter().chain(HOSTILE) {
         assert!(text.contains(words), "{words}: {text}");
     }
     assert_eq!(page.eval("window.harmed ?? null"), json!(null));
@@ -256,7 +295,7 @@ fn refused_nodes_are_shown_with_reason_and_remedy() {
     let told = "the join token has expired; make another one with meetpoint tokens create.";
     for (route, place) in [
         ("", ".note.bad"),
-        ("nodes", "section[aria-label='Refused nodes'] tbody"),
+        ("nodes", "section[aria-label='Rejected nodes'] tbody"),
         (&*format!("nodes/{}", id(9)), ".note.bad:not([hidden])"),
     ] {
         show(&mut page, route);
@@ -268,9 +307,9 @@ fn refused_nodes_are_shown_with_reason_and_remedy() {
         "document.querySelector(\"section[aria-label=Nodes] a[href='#/nodes/{}']\").closest('tr').innerText",
         id(9)
     );
-    assert!(page.eval(&state).as_str().expect("text").contains("refused 2 min ago"));
+    assert!(page.eval(&state).as_str().expect("text").contains("Rejected 2 min ago"));
     assert_eq!(
-        page.eval("document.querySelectorAll(\"section[aria-label='Refused nodes'] tbody tr\").length"),
+        page.eval("document.querySelectorAll(\"section[aria-label='Rejected nodes'] tbody tr\").length"),
         2
     );
     assert_eq!(page.eval("window.harmed ?? null"), json!(null));

@@ -35,16 +35,16 @@ fn servers_and_seeds_share_a_page() {
     let mut page = open(serve(Cluster::of(14), server.http));
     show(&mut page, "relay");
     sees(&mut page, "user-5 seed:main");
-    sees(&mut page, "not listed: seed:second of default does not answer.");
+    sees(&mut page, "not be listed: seed:second in cluster “default” is not responding.");
     // The former route still leads there.
     show(&mut page, "seeds");
     sees(
         &mut page,
-        "first leader, server:1 open eu 0.1.0 nodes 24 ms leader 12 ms 40 of 500 5.0 MB 7 2.0 GB 3",
+        "first leader, server:1 Open eu 0.1.0 Nodes: 24 ms Leader: 12 ms 40 of 500 5.0 MB 7 2.0 GB 3",
     );
-    sees(&mut page, "203.0.113.10:8080 full");
+    sees(&mut page, "203.0.113.10:8080 Full");
     page.eval(RECORD_SCRIPT);
-    for (button, typed) in [("Drain: main", None), ("Undrain: second", None), ("Change: main", Some("us"))] {
+    for (button, typed) in [("Drain: main", None), ("Undrain: second", None), ("Edit: main", Some("us"))] {
         click(&mut page, &format!("[aria-label='{button}']"));
         if let Some(region) = typed {
             click(&mut page, "dialog [name=region]");
@@ -67,7 +67,7 @@ fn curves_and_menu_work_by_keyboard_on_a_phone() {
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(14), server.http));
     page.emulate(PHONE, "dark");
-    sees(&mut page, "Nodes online 60 Joins a minute 4 Direct pairs 90 % Relayed 60.0 kB/s");
+    sees(&mut page, "Nodes online 60 Joins per minute 4 Direct paths 90% Relay traffic 60.0 kB/s");
     page.eval("document.querySelector('main select').focus(); 0");
     page.press("ArrowDown");
     sees(&mut page, "Nodes online 144");
@@ -92,9 +92,9 @@ fn a_large_cluster_is_read_in_part_and_searched_by_the_server() {
     }
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(2600), server.http));
-    sees(&mut page, "Nodes online 100 000");
+    sees(&mut page, "Nodes online 100,000");
     show(&mut page, "nodes");
-    sees(&mut page, "only the first 2 000 nodes");
+    sees(&mut page, "only the first 2,000 nodes");
     click(&mut page, "main input");
     page.write("node-2555");
     click(&mut page, "[aria-label='Manage: node-2555']");
