@@ -1,5 +1,5 @@
-//! The types that the application holds and reads of a node: connections, protocols, leases and events. Application and driver share a
-//! state and a queue of commands.
+//! The handles through which an application uses a node: connections, protocols, rooms, leases and
+//! events. They communicate with the driver through shared state and a command queue.
 
 pub(crate) mod command;
 pub(crate) mod connect_history;

@@ -1,62 +1,155 @@
-//! Thin node client: join a cluster, learn what network you sit in, meet peers directly.
+//! Encrypted peer-to-peer QUIC connections, with NAT traversal and relay fallback.
+//!
+//! Meetpoint connects programs that are behind NATs and firewalls. Each program runs a [`Node`],
+//! which joins a *cluster* through a rendezvous server that you host. Nodes in the same cluster can
+//! then connect to each other by name. Connections are direct when UDP hole punching succeeds, and
+//! go through the server's relay when it does not. In both cases, they are encrypted end to end and
+//! authenticated with the keys of the two nodes.
+//!
+//! This crate requires a [Tokio](tokio) runtime with I/O and timers enabled.
+//!
+//! # Example
+//!
+//! To run these two programs, start a server with `meetpoint serve`, and set `JOIN_TOKEN` to the
+//! join token that it writes to its data directory. The first program joins the cluster as `bob`
+//! and echoes the messages that it receives:
 //!
 //! ```no_run
-//! # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
-//! let node = meetpoint::Node::builder("https://rendezvous.example:8080")
-//!     .name("alice")
-//!     .join_token(token)
-//!     .start()
-//!     .await?;
-//! let connection = node.connect("bob").await?;
-//! let (mut send, mut recv) = connection.open_bi().await?;
-//! send.write_all(b"hello").await?;
-//! send.finish()?;
-//! println!("{:?} by {}", recv.read_to_end(1024).await?, connection.path().borrow().remote);
-//! node.leave().await;
-//! # Ok(())
-//! # }
+//! use meetpoint::{Connection, Node};
+//!
+//! type Error = Box<dyn std::error::Error + Send + Sync>;
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Error> {
+//!     let node = Node::builder("https://127.0.0.1:8080")
+//!         .name("bob")
+//!         .join_token(std::env::var("JOIN_TOKEN")?)
+//!         .start()
+//!         .await?;
+//!
+//!     while let Some(connection) = node.accept().await {
+//!         tokio::spawn(echo(connection));
+//!     }
+//!     Ok(())
+//! }
+//!
+//! async fn echo(connection: Connection) -> Result<(), Error> {
+//!     let (mut send, mut recv) = connection.accept_bi().await?;
+//!     let message = recv.read_to_end(1024).await?;
+//!     send.write_all(&message).await?;
+//!     send.finish()?;
+//!     Ok(())
+//! }
 //! ```
 //!
-//! A [`Node`] is a member of one cluster. It keeps a control channel to the rendezvous server, reconnects by itself, and finds
-//! direct paths to peers by UDP hole punching. A [`Connection`] is QUIC over such a path, with the peer's key proven. Other
-//! protocols can run beside it ([`Node::protocol`]). For code that is written for TCP there are [`Node::dial`] and [`Node::listen`].
+//! The second program joins as `alice`, sends a message to `bob` and prints the reply:
 //!
-//! | item | purpose |
-//! |---|---|
-//! | [`Node::builder`] | takes the server, the name and the token, and [joins](Builder::start) |
-//! | [`Node::connect`] | connects to a peer by its name or key |
-//! | [`Node::accept`] | waits for a peer's connection |
-//! | [`Connection`] | carries streams and datagrams |
-//! | [`Stream`] | is a byte stream like that of TCP |
-//! | [`PathInfo`] | says whether a connection is direct or relayed |
-//! | [`Node::events`] | reports the node's classification, and the cluster's change from private to public |
-//! | [`Node::leave`] | delivers what was written, and ends the node |
-//! | [`StartError`] | says why a node could not join |
-//! | [`ConnectError`] | says why a peer could not be reached |
+//! ```no_run
+//! use meetpoint::Node;
 //!
-//! The modules [`directory`] and [`logs`] are add-ons. A program that does not use them does not link their clients.
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let node = Node::builder("https://127.0.0.1:8080")
+//!         .name("alice")
+//!         .join_token(std::env::var("JOIN_TOKEN")?)
+//!         .start()
+//!         .await?;
+//!
+//!     let connection = node.connect_when_present("bob").await?;
+//!     let (mut send, mut recv) = connection.open_bi().await?;
+//!     send.write_all(b"hello").await?;
+//!     send.finish()?;
+//!
+//!     let reply = recv.read_to_end(1024).await?;
+//!     println!("bob replied: {}", String::from_utf8_lossy(&reply));
+//!
+//!     node.leave().await;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! # Nodes
+//!
+//! Use [`Node::builder`] to configure a node, and [`Builder::start`] to join a cluster. The node
+//! keeps a control connection to the server open in the background, and reconnects automatically if
+//! it is lost. [`Node::events`] reports changes, such as peers coming online or going offline. When
+//! you are done, call [`Node::leave`] to deliver any remaining data and shut down.
+//!
+//! # Connections and streams
+//!
+//! There are two ways to communicate with a peer:
+//!
+//! - [`Node::connect`] and [`Node::accept`] return a [`Connection`], which carries many concurrent
+//!   QUIC streams as well as unreliable datagrams. To run several application protocols on one
+//!   node, register each of them with [`Node::protocol`].
+//! - [`Node::dial`] and [`Node::listen`] provide a single byte [`Stream`] that behaves like a TCP
+//!   stream. Use these with code that was written for TCP.
+//!
+//! The network route between two nodes is called a *path*. A connection can switch paths, for
+//! example from the relay to a direct path, without interrupting its streams. [`Connection::path`]
+//! returns the current one.
+//!
+//! # Coordinating nodes
+//!
+//! - A [`Room`] is a named group in which nodes can discover each other.
+//! - A [`Lease`] is a distributed lock that one node holds at a time.
+//! - The [`logs`] module provides durable logs that all nodes read in the same order.
+//! - The [`directory`] module tracks which nodes store which blocks of data.
+//!
+//! The last two are add-ons. Their clients are linked into your program only if you use them.
+//!
+//! # Cargo features
+//!
+//! No features are enabled by default.
+//!
+//! - `axum`: Lets you pass a [`Listener`] to `axum::serve`.
+//! - `directories`: Finds and registers servers in Consul or etcd (`sources::Consul` and
+//!   `sources::Etcd`).
+//! - `dns`: Finds servers using DNS SRV records (`Builder::seeds_of` and `sources::Dns`).
+//! - `mdns`: Finds and announces servers on the local network using mDNS (`sources::Mdns`).
+//! - `opentelemetry`: Creates OpenTelemetry spans for outgoing and incoming connections.
+//! - `portmap`: Requests a port mapping from the router using UPnP, NAT-PMP or PCP.
+//! - `rendezvous`: Lets a publicly reachable node introduce its peers to each other while no server
+//!   is available.
+//! - `tower`: Adds `Node::connector`, a connector for hyper and tonic clients.
+//! - `webrtc`: Adds `Connection::webrtc`, which runs webrtc-rs protocols such as SCTP over a
+//!   connection.
+//!
+//! # Where to go next
+//!
+//! - [`Builder`] documents all configuration options, and [`sources`] provides ways to discover
+//!   servers at run time.
+//! - [`StartError`] and [`ConnectError`] list the reasons why joining or connecting can fail.
+//!   [`Node::explain`] helps you find out why a connection is not direct.
+//! - The Meetpoint repository contains a guide to this crate in `docs/guides/sdk.md`, and complete
+//!   programs in `sdk/examples`.
 
-// The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (in
-// `tests/workspace`).
+// The modules are layered, from the public API down to the sockets. Each module may import only
+// from lower layers, which a test in `tests/workspace` enforces.
 //
-// * `stream`: byte streams like those of TCP, and their adapters for tower and axum.
-// * `node`: the node, how it starts, and why a peer is reached as it is.
-// * `addons`: the clients of the block directory and of logs.
-// * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers
-//   while no server can be reached.
-// * `api`: the types that the application holds and reads: connections, protocols, leases, events. The state and the commands that it
-//   shares with the driver. `api::lifetime` says which handle keeps what alive.
-// * `sources`: where a node learns of servers, those that it knows, and announcing one.
-// * `quic`: connections between nodes, by key, and their datagrams.
-// * `portmap`: port mapping at the router.
-// * `socket`: UDP sockets for STUN, checks, TURN and QUIC, and which address carries which peer's data.
-// * `server`: the control channel to a server, and why a node trusts it.
-// * `network`: the gate that everything passes which leaves a node; the machine's addresses, the routers on the way, its NAT; one request
-//   by HTTP.
-// * `key`: the node's identity; `clock`: whether the machine's clock was set; `tasks`: supervision of background tasks;
-//   `trace`: spans of OpenTelemetry.
+// - `stream`: TCP-like byte streams, and their adapters for tower and axum.
+// - `node`: `Node` and its builder, startup and shutdown, and connectivity diagnostics.
+// - `addons`: The clients for the block directory and for logs.
+// - `driver`: The task that owns the agent (the state machine in `meetpoint-agent`) and performs
+//   I/O for it. Also handles introductions by peers while no server is reachable.
+// - `api`: The handles that applications use (connections, protocols, leases and events), and the
+//   state and commands that they share with the driver. `api::lifetime` documents what each handle
+//   keeps alive.
+// - `sources`: Server discovery and announcement, and the pool of known servers.
+// - `quic`: QUIC connections between nodes, authenticated by key, and their datagrams.
+// - `portmap`: Port mapping on the router.
+// - `socket`: The UDP sockets for STUN, connectivity checks, TURN and QUIC, and the table that maps
+//   peers to addresses.
+// - `server`: The control channel, and server authentication.
+// - `network`: The filter for all outgoing traffic, discovery of local addresses, routers and NAT
+//   behavior, and a minimal HTTP client.
+// - `key`: The node's identity.
+// - `clock`: Detection of changes to the system clock.
+// - `tasks`: Supervision of background tasks.
+// - `trace`: OpenTelemetry spans.
 //
-// Deliberately absent: decisions. The agent decides whom to send to, when, and by which path.
+// This crate deliberately contains no routing decisions. The agent decides which peers to send to,
+// when to send, and which path to use.
 
 mod addons;
 mod api;

@@ -1,4 +1,4 @@
-//! A node: a member of a cluster, as the application sees it.
+//! [`Node`], the main entry point of the crate.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -38,16 +38,54 @@ pub(crate) mod start_error;
 mod tests;
 pub(crate) mod text;
 
-/// A member of a cluster. Clones are cheap, and are the same node.
+/// A member of a cluster, which can connect to other members and accept connections from them.
 ///
-/// The node ends by [`Node::leave`], or without a goodbye to the server when the last clone is dropped. Its connections
-/// [linger](crate::Builder::linger) in both cases. A drop does that in the background, except outside the tasks of a multi-threaded runtime, as
-/// at the end of `main`: there it blocks until the connections are closed.
+/// Create a node with [`Node::builder`]. It runs in the background on the Tokio runtime on which it
+/// was started, and reconnects automatically if it loses its connection to the server.
+///
+/// `Node` is cheap to clone, and all clones refer to the same node.
+///
+/// # Shutdown
+///
+/// Call [`Node::leave`] to shut down gracefully. The node also shuts down when its last clone is
+/// dropped, but in that case it does not notify the server. Each [`Stream`], [`Listener`] and
+/// `Connector` counts as a clone. Either way, open connections first
+/// [linger](crate::Builder::linger) to deliver the data that has already been written.
+///
+/// After a drop, lingering normally happens in the background. However, if the node runs on a
+/// multi-threaded runtime and is dropped outside of a task, as at the end of `#[tokio::main]`, the
+/// drop blocks until the connections are closed. This prevents data from being lost when the
+/// runtime shuts down.
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+/// use meetpoint::Node;
+///
+/// let node = Node::builder("https://rendezvous.example:8080")
+///     .name("alice")
+///     .join_token(token)
+///     .start()
+///     .await?;
+///
+/// let connection = node.connect("bob").await?;
+/// let mut send = connection.open_uni().await?;
+/// send.write_all(b"hello").await?;
+/// send.finish()?;
+///
+/// node.leave().await;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`Listener`]: crate::Listener
+/// [`Stream`]: crate::Stream
 #[derive(Debug, Clone)]
 pub struct Node {
     name: Arc<str>,
     context: Arc<NodeContext>,
-    /// The protocol of [`Node::connect`] and [`Node::accept`].
+    /// The default protocol, used by [`Node::connect`] and [`Node::accept`].
     protocol: Protocol,
     addons: Arc<Addons>,
     mux: Arc<Mux>,
@@ -55,10 +93,12 @@ pub struct Node {
     shutdown: Arc<Shutdown>,
 }
 
-/// Protocols of nodes themselves begin with this.
+/// Protocol names with this prefix are reserved for internal use.
 const RESERVED: &str = "meetpoint";
 
-/// The parts of a started node, from [`Builder::start`].
+/// The components from which [`Builder::start`] creates a node.
+///
+/// [`Builder::start`]: crate::Builder::start
 struct Started {
     name: String,
     context: NodeContext,
@@ -83,175 +123,437 @@ impl Node {
         }
     }
 
-    /// This node's key.
+    /// Returns the ID of this node, which is its public key.
+    ///
+    /// The ID changes each time the node starts, unless you provide a persistent key with
+    /// [`Builder::key_file`] or [`Builder::key`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// println!("{} has the ID {}", node.name(), node.id());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::key`]: crate::Builder::key
+    /// [`Builder::key_file`]: crate::Builder::key_file
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.dialer().id
     }
 
-    /// The name with which this node was built, or that its first pass gave it.
+    /// Returns the name that this node started with.
+    ///
+    /// This is the value given to [`Builder::name`] or, if the node joins with a
+    /// [pass](crate::Builder::pass), the name assigned by its first pass. It never changes. If the
+    /// node can be renamed, use [`Node::current_name`] instead.
+    ///
+    /// [`Builder::name`]: crate::Builder::name
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The name by which the cluster knows this node. It differs from [`Node::name`] if the node is
-    /// [`renamable`](crate::Builder::renamable) and the operator has renamed it, and changes only with an
-    /// [`Event::Joined`](crate::Event::Joined).
+    /// Returns the name under which this node is currently registered in the cluster.
+    ///
+    /// This differs from [`Node::name`] if the node is [renamable](crate::Builder::renamable) and
+    /// the operator has renamed it. Every change is accompanied by an [`Event::Joined`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// if node.current_name() != node.name() {
+    ///     println!("this node was renamed to {}", node.current_name());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Event::Joined`]: crate::Event::Joined
     #[must_use]
     pub fn current_name(&self) -> String {
         let membership = self.shared().membership();
         membership.map_or_else(|| self.name().to_owned(), |membership| membership.certificate.name)
     }
 
-    /// The cluster's name.
+    /// Returns the name of the cluster that this node belongs to.
     #[must_use]
     pub fn cluster(&self) -> &str {
         self.context.cluster.as_str()
     }
 
-    /// The cluster's network type, and its effective network now.
+    /// Returns the cluster's configured network type and its current effective network.
+    ///
+    /// The effective network of a `DYNAMIC` cluster is private until a public seed is registered.
+    /// Changes are reported by [`Event::ClusterChanged`]. Returns `None` if the node has not
+    /// received this information from the server yet.
+    ///
+    /// [`Event::ClusterChanged`]: crate::Event::ClusterChanged
     #[must_use]
     pub fn network(&self) -> Option<(ClusterNetwork, EffectiveNetwork)> {
         self.shared().network()
     }
 
-    /// How this node can be reached, as its server found out; `None` until the server knows.
+    /// Returns the server's classification of this node's network.
+    ///
+    /// Returns `None` until the server has classified the node, which it does after every join.
+    /// Most applications only need the summary that [`Node::reachability`] provides.
     #[must_use]
     pub fn class(&self) -> Option<Classification> {
         self.shared().classification()
     }
 
-    /// How peers outside this node's private network reach it; `None` until the server has classified it.
+    /// Returns how peers outside this node's private network can reach it.
+    ///
+    /// Returns `None` until the server has classified the node. Changes are reported by
+    /// [`Event::Classified`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Reachability;
+    ///
+    /// match node.reachability() {
+    ///     Some(Reachability::RelayOnly) => println!("all connections will be relayed"),
+    ///     Some(reachability) => println!("reachability: {reachability}"),
+    ///     None => println!("not classified yet"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Event::Classified`]: crate::Event::Classified
     #[must_use]
     pub fn reachability(&self) -> Option<Reachability> {
         self.class().map(|found| found.reachability())
     }
 
-    /// The public addresses at which a server has last observed this node by STUN, one for each IP family at most. They outlast the loss of
-    /// the server. There are none in an effectively PRIVATE cluster, in a network without UDP, or if the node has ended.
-    /// Cancelling has no effect.
+    /// Returns this node's public addresses, as most recently observed by a server using STUN.
+    ///
+    /// There is at most one address per IP family, and the addresses remain available while the
+    /// node is disconnected from the server. The list is empty if the cluster is effectively
+    /// private, if the network blocks UDP, or if the node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// for addr in node.observed_addrs().await {
+    ///     println!("public address: {addr}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn observed_addrs(&self) -> Vec<SocketAddr> {
         let (reply, answer) = oneshot::channel();
-        // If the node has ended, the reply is dropped.
+        // If the node has shut down, the reply sender is dropped and the default is returned.
         let _ = self.commands().send(Command::ObservedAddrs(reply)).await;
         answer.await.unwrap_or_default()
     }
 
-    /// The newest membership certificate and the cluster's key, in one line. With it this node can join at a server that is not the
-    /// cluster's home ([`Builder::membership`](crate::Builder::membership)). It is no secret, and of use only with this node's key. It is
-    /// valid for a day and renewed in time while the node is at the cluster's home server.
+    /// Returns this node's latest membership certificate and the cluster's public key, encoded as a
+    /// single line of text.
     ///
-    /// `None` with a pass or under access rules, which only the home server knows. Delete a stored one then.
+    /// Store this value and pass it to [`Builder::membership`] on the next start. The node can then
+    /// join through a foreign server, which is any server other than the home server that holds the
+    /// cluster's registry. The value is not secret, because it is useless without this node's
+    /// private key. It is valid for one day, and is renewed automatically while the node is
+    /// connected to its home server.
+    ///
+    /// Returns `None` if the node joins with a [pass](crate::Builder::pass) or is subject to access
+    /// rules, because only the home server can enforce those. In that case, delete any value that
+    /// you stored earlier.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// if let Some(membership) = node.membership() {
+    ///     std::fs::write("alice.membership", membership)?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::membership`]: crate::Builder::membership
     #[must_use]
     pub fn membership(&self) -> Option<String> {
         let membership = self.shared().membership().filter(|_| !self.shared().needs_home());
         membership.map(|membership| membership.to_string())
     }
 
-    /// Replaces the cluster secrets with which the node joins, the newest first. The node stays connected. A cancelled call changes nothing.
+    /// Replaces the cluster secrets that the node uses to join.
+    ///
+    /// List the newest secret first. The node stays connected, so you can use this method to rotate
+    /// secrets without a restart. See also [`Builder::cluster_secret`].
     ///
     /// # Errors
-    /// [`StartError`] if one is not a secret, if there are more than eight, or if the node has ended. Then nothing has changed.
+    ///
+    /// If an error is returned, the node keeps its previous secrets.
+    ///
+    /// - [`StartError::Secret`] if one of the secrets is malformed.
+    /// - [`StartError::TooManySecrets`] if there are more than eight secrets.
+    /// - [`StartError::Io`] if the node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is canceled, the secrets are not changed.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node, new: String, old: String)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// // Keep the old secret until the server knows the new one.
+    /// node.set_cluster_secrets(&[new, old]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::cluster_secret`]: crate::Builder::cluster_secret
     pub async fn set_cluster_secrets(&self, secrets: &[String]) -> Result<(), StartError> {
         let secrets = parse_secrets(secrets)?;
         let ended = |_| StartError::Io("this node has shut down; start a new one".to_owned());
         self.commands().send(Command::Secrets(secrets)).await.map_err(ended)
     }
 
-    /// Why this node has no server ([`Event::Disconnected`](crate::Event::Disconnected)): what happened when each was last tried. `None`
-    /// while it has one.
+    /// Returns the reason why this node is disconnected from the server, or `None` if it is
+    /// connected.
+    ///
+    /// The message describes the latest failure for each server that the node has tried. See also
+    /// [`Event::Disconnected`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// if let Some(error) = node.server_error() {
+    ///     eprintln!("disconnected from the server: {error}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Event::Disconnected`]: crate::Event::Disconnected
     #[must_use]
     pub fn server_error(&self) -> Option<String> {
         self.shared().server_error()
     }
 
-    /// The failure of a background task that has ended this node, if any. Calls then fail with `NodeEnded`.
+    /// Returns the background task failure that shut this node down, if there was one.
+    ///
+    /// After such a failure, other methods return errors such as [`ConnectError::NodeEnded`].
     #[must_use]
     pub fn task_failure(&self) -> Option<TaskFailure> {
         self.tasks().failure()
     }
 
-    /// By how many milliseconds this machine's clock is ahead of the server's; negative if it is behind. It is measured at each join and
-    /// renewal of the membership, and soon after the clock was set.
+    /// Returns the offset of the local clock from the server's clock, in milliseconds.
+    ///
+    /// The value is positive if the local clock is ahead, and negative if it is behind. It is
+    /// measured when the node joins, when its membership is renewed, and shortly after the system
+    /// clock changes. Returns `None` if the server's time is unknown.
     #[must_use]
     pub fn clock_ahead_ms(&self) -> Option<i64> {
         self.shared().clock_ahead_ms()
     }
 
-    /// Lets this node join the next cluster of its cluster's name. Without this it refuses a server that shows another cluster key than
-    /// before ([`Event::Disconnected`](crate::Event::Disconnected) with [`Code::BadSignature`](crate::Code::BadSignature)), as one does
-    /// that has lost its registry. Nothing happens while the node is at a server.
-    /// A cancelled call changes nothing.
+    /// Forgets the cluster's public key, so that the node can join a new cluster with the same
+    /// name.
+    ///
+    /// A node normally rejects a server that presents a different cluster key than before, which
+    /// happens when the server has lost its registry. The node then emits [`Event::Disconnected`]
+    /// with [`Code::BadSignature`]. Call this method if you want it to accept the new key. The call
+    /// has no effect while the node is connected to a server.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is canceled, the node keeps the cluster key.
+    ///
+    /// [`Code::BadSignature`]: crate::Code::BadSignature
+    /// [`Event::Disconnected`]: crate::Event::Disconnected
     pub async fn forget_cluster(&self) {
         let _ = self.commands().send(Command::ForgetCluster).await;
     }
 
-    /// Tells the node of one more server of its cluster, by URL. It goes there when it has lost its server, and is then the only
-    /// judge of whether to trust it. Nothing happens if the node has ended or the text is no URL.
-    /// A cancelled call changes nothing.
+    /// Adds a server that the node can fall back to if it loses its current one.
+    ///
+    /// Adding a server does not make it trusted. The node authenticates it like any other server.
+    /// The call has no effect if `url` is invalid or the node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is canceled, the server is not added.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.add_server("https://backup.example:8080").await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn add_server(&self, url: impl Into<String>) {
         let _ = self.commands().send(Command::Server(url.into())).await;
     }
 
-    /// The URLs of the cluster's servers, as its server has named them; none if the cluster has only one. The node goes to these when it
-    /// loses its server. They change only with an [`Event::Joined`](crate::Event::Joined). Store them for
-    /// [`Builder::known_servers`](crate::Builder::known_servers).
+    /// Returns the URLs of the cluster's servers, as last reported by the server.
+    ///
+    /// The node falls back to these servers if it loses its current one. The list is empty if the
+    /// cluster has only one server. It is updated when the node joins, and whenever the home server
+    /// sends a new list.
+    ///
+    /// Store the list and pass it to [`Builder::known_servers`], so that the node can start even if
+    /// its configured server is unavailable.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// std::fs::write("servers.txt", node.known_servers().join("\n"))?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::known_servers`]: crate::Builder::known_servers
     #[must_use]
     pub fn known_servers(&self) -> Vec<String> {
         self.shared().known_servers()
     }
 
-    /// Tells the server that this node is a member of a cluster layer, such as `meetpoint-cluster`, and how the other members look
-    /// from here. The server shows what all members say on its dashboard and at `GET /v1/clusters/{cluster}/members`.
+    /// Reports this node's view of the health of other members to the server.
     ///
-    /// Each report replaces the previous one, and is repeated after each reconnect. Each list is cut off after 250 nodes. Servers of the
-    /// first release are not told. Nothing happens if the node has ended.
-    /// A cancelled call changes nothing.
+    /// This method is intended for membership layers built on top of this crate, such as
+    /// `meetpoint-cluster`. The server shows the reports from all members on its dashboard and at
+    /// `GET /v1/clusters/{cluster}/members`.
+    ///
+    /// Each report replaces the previous one, and is sent again automatically after a reconnect.
+    /// Each list in the report is truncated to 250 nodes. The call has no effect if the node has
+    /// shut down, or if the server is too old to support reports.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is canceled, the previous report remains in effect.
     pub async fn report_members(&self, report: MemberReport) {
         let _ = self.commands().send(Command::Members(report)).await;
     }
 
-    /// Tells the server what other nodes can use here, and who uses it, for the operator: the server shows it on its dashboard and at
-    /// `GET /v1/clusters/{cluster}/nodes`. It gives nobody a right to anything.
+    /// Reports the services that this node offers, and the nodes that are using them, to the
+    /// server.
     ///
-    /// Each call replaces the previous offers, which are repeated after each reconnect. Changes are sent once a second at most, so this can
-    /// be called at each change. Names have the form of node names (others are left out); 64 offers and 128 users in all are shown. Servers
-    /// of the first release are not told. Nothing happens if the node has ended.
-    /// A cancelled call changes nothing.
+    /// The server shows the offers on its dashboard and at `GET /v1/clusters/{cluster}/nodes`. They
+    /// are only information for the operator, and do not grant access to anything.
+    ///
+    /// Each call replaces the previous offers, and they are sent again automatically after a
+    /// reconnect. Updates are sent at most once per second, so you can call this method on every
+    /// change. Entries that are not valid [node names](crate::Builder::name) are omitted, and at
+    /// most 64 offers and a total of 128 users are shown. The call has no effect if the node has
+    /// shut down, or if the server is too old to support offers.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is canceled, the previous offers remain in effect.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Offer;
+    ///
+    /// let offer = Offer { name: "ssh".to_owned(), used_by: vec!["bob".to_owned()] };
+    /// node.set_offers(vec![offer]).await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn set_offers(&self, offers: Vec<Offer>) {
         let _ = self.commands().send(Command::Offers(offers)).await;
     }
 
-    /// Connects to the cluster's home server for a request that this node signs, such as `GET /path`. `None` while the node is not present
-    /// there: another server could repeat the request at the home.
+    /// Opens a connection to the home server for a request signed by this node, such as
+    /// `GET /path`.
+    ///
+    /// Returns `None` unless the node is currently connected to its home server, because any other
+    /// server could replay the signed request there.
     #[doc(hidden)]
     pub async fn signed_request(&self, request: String) -> Option<Result<SignedRequest, OpenError>> {
         let (home, clock_ahead_ms) = (self.shared().home()?, self.clock_ahead_ms().unwrap_or_default());
         Some(SignedRequest::open(&home, &self.context.key, clock_ahead_ms, request).await)
     }
 
-    /// Whether access rules or a pass apply to this node. Its peers may then be strangers to each other.
+    /// Returns `true` if this node is subject to access rules or joins with a
+    /// [pass](crate::Builder::pass).
+    ///
+    /// If so, you should not assume that its peers know or trust each other.
     #[must_use]
     pub fn is_restricted(&self) -> bool {
         self.shared().needs_home()
     }
 
-    /// The members that are present, by name, without this node. In a cluster of more than 100 the server announces
-    /// only the first 100; every other can be connected to by name or id all the same.
+    /// Returns the other nodes that are currently online, sorted by name.
+    ///
+    /// If the cluster has more than 100 members, the server announces only the first 100. You can
+    /// still connect to the others by name or ID. To be notified of changes, use [`Node::events`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// for peer in node.peers() {
+    ///     println!("{} ({})", peer.name, peer.id);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn peers(&self) -> Vec<Peer> {
         self.shared().peers()
     }
 
-    /// The events from now on, after those that describe the present state: that the node has joined, its class, and the peers that
-    /// are present.
+    /// Subscribes to this node's events.
+    ///
+    /// The returned stream starts with events that describe the current state: [`Event::Joined`],
+    /// then [`Event::Classified`] if the node has been classified, and then an
+    /// [`Event::PeerJoined`] for each peer that is online. After that, it yields new events as they
+    /// occur. Each call creates an independent subscription.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Event;
+    ///
+    /// let mut events = node.events();
+    /// while let Some(event) = events.next().await {
+    ///     match event {
+    ///         Event::PeerJoined(peer) => println!("{} is online", peer.name),
+    ///         Event::PeerLeft(id) => println!("{id} went offline"),
+    ///         Event::Disconnected { retry_in, .. } => println!("reconnecting in {retry_in:?}"),
+    ///         _ => {}
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Event::Classified`]: crate::Event::Classified
+    /// [`Event::Joined`]: crate::Event::Joined
+    /// [`Event::PeerJoined`]: crate::Event::PeerJoined
     #[must_use]
     pub fn events(&self) -> Events {
         self.shared().subscribe()
     }
 
-    /// Datagrams counted since the start.
+    /// Returns the datagram counters of this node's sockets, accumulated since the node started.
+    ///
+    /// For statistics about a single connection, use [`Connection::stats`].
     #[must_use]
     pub fn socket_stats(&self) -> SocketStats {
         self.mux.stats()
@@ -273,75 +575,308 @@ impl Node {
         &self.dialer().commands
     }
 
-    /// Connects to a peer that is present. The case of its name makes no difference.
+    /// Connects to a peer that is currently online.
     ///
-    /// While the node has no server this waits for one, unless there is a path to the peer already. To wait for a limited time, use
-    /// [`tokio::time::timeout`].
+    /// You can specify the peer by name or by ID (see [`PeerRef`]). Names are not case-sensitive.
+    /// The peer receives the connection from [`Node::accept`]. To wait for a peer that is offline,
+    /// use [`Node::connect_when_present`].
     ///
-    /// Cancelling leaves no connection. The search for a path goes on for some seconds, and other calls for this peer share it.
+    /// If this node is disconnected from the server and does not already have a path to the peer,
+    /// the call waits until the node reconnects. Use [`tokio::time::timeout`] to limit the wait.
     ///
     /// # Errors
-    /// [`ConnectError`]; nothing is left behind. `PeerOffline` among them if the peer is not here, or no node has this name.
+    ///
+    /// - [`ConnectError::Refused`] if the peer is offline ([`Code::PeerOffline`]), if it does not
+    ///   exist or is hidden by access rules ([`Code::UnknownPeer`]), if no path to it was found
+    ///   ([`Code::NoPath`]), or if access rules forbid the protocol ([`Code::AccessDenied`]). The
+    ///   server can also reject the request with other codes.
+    /// - [`ConnectError::Handshake`] if a path was found, but the QUIC handshake failed.
+    /// - [`ConnectError::NodeEnded`] if this node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// Canceling this method abandons the attempt and leaves no connection open. The search for a
+    /// path continues for a few seconds, so another call for the same peer does not have to start
+    /// over.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let connection = node.connect("bob").await?;
+    /// println!("connected to {}", connection.peer());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// Handling a peer that is offline:
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::{Code, ConnectError};
+    ///
+    /// match node.connect("bob").await {
+    ///     Ok(connection) => println!("connected to {}", connection.peer()),
+    ///     Err(ConnectError::Refused(refusal)) if refusal.code == Code::PeerOffline => {
+    ///         println!("bob is offline");
+    ///     }
+    ///     Err(error) => return Err(error.into()),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Code::AccessDenied`]: crate::Code::AccessDenied
+    /// [`Code::NoPath`]: crate::Code::NoPath
+    /// [`Code::PeerOffline`]: crate::Code::PeerOffline
+    /// [`Code::UnknownPeer`]: crate::Code::UnknownPeer
     pub async fn connect(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
         self.protocol.connect(peer).await
     }
 
-    /// Connects to a peer, and waits for it to join if it is not present. If it leaves during the attempt, this waits for its return.
-    /// Cancelling is as for [`Node::connect`].
+    /// Connects to a peer, waiting for it to come online if necessary.
+    ///
+    /// If the peer goes offline during the attempt, this method waits for it to return and tries
+    /// again. There is no time limit, so use [`tokio::time::timeout`] if you need one.
     ///
     /// # Errors
-    /// [`ConnectError`]; nothing is left behind.
+    ///
+    /// Returns the same errors as [`Node::connect`], except that it waits if the peer is offline or
+    /// has not joined yet.
+    ///
+    /// # Cancel safety
+    ///
+    /// As with [`Node::connect`], canceling this method abandons the attempt and leaves no
+    /// connection open.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use tokio::time::timeout;
+    ///
+    /// let connecting = node.connect_when_present("bob");
+    /// let connection = timeout(Duration::from_secs(60), connecting).await??;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn connect_when_present(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
         self.protocol.connect_when_present(peer).await
     }
 
-    /// The next connection of a peer; `None` once the node has ended. Cancelling loses nothing.
+    /// Waits for the next incoming connection, or returns `None` if the node has shut down.
+    ///
+    /// This method returns connections that peers open with [`Node::connect`] or
+    /// [`Node::connect_when_present`]. Up to 64 of them can be waiting to be accepted. While that
+    /// queue is full, new connections are closed.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no connection is lost.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// # async fn handle(_: meetpoint::Connection) {}
+    /// while let Some(connection) = node.accept().await {
+    ///     println!("connection from {}", connection.peer_name());
+    ///     tokio::spawn(handle(connection));
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn accept(&self) -> Option<Connection> {
         self.protocol.accept().await
     }
 
-    /// Enters a room, whose members see each other. Its name has the form of a node's, but its case counts. If the node's pass lacks the
-    /// room, one fresh pass is tried. While the node is not at its home server, this waits. Cancelling leaves the room.
+    /// Enters a room, which is a named group in which nodes can discover each other.
+    ///
+    /// The node stays in the room until the returned [`Room`] is dropped. Room names follow the
+    /// same rules as [node names](crate::Builder::name), but are case-sensitive.
+    ///
+    /// If the node is not connected to its home server, this call waits until it is. If the node
+    /// joins with a [pass](crate::Builder::pass) that does not allow the room, it fetches a new
+    /// pass and tries once more.
     ///
     /// # Errors
-    /// [`RoomError`]; nothing is left behind.
+    ///
+    /// - [`RoomError::Name`] if the name is invalid.
+    /// - [`RoomError::InUse`] if this node is already in the room.
+    /// - [`RoomError::Refused`] if the node may not enter the room ([`Code::AccessDenied`]), if the
+    ///   room is full ([`Code::RoomFull`]), if the node is already in 32 rooms
+    ///   ([`Code::TooManyRooms`]), or if the server does not support rooms.
+    /// - [`RoomError::NodeEnded`] if this node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// If this method is canceled after the node has entered the room, the node leaves it again.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut room = node.room("game-7").await?;
+    /// let opponent = room.next_joined().await?;
+    /// let connection = node.connect(&opponent).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Code::AccessDenied`]: crate::Code::AccessDenied
+    /// [`Code::RoomFull`]: crate::Code::RoomFull
+    /// [`Code::TooManyRooms`]: crate::Code::TooManyRooms
     pub async fn room(&self, name: &str) -> Result<Room, RoomError> {
         self.room_with(name, BTreeMap::new()).await
     }
 
-    /// Enters a room like [`Node::room`], with metadata for its members, within the limits of
-    /// [`Builder::metadata`](crate::Builder::metadata). Cancelling leaves the room.
+    /// Enters a room like [`Node::room`], and shares metadata with the other members.
+    ///
+    /// They receive it as [`RoomMember::metadata`]. The same limits apply as for
+    /// [`Builder::metadata`].
     ///
     /// # Errors
-    /// [`RoomError`]; nothing is left behind.
+    ///
+    /// Returns [`RoomError::Metadata`] if the metadata is invalid or too large. The other errors
+    /// are the same as for [`Node::room`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If this method is canceled after the node has entered the room, the node leaves it again.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::collections::BTreeMap;
+    ///
+    /// let metadata = BTreeMap::from([("role".to_owned(), "host".to_owned())]);
+    /// let room = node.room_with("game-7", metadata).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::metadata`]: crate::Builder::metadata
+    /// [`RoomMember::metadata`]: crate::RoomMember::metadata
     pub async fn room_with(&self, name: &str, metadata: BTreeMap<String, String>) -> Result<Room, RoomError> {
         Room::enter(self.dialer(), name, metadata).await
     }
 
-    /// Takes a lease: a name that no other node of the cluster holds at the same time. Waits until it is free; whoever has waited longest
-    /// gets it first. `ttl` (1 s to 1 h) is the time after which others can have it once this node is gone. Cancelling gives up the
-    /// place in the queue, or the lease if it was just granted.
+    /// Acquires a lease, waiting until it is available.
+    ///
+    /// A lease is a named lock that at most one node in the cluster holds at a time. Waiting nodes
+    /// acquire it in the order in which they requested it. The lease is renewed automatically until
+    /// the returned [`Lease`] is dropped. If this node crashes or is disconnected, another node can
+    /// acquire the lease once `ttl` has elapsed.
     ///
     /// # Errors
-    /// [`LeaseError`]; then this node does not hold it.
+    ///
+    /// If an error is returned, the lease was not acquired.
+    ///
+    /// - [`LeaseError::Name`] if the name is invalid.
+    /// - [`LeaseError::Ttl`] if `ttl` is not between one second and one hour.
+    /// - [`LeaseError::Lost`] if the server responded too slowly for the requested `ttl`.
+    /// - [`LeaseError::Refused`] if the request was rejected, for example by access rules or
+    ///   because there are too many leases.
+    /// - [`LeaseError::NodeEnded`] if this node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// Canceling this method makes the node lose its place in the queue. If the lease has just been
+    /// granted, it is released.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// # async fn write_report() {}
+    /// use std::time::Duration;
+    ///
+    /// let lease = node.lease("nightly-report", Duration::from_secs(10)).await?;
+    /// tokio::select! {
+    ///     () = write_report() => {}
+    ///     () = lease.lost() => eprintln!("lost the lease before the report was finished"),
+    /// }
+    /// lease.release().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn lease(&self, name: &str, ttl: Duration) -> Result<Lease, LeaseError> {
         lease::take(self.dialer(), name, ttl, true).await
     }
 
-    /// Takes a lease like [`Node::lease`], but does not wait for another holder. A cancelled call holds no lease.
+    /// Acquires a lease if it is currently available.
+    ///
+    /// Unlike [`Node::lease`], this method does not wait for the current holder to release the
+    /// lease.
     ///
     /// # Errors
-    /// [`LeaseError`]; [`LeaseError::Held`] says who holds it.
+    ///
+    /// Returns [`LeaseError::Held`], which identifies the holder, if the lease is already held. The
+    /// other errors are the same as for [`Node::lease`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If the lease is granted after the call is canceled, it is
+    /// released.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::LeaseError;
+    ///
+    /// match node.try_lease("nightly-report", Duration::from_secs(10)).await {
+    ///     Ok(lease) => println!("acquired the lease with token {}", lease.token()),
+    ///     Err(LeaseError::Held { name, .. }) => println!("the lease is held by {name}"),
+    ///     Err(error) => return Err(error.into()),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn try_lease(&self, name: &str, ttl: Duration) -> Result<Lease, LeaseError> {
         lease::take(self.dialer(), name, ttl, false).await
     }
 
-    /// Decides something for all nodes of the cluster: the first value of up to 255 bytes that any of them writes under a name stays, and
-    /// all get that one. It is remembered for a week, or until a node names it in `forget` (64 names at most). While there is no server,
-    /// this waits. The value of a cancelled call may be decided.
+    /// Proposes a value for a cluster-wide decision, and returns the value that was chosen.
+    ///
+    /// A decision is a named value that can be written only once. The first value that any node
+    /// proposes for `name` wins, and every caller receives that value. The server keeps a decision
+    /// for one week, or until a node lists its name in `forget`.
+    ///
+    /// If the node is disconnected from the server, this call waits until it reconnects.
     ///
     /// # Errors
-    /// [`LeaseError`]. After [`LeaseError::Refused`] and [`LeaseError::NodeEnded`] the value may be decided.
+    ///
+    /// - [`LeaseError::Name`] if `name` or one of the names in `forget` is invalid.
+    /// - [`LeaseError::Decision`] if `value` is longer than 255 bytes, or if `forget` contains more
+    ///   than 64 names.
+    /// - [`LeaseError::Refused`] if the request was rejected.
+    /// - [`LeaseError::NodeEnded`] if this node has shut down.
+    ///
+    /// In the last two cases, the proposed value may have been stored anyway.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the returned future is dropped before it completes, the proposed value may still be
+    /// stored. Call this method again to find out which value was chosen.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let color = node.decide("color", b"green", &[]).await?;
+    /// if color != b"green" {
+    ///     println!("another node proposed a different color first");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn decide(
         &self,
         name: &str,
@@ -351,14 +886,37 @@ impl Node {
         lease::decide(self.dialer().clone(), name, value, forget)
     }
 
-    /// Another protocol, with connections of its own beside those of [`Node::connect`] and [`Node::accept`]. The node
-    /// accepts it for as long as the handle or a clone of it is held.
+    /// Registers an application protocol, and returns a handle for opening and accepting its
+    /// connections.
     ///
-    /// The name (ALPN, RFC 7301) has 1 to 255 bytes and is the same on both sides. End it with a version, as in
-    /// `chat/1`. Names that begin with `meetpoint` are the node's own.
+    /// Each protocol has its own connections, separate from those of other protocols and of
+    /// [`Node::connect`] and [`Node::accept`]. The node accepts connections for the protocol until
+    /// the returned [`Protocol`] and all of its clones are dropped.
+    ///
+    /// `name` is used as the ALPN identifier (RFC 7301), so both peers must use the same one. It is
+    /// a good idea to include a version, as in `chat/1`.
     ///
     /// # Errors
-    /// [`ProtocolError`]; then nothing has changed.
+    ///
+    /// - [`ProtocolError::Name`] if the name is empty or longer than 255 bytes.
+    /// - [`ProtocolError::InUse`] if the protocol is already registered, or if the name starts with
+    ///   the reserved prefix `meetpoint`.
+    /// - [`ProtocolError::TooMany`] if the node already has 32 protocols, including the ones that
+    ///   it uses internally.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let chat = node.protocol("chat/1")?;
+    /// let files = node.protocol("files/1")?;
+    ///
+    /// // A large file transfer does not hold up the chat messages.
+    /// let chat_connection = chat.connect("bob").await?;
+    /// let file_connection = files.connect("bob").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn protocol(&self, name: &str) -> Result<Protocol, ProtocolError> {
         if name.starts_with(RESERVED) {
             return Err(ProtocolError::InUse);

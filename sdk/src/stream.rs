@@ -1,8 +1,9 @@
-//! Byte streams between nodes that are used like TCP's: [`Node::dial`], [`Node::listen`] and [`Stream`].
+//! TCP-like byte streams between nodes: [`Node::dial`], [`Node::listen`] and [`Stream`].
 //!
-//! A stream is a QUIC connection of the protocol `meetpoint-stream/1/SERVICE`, with a unidirectional QUIC stream from each side, so either
-//! side may speak first. The code with which a side stops reading or closes is the number of bytes that it has read. By that the other side
-//! tells a regular end from lost data.
+//! Each stream is a QUIC connection with the protocol `meetpoint-stream/1/SERVICE`. Both sides open
+//! a unidirectional QUIC stream on it, so either side can send first. When a side stops reading or
+//! closes the connection, it uses the number of bytes that it has read as the error code. This lets
+//! the other side distinguish a clean close from data loss.
 
 use std::io;
 use std::time::Duration;
@@ -25,30 +26,42 @@ pub use duplex::Stream;
 #[cfg(feature = "tower")]
 pub use tower::Connector;
 
-/// The streams that wait for [`Listener::accept`].
+/// Maximum number of incoming streams that can wait for [`Listener::accept`].
 const BACKLOG: usize = 1024;
-/// The limit on [`Node::dial`]: more than an introduction and a handshake may take.
+/// Timeout for [`Node::dial`], which leaves enough time for an introduction and a handshake.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest name of a service, which is a part of the protocol's name.
+/// Maximum length of a service name, which becomes part of the protocol name.
 const MAX_SERVICE_LEN: usize = 200;
 
-/// A node as its key and its membership certificate prove it.
+/// The authenticated identity of the node at the other end of a [`Stream`].
+///
+/// Returned by [`Listener::accept`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerIdentity {
-    /// The node's key. Give rights to this, because another node may have the name later.
+    /// The node's ID, which is its public key. Use this for authorization decisions, because a name
+    /// can later be assigned to a different node.
     pub id: NodeId,
-    /// The node's name.
+    /// The node's name, as stated in its membership certificate.
     pub name: String,
-    /// The capabilities that the node declares.
+    /// The capabilities that the node declared with [`Builder::capability`].
+    ///
+    /// [`Builder::capability`]: crate::Builder::capability
     pub capabilities: Vec<String>,
-    /// A peer's attested owner.
+    /// The user who owns the node, if any. This value is provided by the server.
     pub owner: Option<String>,
-    /// A peer's attested tags.
+    /// The node's tags. These are provided by the server.
     pub tags: Vec<String>,
 }
 
-/// Accepts the streams to one service, like a `TcpListener`. It keeps its node alive. Dropping it ends the service; accepted streams stay.
+/// Accepts incoming streams for a service, like a [`TcpListener`].
+///
+/// Create a listener with [`Node::listen`]. It keeps the node alive. Dropping it stops the service,
+/// but streams that have already been accepted stay open.
+///
+/// With the `axum` feature, you can pass a listener to `axum::serve`.
+///
+/// [`TcpListener`]: tokio::net::TcpListener
 #[derive(Debug)]
 pub struct Listener {
     protocol: Protocol,
@@ -56,10 +69,33 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// The next stream, and its peer. Up to 1,024 wait. Cancelling loses nothing.
+    /// Waits for the next incoming stream, and returns it together with the peer's identity.
+    ///
+    /// Up to 1,024 streams can be waiting to be accepted.
     ///
     /// # Errors
-    /// `NotConnected` once the node has ended.
+    ///
+    /// Returns an error of kind [`NotConnected`] if the node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no stream is lost.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use tokio::io::AsyncWriteExt;
+    ///
+    /// let listener = node.listen("greeter")?;
+    /// let (mut stream, peer) = listener.accept().await?;
+    /// stream.write_all(format!("hello, {}", peer.name).as_bytes()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`NotConnected`]: std::io::ErrorKind::NotConnected
     pub async fn accept(&self) -> io::Result<(Stream, PeerIdentity)> {
         let Some(connection) = self.protocol.accept().await else {
             let reason = self.node.dialer().connections.end_reason().unwrap_or_default();
@@ -77,11 +113,41 @@ impl Listener {
 }
 
 impl Node {
-    /// Accepts the streams that peers [dial](Node::dial) to a service. Its name, such as `ssh`, takes the place of TCP's port, and counts as
-    /// one of the node's [protocols](Node::protocol).
+    /// Starts listening for streams that peers open with [`Node::dial`].
+    ///
+    /// This is the equivalent of [`TcpListener::bind`], with a service name such as `ssh` in place
+    /// of a port number. Each listener counts toward the node's limit of 32
+    /// [protocols](Node::protocol).
     ///
     /// # Errors
-    /// `AddrInUse` if the service has a listener, `InvalidInput` unless its name has 1 to 200 bytes, `Other` if there are too many.
+    ///
+    /// Returns an I/O error of one of these kinds:
+    ///
+    /// - [`InvalidInput`] if the service name is empty or longer than 200 bytes.
+    /// - [`AddrInUse`] if this node is already listening for the service.
+    /// - [`Other`] if the node has too many protocols.
+    ///
+    /// # Examples
+    ///
+    /// An echo server:
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let listener = node.listen("echo")?;
+    /// while let Ok((stream, _peer)) = listener.accept().await {
+    ///     tokio::spawn(async move {
+    ///         let (mut reader, mut writer) = tokio::io::split(stream);
+    ///         tokio::io::copy(&mut reader, &mut writer).await
+    ///     });
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`AddrInUse`]: std::io::ErrorKind::AddrInUse
+    /// [`InvalidInput`]: std::io::ErrorKind::InvalidInput
+    /// [`Other`]: std::io::ErrorKind::Other
+    /// [`TcpListener::bind`]: tokio::net::TcpListener::bind
     pub fn listen(&self, service: &str) -> io::Result<Listener> {
         match Protocol::with_backlog(&protocol_of(service)?, BACKLOG, self.dialer().clone()) {
             Ok(protocol) => Ok(Listener { protocol, node: self.clone() }),
@@ -96,11 +162,53 @@ impl Node {
         }
     }
 
-    /// Opens a stream to a service of a peer, like `TcpStream::connect`. Cancelling is as for [`Node::connect`].
+    /// Opens a byte stream to a service on a peer.
+    ///
+    /// This is the equivalent of [`TcpStream::connect`]. You can specify the peer by name or by ID.
+    /// It must be online, and must have called [`Node::listen`] with the same service name.
     ///
     /// # Errors
-    /// `ConnectionRefused` if the peer is absent or does not [listen](Node::listen), `HostUnreachable` if no path was found, `TimedOut` after
-    /// 30 s, `PermissionDenied` if no rule allows this service, `NotConnected` if this node has ended.
+    ///
+    /// Returns an I/O error of one of these kinds:
+    ///
+    /// - [`InvalidInput`] if the service name is empty or longer than 200 bytes.
+    /// - [`ConnectionRefused`] if the peer is offline or is not listening for the service, or if
+    ///   the attempt failed for a reason not listed here.
+    /// - [`HostUnreachable`] if no path to the peer was found.
+    /// - [`PermissionDenied`] if access rules do not allow this node to use the service.
+    /// - [`TimedOut`] if the handshake timed out, or if the whole attempt took more than 30
+    ///   seconds.
+    /// - [`NotConnected`] if this node has shut down.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called outside of a Tokio runtime that has timers enabled.
+    ///
+    /// # Cancel safety
+    ///
+    /// As with [`Node::connect`], canceling this method abandons the attempt and leaves no
+    /// connection open.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use tokio::io::AsyncWriteExt;
+    ///
+    /// let mut stream = node.dial("bob", "mail").await?;
+    /// stream.write_all(b"hello").await?;
+    /// stream.shutdown().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`ConnectionRefused`]: std::io::ErrorKind::ConnectionRefused
+    /// [`HostUnreachable`]: std::io::ErrorKind::HostUnreachable
+    /// [`InvalidInput`]: std::io::ErrorKind::InvalidInput
+    /// [`NotConnected`]: std::io::ErrorKind::NotConnected
+    /// [`PermissionDenied`]: std::io::ErrorKind::PermissionDenied
+    /// [`TcpStream::connect`]: tokio::net::TcpStream::connect
+    /// [`TimedOut`]: std::io::ErrorKind::TimedOut
     pub async fn dial(&self, peer: impl Into<PeerRef>, service: &str) -> io::Result<Stream> {
         let protocol = protocol_of(service)?;
         let Ok(connected) = timeout(DIAL_TIMEOUT, self.dialer().connect(&protocol, peer.into(), false)).await

@@ -1,4 +1,4 @@
-//! Commands of the application to the driver, and the driver's answers.
+//! Commands that the application's handles send to the driver, and the driver's replies.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,74 +13,74 @@ use super::lease::LeaseError;
 use super::room::RoomWriter;
 use super::shared::PeerUse;
 
-/// A command of the application to the driver.
+/// A command for the driver.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// A path to a peer. Dropping the reply's receiver cancels it.
+    /// Finds a path to a peer. Dropping the reply receiver cancels the request.
     Connect { peer: String, wait: bool, reply: ConnectReply },
-    /// The cluster secrets to join by from now on.
+    /// Replaces the cluster secrets used for future joins.
     Secrets(Vec<ClusterSecret>),
-    /// Forgets the current cluster, so that the node accepts the next one of the same name.
+    /// Forgets the current cluster, so that the node accepts a new one with the same name.
     ForgetCluster,
-    /// Work waits for the server, which may have gone silent.
+    /// Checks whether the server is still responding, because a request is waiting for it.
     ProbeServer,
-    /// A server that the application has heard of, by URL.
+    /// Adds a server by URL.
     Server(String),
-    /// This node's report on the members of the cluster layer.
+    /// Reports this node's view of the members of the cluster layer.
     Members(MemberReport),
-    /// The services that other nodes can use here.
+    /// Reports the services that this node offers.
     Offers(Vec<Offer>),
-    /// Asks for the node's observed addresses.
+    /// Queries the node's observed public addresses.
     ObservedAddrs(oneshot::Sender<Vec<SocketAddr>>),
-    /// A change of the device's network or power state.
+    /// Reports a change in the device's network or power state.
     Power(Power),
-    /// Asks whether the node is dormant.
+    /// Queries whether the node is dormant.
     IsDormant(oneshot::Sender<bool>),
-    /// A lease, under this number.
+    /// Acquires a lease. `lease` is the ID by which later commands refer to it.
     TakeLease { lease: u32, wish: LeaseWish, reply: LeaseReply },
-    /// The first value under a name stays.
+    /// Proposes a value for a decision.
     Decide { lease: u32, wish: LeaseWish, reply: DecisionReply },
-    /// To be stored with a lease.
+    /// Stores state with a lease.
     WriteLease { lease: u32, state: Vec<u8>, reply: WriteReply },
-    /// The application no longer waits for this lease.
+    /// Cancels a pending lease request.
     EndLease { lease: u32 },
-    /// Enter a room, until its reader is dropped.
+    /// Enters a room, and stays in it until the `Room` handle is dropped.
     EnterRoom { writer: RoomWriter, metadata: BTreeMap<String, String> },
-    /// Leave the cluster.
+    /// Leaves the cluster.
     Leave,
 }
 
-/// Answers a connect request with the peer and a guard that keeps its path in use, or with an error.
+/// The reply to a connect request: the peer's ID and a guard that keeps its path in use.
 pub(crate) type ConnectReply = oneshot::Sender<Result<(NodeId, Arc<PeerUse>), Refusal>>;
 
-/// Answers the wish for a lease.
+/// The reply to a lease request.
 pub(crate) type LeaseReply = oneshot::Sender<Result<Granted, LeaseError>>;
-/// Answers a decision with the value that is decided.
+/// The reply to a proposal, which contains the value that was chosen.
 pub(crate) type DecisionReply = oneshot::Sender<Result<Vec<u8>, LeaseError>>;
-/// Answers a write.
+/// The reply to a write of lease state.
 pub(crate) type WriteReply = oneshot::Sender<Result<(), Refusal>>;
 
-/// A lease that was taken, as the driver hands it to the application.
+/// A newly acquired lease, sent from the driver to the application.
 #[derive(Debug)]
 pub(crate) struct Granted {
     pub(crate) token: u64,
     pub(crate) state: Vec<u8>,
-    /// Ends when the lease is released, or the node has ended.
+    /// Becomes `true` when the lease is lost. Closed when it is released or the node shuts down.
     pub(crate) lost: watch::Receiver<bool>,
     pub(crate) hold: Hold,
 }
 
-/// Makes the driver release the lease when it is dropped.
+/// A guard that tells the driver to release the lease when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Hold {
     pub(crate) lease: u32,
-    /// Unbounded, because a drop can't wait; at most one message for each lease.
+    /// Unbounded, because `Drop` cannot wait. Each lease sends at most one message.
     pub(crate) dropped: mpsc::UnboundedSender<u32>,
 }
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        // If the driver is gone the lease ends by itself.
+        // If the driver has exited, the lease expires on its own.
         let _ = self.dropped.send(self.lease);
     }
 }

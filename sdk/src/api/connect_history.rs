@@ -1,4 +1,6 @@
-//! The outcomes of the last connects to each peer, for [`crate::node::explain`].
+//! Records the outcomes of recent connection attempts, for [`Node::explain`].
+//!
+//! [`Node::explain`]: crate::Node::explain
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -8,15 +10,15 @@ use meetpoint_proto::explain::{Attempt, Outcome};
 
 use crate::clock::millis;
 
-/// Connects remembered of each peer.
+/// Maximum number of attempts recorded per peer.
 const MAX_CONNECTS_PER_PEER: usize = 4;
-/// Peers remembered; beyond it the one whose last connect is oldest is forgotten.
+/// Maximum number of peers to track. Beyond this, the least recently attempted peer is evicted.
 const MAX_PEERS: usize = 1_024;
 
-/// Outcomes of the newest connects to each peer.
+/// The outcomes of the most recent connection attempts to each peer.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectHistory {
-    /// The newest first.
+    /// The attempts for each peer, newest first.
     peers: BTreeMap<NodeId, VecDeque<(Instant, Outcome)>>,
 }
 

@@ -1,4 +1,4 @@
-//! A connection to a peer.
+//! QUIC connections to peers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,13 +17,46 @@ use crate::quic::datagrams::mark;
 use crate::quic::max_datagram_len;
 use crate::socket::paths::PathTable;
 
-/// An encrypted connection to one peer, whose key it has proven. Cheap to clone.
+/// An encrypted and authenticated QUIC connection to a peer.
 ///
-/// The connection lasts while a clone or one of its streams is held. Then it [lingers](crate::Builder::linger) until the peer has
-/// acknowledged all that was written, and closes. It also ends with its node. What has arrived can be accepted and read after the end.
+/// You get a connection from [`Node::connect`] or [`Node::accept`], or from the corresponding
+/// methods of [`Protocol`]. Either side can open reliable streams with [`Connection::open_bi`] and
+/// [`Connection::open_uni`], and send unreliable datagrams with [`Connection::send_datagram`].
 ///
-/// When the path below it changes, streams go on, and [`Connection::path`] tells. After some time without any path
-/// ([`Builder::path_loss_timeout`](crate::Builder::path_loss_timeout)) it ends as if this side had closed it.
+/// `Connection` is cheap to clone, and all clones refer to the same connection.
+///
+/// # Closing
+///
+/// The connection stays open as long as you hold a clone of it or one of its streams. Once they are
+/// all dropped, it [waits](crate::Builder::linger) for the peer to acknowledge the data that has
+/// been written, and then closes. It also closes when its node shuts down, or when you call
+/// [`Connection::close`] or [`Connection::close_gracefully`]. Streams and datagrams that arrived
+/// before it closed can still be accepted and read.
+///
+/// # Path changes
+///
+/// The network path to the peer can change at any time without interrupting streams. Use
+/// [`Connection::path`] to observe it. If there is no path for longer than
+/// [`Builder::path_loss_timeout`], the connection closes with [`ConnectionError::LocallyClosed`].
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// let connection = node.connect("bob").await?;
+///
+/// let (mut send, mut recv) = connection.open_bi().await?;
+/// send.write_all(b"ping").await?;
+/// send.finish()?;
+/// let response = recv.read_to_end(1024).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`Builder::path_loss_timeout`]: crate::Builder::path_loss_timeout
+/// [`Node::accept`]: crate::Node::accept
+/// [`Node::connect`]: crate::Node::connect
+/// [`Protocol`]: crate::Protocol
 #[derive(Debug, Clone)]
 pub struct Connection {
     local: NodeId,
@@ -33,21 +66,26 @@ pub struct Connection {
     _release: Arc<DropGuard>,
 }
 
-/// Counts of a connection's packets and bytes since it was opened.
+/// Statistics for a connection, returned by [`Connection::stats`].
+///
+/// The counters start at zero when the connection is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConnectionStats {
-    /// The present estimate of the round trip.
+    /// The current estimate of the round-trip time.
     pub rtt: Duration,
-    /// Packets sent.
+    /// The number of packets sent.
     pub sent_packets: u64,
-    /// Sent packets that were lost.
+    /// The number of sent packets that were lost.
     pub lost_packets: u64,
-    /// Bytes sent, headers of QUIC included.
+    /// The number of bytes sent, including QUIC headers.
     pub sent_bytes: u64,
-    /// Bytes received.
+    /// The number of bytes received, including QUIC headers.
     pub received_bytes: u64,
-    /// Datagrams that were not sent, because they had waited for [too long](crate::Builder::datagram_max_age) or 1 MiB of newer ones waited.
+    /// The number of outgoing datagrams that were dropped, either because they exceeded
+    /// [`Builder::datagram_max_age`] or because the 1 MiB send queue was full.
+    ///
+    /// [`Builder::datagram_max_age`]: crate::Builder::datagram_max_age
     pub dropped_datagrams: u64,
 }
 
@@ -62,7 +100,7 @@ impl Connection {
         Self { local, state, path, paths, _release }
     }
 
-    /// Waits until the connection ends, without keeping it alive.
+    /// Returns a future that completes when the connection has closed, without keeping it alive.
     pub(crate) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         self.state.ended.clone().cancelled_owned()
     }
@@ -71,73 +109,237 @@ impl Connection {
         &self.state
     }
 
-    /// The id of this node.
+    /// Returns the ID of the local node.
     #[must_use]
     pub fn local(&self) -> NodeId {
         self.local
     }
 
-    /// The id of the peer: the key that it has proven.
+    /// Returns the ID of the peer, which is the public key that it authenticated with.
+    ///
+    /// # Examples
+    ///
+    /// Accepting connections only from known nodes:
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node, trusted: Vec<meetpoint::NodeId>)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// while let Some(connection) = node.accept().await {
+    ///     if !trusted.contains(&connection.peer()) {
+    ///         connection.close(1, "unknown node");
+    ///         continue;
+    ///     }
+    ///     // Handle the connection.
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn peer(&self) -> NodeId {
         self.state.peer
     }
 
-    /// The peer's name, from its membership certificate. Another node may have it later, so decide by [`Connection::peer`]
-    /// whom you trust with what.
+    /// Returns the name of the peer, as stated in its membership certificate.
+    ///
+    /// A name can later be assigned to a different node, so base authorization decisions on
+    /// [`Connection::peer`] instead.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// println!("connected to {} ({})", connection.peer_name(), connection.peer());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn peer_name(&self) -> &str {
         &self.state.identity.name
     }
 
-    /// The capabilities that the peer declares, from the same certificate.
+    /// Returns the capabilities listed in the peer's membership certificate.
+    ///
+    /// The peer declares these itself, using [`Builder::capability`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let can_print = connection.peer_capabilities().iter().any(|name| name == "print");
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::capability`]: crate::Builder::capability
     #[must_use]
     pub fn peer_capabilities(&self) -> &[String] {
         &self.state.identity.capabilities
     }
 
-    /// The user to whom the peer belonged when the connection was opened. The server attests it, so the peer can't choose it.
+    /// Returns the user who owned the peer when the connection was opened, if it had an owner.
+    ///
+    /// This value is provided by the server, so the peer cannot forge it.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// if connection.peer_owner() != Some("user-42") {
+    ///     connection.close(1, "this device belongs to another user");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn peer_owner(&self) -> Option<&str> {
         self.state.attributes.owner.as_deref()
     }
 
-    /// The peer's tags, attested like [`Connection::peer_owner`].
+    /// Returns the tags that the peer had when the connection was opened.
+    ///
+    /// Like the [owner](Connection::peer_owner), tags are provided by the server, so the peer
+    /// cannot forge them.
     #[must_use]
     pub fn peer_tags(&self) -> &[String] {
         &self.state.attributes.tags
     }
 
-    /// Whether the peer may do this at this node now. Without access rules it may do everything.
+    /// Returns `true` if the peer is currently allowed to perform `action` on this node.
+    ///
+    /// If the cluster has no access rules, every action is allowed. Permissions can change while
+    /// the connection is open. Use [`Connection::peer_denied`] to detect when one is revoked.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Action;
+    ///
+    /// if !connection.peer_may(Action::Offer("ssh")) {
+    ///     connection.close(1, "access denied");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn peer_may(&self, action: Action<'_>) -> bool {
         self.state.permit.borrow().inbound.contains(action)
     }
 
-    /// Whether this node may do this at the peer now.
+    /// Returns `true` if this node is currently allowed to perform `action` on the peer.
+    ///
+    /// This is the counterpart of [`Connection::peer_may`] for the opposite direction.
     #[must_use]
     pub fn may(&self, action: Action<'_>) -> bool {
         self.state.permit.borrow().outbound.contains(action)
     }
 
-    /// Waits until [`Connection::peer_may`] is false. The end of the connection does not end the wait. Cancelling has no effect.
+    /// Waits until the peer is not allowed to perform `action` on this node.
+    ///
+    /// Returns immediately if [`Connection::peer_may`] is already `false`. This method does not
+    /// return just because the connection closes, so you may want to combine it with
+    /// [`Connection::closed`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Action;
+    ///
+    /// tokio::select! {
+    ///     () = connection.peer_denied(Action::Offer("ssh")) => {
+    ///         connection.close(1, "access revoked");
+    ///     }
+    ///     reason = connection.closed() => println!("connection closed: {reason}"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn peer_denied(&self, action: Action<'_>) {
         denied(self.state.permit.clone(), move |permit| permit.inbound.contains(action)).await;
     }
 
-    /// The connection's path, now and whenever it changes.
+    /// Returns a watch channel that holds the connection's current path.
+    ///
+    /// The channel is updated whenever the path changes. While there is no path, it holds the most
+    /// recent one. Use [`Connection::has_path`] to check for that case.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let path = *connection.path().borrow();
+    /// println!("{} path, round-trip time {:?}", path.kind.as_str(), path.rtt);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// Waiting for a direct path before starting a large transfer:
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::PathKind;
+    ///
+    /// let mut path = connection.path();
+    /// let direct = path.wait_for(|path| path.kind == PathKind::Direct);
+    ///
+    /// // Some NATs never allow a direct path, so limit the wait.
+    /// if tokio::time::timeout(Duration::from_secs(10), direct).await.is_err() {
+    ///     println!("continuing without a direct path");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn path(&self) -> watch::Receiver<PathInfo> {
         self.path.clone()
     }
 
-    /// True if there is a path at present. Without one, what is sent waits for it.
+    /// Returns `true` if there is currently a network path to the peer.
+    ///
+    /// While there is no path, outgoing data is buffered until a new one is found.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// if !connection.has_path() {
+    ///     println!("reconnecting to {}", connection.peer_name());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn has_path(&self) -> bool {
         self.paths.route_to(&self.state.peer).is_some()
     }
 
-    /// Counts of the connection's packets and bytes since it was opened.
+    /// Returns a snapshot of the connection's statistics.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let stats = connection.stats();
+    /// println!("lost {} of {} packets", stats.lost_packets, stats.sent_packets);
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn stats(&self) -> ConnectionStats {
         let stats = self.state.quic.stats();
@@ -151,95 +353,343 @@ impl Connection {
         }
     }
 
-    /// Opens a stream in both directions. The peer hears of it with the first byte sent. While 256 are open, this waits.
-    /// Cancelling opens none.
+    /// Opens a bidirectional stream.
+    ///
+    /// The peer is not notified until you send data on the stream, so write to the [`SendStream`]
+    /// before you wait for a response. If this node already has 256 bidirectional streams open on
+    /// the connection, the call waits until one of them closes.
     ///
     /// # Errors
-    /// If the connection has ended.
+    ///
+    /// Returns a [`ConnectionError`] if the connection is closed.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is canceled, no stream is opened.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let (mut send, mut recv) = connection.open_bi().await?;
+    /// send.write_all(b"ping").await?;
+    /// send.finish()?;
+    ///
+    /// let response = recv.read_to_end(1024).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn open_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
         self.state.quic.open_bi().await.inspect(|(send, _)| self.state.streams.track(send))
     }
 
-    /// Opens a stream to the peer. The peer hears of it with the first byte sent. While 256 are open, this waits.
-    /// Cancelling opens none.
+    /// Opens a unidirectional stream for sending data to the peer.
+    ///
+    /// The peer is not notified until you send data on the stream. If this node already has 256
+    /// unidirectional streams open on the connection, the call waits until one of them closes.
     ///
     /// # Errors
-    /// If the connection has ended.
+    ///
+    /// Returns a [`ConnectionError`] if the connection is closed.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is canceled, no stream is opened.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut send = connection.open_uni().await?;
+    /// send.write_all(b"hello").await?;
+    /// send.finish()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn open_uni(&self) -> Result<SendStream, ConnectionError> {
         self.state.quic.open_uni().await.inspect(|send| self.state.streams.track(send))
     }
 
-    /// The peer's next stream in both directions. Cancelling loses nothing.
+    /// Waits for the next bidirectional stream opened by the peer.
+    ///
+    /// A stream can be accepted only after the peer has sent data on it.
     ///
     /// # Errors
-    /// If the connection has ended.
+    ///
+    /// Returns a [`ConnectionError`] if the connection is closed and all streams that arrived
+    /// earlier have been accepted.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no stream is lost.
+    ///
+    /// # Examples
+    ///
+    /// Echoing each request back to the peer:
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// while let Ok((mut send, mut recv)) = connection.accept_bi().await {
+    ///     let request = recv.read_to_end(1024).await?;
+    ///     send.write_all(&request).await?;
+    ///     send.finish()?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn accept_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
         self.state.quic.accept_bi().await.inspect(|(send, _)| self.state.streams.track(send))
     }
 
-    /// The peer's next stream to this node. Cancelling loses nothing.
+    /// Waits for the next unidirectional stream opened by the peer.
+    ///
+    /// A stream can be accepted only after the peer has sent data on it.
     ///
     /// # Errors
-    /// If the connection has ended.
+    ///
+    /// Returns a [`ConnectionError`] if the connection is closed and all streams that arrived
+    /// earlier have been accepted.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no stream is lost.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut recv = connection.accept_uni().await?;
+    /// let message = recv.read_to_end(1024).await?;
+    /// println!("{}", String::from_utf8_lossy(&message));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn accept_uni(&self) -> Result<RecvStream, ConnectionError> {
         self.state.quic.accept_uni().await
     }
 
-    /// Sends an unreliable message, of at most [`Connection::max_datagram_size`] bytes. It is dropped if it can not leave
-    /// [in time](crate::Builder::datagram_max_age).
+    /// Sends an unreliable datagram to the peer.
+    ///
+    /// Datagrams may be lost or arrive out of order, and should be no larger than
+    /// [`Connection::max_datagram_size`]. This method never blocks. If the path is congested, the
+    /// datagram is queued, and it is dropped if it cannot be sent within
+    /// [`Builder::datagram_max_age`].
     ///
     /// # Errors
-    /// If it is too large, or the connection has ended.
+    ///
+    /// - [`SendDatagramError::TooLarge`] if the message does not fit in a datagram.
+    /// - [`SendDatagramError::UnsupportedByPeer`] if the peer does not support datagrams.
+    /// - [`SendDatagramError::ConnectionLost`] if the connection is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Bytes;
+    ///
+    /// connection.send_datagram(Bytes::from_static(b"position 3 7"))?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::datagram_max_age`]: crate::Builder::datagram_max_age
     pub fn send_datagram(&self, message: Bytes) -> Result<(), SendDatagramError> {
         self.state.outgoing.send(mark::plain(message))
     }
 
-    /// The peer's next unreliable message. Cancelling loses nothing.
+    /// Waits for the next datagram from the peer.
+    ///
+    /// Up to 1 MiB of incoming datagrams are buffered. When the buffer is full, the oldest ones are
+    /// dropped.
     ///
     /// # Errors
-    /// If the connection has ended.
+    ///
+    /// Returns a [`ConnectionError`] if the connection is closed and all buffered datagrams have
+    /// been read.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no datagram is lost.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// while let Ok(datagram) = connection.read_datagram().await {
+    ///     println!("received {} bytes", datagram.len());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read_datagram(&self) -> Result<Bytes, ConnectionError> {
         self.state.incoming.read().await
     }
 
-    /// The largest unreliable message, in bytes; `None` if the peer takes none.
+    /// Returns the maximum size of a datagram, in bytes.
+    ///
+    /// The limit is normally a little under 1,200 bytes. Returns `None` if the peer does not
+    /// support datagrams.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection, frame: Vec<u8>)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Bytes;
+    ///
+    /// let max_size = connection.max_datagram_size().ok_or("datagrams are not supported")?;
+    /// for chunk in frame.chunks(max_size) {
+    ///     connection.send_datagram(Bytes::copy_from_slice(chunk))?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn max_datagram_size(&self) -> Option<usize> {
         max_datagram_len(&self.state.quic)?.checked_sub(mark::MARK_LEN)
     }
 
-    /// How many bytes of unreliable messages wait to be sent, because the path is slower than they come. A sender can lower its rate by it.
+    /// Returns the number of bytes in the datagram send queue.
+    ///
+    /// The queue grows when you send datagrams faster than the path can carry them, so you can use
+    /// this value to adapt your sending rate.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection, frame: meetpoint::Bytes)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// // Skip this frame if the path is congested.
+    /// if connection.waiting_datagram_bytes() < 16 * 1024 {
+    ///     connection.send_datagram(frame)?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn waiting_datagram_bytes(&self) -> usize {
         self.state.outgoing.len()
     }
 
-    /// Closes the connection at once. The peer gets the code and the reason; data that is still in flight may be lost.
+    /// Closes the connection immediately.
+    ///
+    /// Data that the peer has not yet received may be lost. To deliver it first, use
+    /// [`Connection::close_gracefully`]. The peer receives `code` and `reason` in
+    /// [`ConnectionError::ApplicationClosed`]. The call has no effect if the connection is already
+    /// closed.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// connection.close(1, "unsupported request");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn close(&self, code: u32, reason: &str) {
         self.state.close(VarInt::from_u32(code), reason);
     }
 
-    /// Takes no more data, [lingers](crate::Builder::linger) and closes, even if other handles are held.
-    /// [`Node::undelivered`](crate::Node::undelivered) then tells what may not have arrived. Cancelling ends only the wait.
+    /// Closes the connection after delivering the data that has already been written.
+    ///
+    /// The connection stops accepting new data on all of its streams,
+    /// [waits](crate::Builder::linger) for the peer to acknowledge the outstanding data, and then
+    /// closes, even if other handles to it still exist. Afterward, you can call
+    /// [`Node::undelivered`] to check whether any data may have been lost.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. Once it has been polled, the connection continues to close in
+    /// the background even if the future is dropped.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut send = connection.open_uni().await?;
+    /// send.write_all(b"goodbye").await?;
+    /// send.finish()?;
+    ///
+    /// connection.close_gracefully().await;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Node::undelivered`]: crate::Node::undelivered
     pub async fn close_gracefully(&self) {
         self.state.closing.cancel();
         self.state.ended.cancelled().await;
     }
 
-    /// The reason behind [`ConnectionError::LocallyClosed`], such as "all paths to the peer were
-    /// lost" or "the node was dropped".
+    /// Returns the reason why this side closed the connection.
+    ///
+    /// [`ConnectionError::LocallyClosed`] does not include a cause, so this method provides one,
+    /// such as "all paths to the peer were lost" or "the node was dropped". Returns `None` if the
+    /// connection is still open or was closed with a different error.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let error = connection.closed().await;
+    /// match connection.local_close_reason() {
+    ///     Some(reason) => println!("closed locally: {reason}"),
+    ///     None => println!("closed: {error}"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn local_close_reason(&self) -> Option<&str> {
         self.state.local_close_reason()
     }
 
-    /// Why the connection has ended; `None` while it lasts.
+    /// Returns the reason why the connection was closed, or `None` if it is still open.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node, mut connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// if connection.close_reason().is_some() {
+    ///     connection = node.connect(connection.peer()).await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn close_reason(&self) -> Option<ConnectionError> {
         self.state.quic.close_reason()
     }
 
-    /// Waits until the connection ends, and returns the reason. Cancelling has no effect.
+    /// Waits until the connection is closed, and returns the reason.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let reason = connection.closed().await;
+    /// println!("{} disconnected: {reason}", connection.peer_name());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn closed(&self) -> ConnectionError {
         self.state.quic.closed().await
     }

@@ -1,4 +1,4 @@
-//! The parts of a node that the clients of the add-ons need.
+//! The parts of a node that add-on clients need.
 
 use std::time::Instant;
 
@@ -15,9 +15,9 @@ pub(crate) struct NodeContext {
     pub(crate) cluster: ClusterName,
     pub(crate) datacenter: Option<String>,
     pub(crate) started: Instant,
-    /// A random number that tells this run of the node from other runs with the same key.
+    /// A random number that distinguishes this run of the node from other runs with the same key.
     pub(crate) run_id: u64,
-    /// Cancelled when the node ends.
+    /// Canceled when the node shuts down.
     pub(crate) cancel: CancellationToken,
 }
 

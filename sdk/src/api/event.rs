@@ -1,4 +1,4 @@
-//! The events of a node.
+//! Events that report changes to a node and its peers.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -18,102 +18,147 @@ use tokio_util::sync::ReusableBoxFuture;
 
 use crate::tasks::TaskFailure;
 
-/// Something that happened to the node or its peers.
+/// A change in the state of a node or one of its peers.
+///
+/// Use [`Node::events`] to subscribe to events. [`Event::Rejected`], [`Event::GivenUp`],
+/// [`Event::TaskFailed`] and [`Event::Left`] are final. After one of them, the node has shut down
+/// and cannot be restarted.
+///
+/// [`Node::events`]: crate::Node::events
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// The node is a member of the cluster and present.
+    /// The node joined the cluster and is online. This event is also emitted after every reconnect.
     Joined {
-        /// This node.
+        /// The ID of this node.
         id: NodeId,
-        /// The cluster's name.
+        /// The name of the cluster.
         cluster: String,
-        /// The cluster's network type.
+        /// The configured network type of the cluster.
         kind: ClusterNetwork,
-        /// The effective network that follows from it now.
+        /// Whether the cluster is currently operating as a private or a public one.
         effective: EffectiveNetwork,
-        /// The node was a member before, and has come back. If only the leader of several servers has changed, no
-        /// [`Event::Disconnected`] has come before.
+        /// `true` if the node was already a member and has rejoined. When replicated servers elect
+        /// a new leader, the node can rejoin without a preceding [`Event::Disconnected`].
         again: bool,
-        /// The server that admitted it, as it was given: a URL, or a seed.
+        /// The URL or seed address of the server that admitted the node, as it was specified.
         server: String,
     },
-    /// The server found out how the node can be reached. It comes again when [`Classification::reachability`] changes.
+    /// The server determined how the node can be reached.
+    ///
+    /// This event is emitted again whenever [`Classification::reachability`] changes.
     Classified(Classification),
-    /// The cluster's effective network has changed, and every member is judged again. A node that no longer fits has a
-    /// minute to change that, and then gets [`Event::Rejected`].
+    /// The cluster changed from effectively private to effectively public, or the reverse.
+    ///
+    /// The server checks all members against its admission rules again. A node that no longer
+    /// qualifies has one minute to do so, and otherwise receives [`Event::Rejected`].
     ClusterChanged {
-        /// The new effective network.
+        /// Whether the cluster is now operating as a private or a public one.
         effective: EffectiveNetwork,
     },
-    /// The node found out what its NAT does.
+    /// The node discovered how its NAT behaves.
+    ///
+    /// This event is emitted again when the node learns more or moves to another network.
     Behavior(NatBehavior),
-    /// A peer came, or what is known of it changed.
+    /// A peer came online, or the information about an online peer changed.
     PeerJoined(Peer),
-    /// A peer went away.
+    /// A peer went offline.
     PeerLeft(NodeId),
-    /// An operator has removed a peer from the cluster.
+    /// An operator removed a peer from the cluster.
     PeerRemoved(NodeId),
-    /// The node has no server now. It tries again by itself; paths to peers stay.
+    /// The node is disconnected from the server.
+    ///
+    /// It reconnects automatically, and existing paths to peers are not affected.
+    /// [`Node::server_error`] describes the cause.
+    ///
+    /// [`Node::server_error`]: crate::Node::server_error
     Disconnected {
-        /// Why the server has ended the connection, if it said so.
+        /// The reason that the server gave for closing the connection, if any.
         refusal: Option<Refusal>,
-        /// When the next attempt starts.
+        /// The delay before the next connection attempt.
         retry_in: Duration,
     },
-    /// The cluster does not take this node, and trying again would not help. The last event.
+    /// The server permanently rejected the node. This is the final event.
     Rejected(Refusal),
-    /// No server admitted the node for as long as it was to try
-    /// ([`Builder::give_up_after`](crate::Builder::give_up_after)). The text says why, for each server. The last event.
+    /// The node could not join any server within the limit set by [`Builder::give_up_after`]. This
+    /// is the final event.
+    ///
+    /// The string describes the failure for each server.
+    ///
+    /// [`Builder::give_up_after`]: crate::Builder::give_up_after
     GivenUp(String),
-    /// A background task has failed, and the node has ended with it. The last event; a reader that begins later gets it too.
+    /// The node shut down because a background task failed. This is the final event.
+    ///
+    /// It is also delivered to subscriptions that are created after the failure.
     TaskFailed(TaskFailure),
-    /// The node has left. The last event.
+    /// The node left the cluster after a call to [`Node::leave`]. This is the final event.
+    ///
+    /// [`Node::leave`]: crate::Node::leave
     Left,
-    /// This reader was too slow and has missed this many events.
+    /// The subscriber fell behind, and the given number of events were skipped.
+    ///
+    /// Call [`Node::peers`] to get the current list of peers.
+    ///
+    /// [`Node::peers`]: crate::Node::peers
     Missed(u64),
 }
 
-/// How a node can be reached, as its server found out.
+/// The server's assessment of how a node can be reached.
+///
+/// Returned by [`Node::class`] and reported by [`Event::Classified`].
+///
+/// [`Node::class`]: crate::Node::class
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Classification {
-    /// The node's class.
+    /// The network class that the server assigned to the node.
     pub class: NetworkClass,
-    /// The evidence for the class.
+    /// How the server determined the class.
     pub evidence: Evidence,
-    /// The address at which the server has observed the node: a public one, if there is any.
+    /// The node's address as seen by the server. If there are several, a public one is preferred.
     pub observed: Option<SocketAddr>,
-    /// Whether the node can only be relayed.
+    /// Whether the node can be reached only through a relay.
     pub relayed: bool,
 }
 
 impl Classification {
-    /// How peers outside the node's private network reach it.
+    /// Returns how peers outside the node's private network can reach it.
     #[must_use]
     pub fn reachability(&self) -> Reachability {
         Reachability::of(self.class, self.relayed, self.observed)
     }
 }
 
-/// A member of the cluster that is present.
+/// Another node in the cluster that is online.
+///
+/// Returned by [`Node::peers`] and reported by [`Event::PeerJoined`].
+///
+/// [`Node::peers`]: crate::Node::peers
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// The peer's key.
+    /// The peer's ID, which is its public key.
     pub id: NodeId,
     /// The peer's name.
     pub name: String,
-    /// The peer's network class; `None` until the server knows it.
+    /// The peer's network class, or `None` if the server has not determined it yet.
     pub class: Option<NetworkClass>,
-    /// Whether the node can only be relayed.
+    /// Whether the peer can be reached only through a relay.
     pub relayed: bool,
 }
 
-/// A reader of events, and a [`Stream`] of them. It begins with the present state: that the node has joined, its class, and an
-/// [`Event::PeerJoined`] for each peer that is there already.
+/// A subscription to a node's events, created by [`Node::events`].
+///
+/// Receive events with [`Events::next`], or through the [`Stream`] implementation. The first events
+/// describe the node's current state, including an [`Event::PeerJoined`] for each peer that is
+/// already online.
+///
+/// Up to 256 events are buffered. If you fall further behind, the oldest ones are replaced with an
+/// [`Event::Missed`]. A subscription does not keep the node alive.
+///
+/// [`Node::events`]: crate::Node::events
 #[derive(Debug)]
 pub struct Events {
     present: VecDeque<Event>,
-    /// Waits for the next event, and gives the receiver back.
+    /// Resolves to the next event, and returns the receiver for reuse.
     next: ReusableBoxFuture<'static, (Result<Event, RecvError>, broadcast::Receiver<Event>)>,
 }
 
@@ -128,7 +173,26 @@ impl Events {
         Self { present, next: ReusableBoxFuture::new(receive(receiver)) }
     }
 
-    /// The next event; `None` once the node has ended. Cancelling loses nothing.
+    /// Waits for the next event.
+    ///
+    /// Returns `None` once the node has shut down and all remaining events have been received.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no event is lost.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut events = node.events();
+    /// while let Some(event) = events.next().await {
+    ///     println!("{event:?}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn next(&mut self) -> Option<Event> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }

@@ -1,4 +1,4 @@
-//! Leases: names that at most one node of a cluster holds at a time.
+//! Leases, which are named locks that at most one node in a cluster holds at a time.
 
 use std::time::Duration;
 
@@ -15,14 +15,39 @@ use super::command::{Command, Granted, Hold};
 use super::protocol::Dialer;
 use crate::clock::millis;
 
-/// A name that this node holds, and no other node of the cluster. Made by [`Node::lease`](crate::Node::lease).
+/// A named lock that this node holds, and that no other node in the cluster can hold at the same
+/// time.
 ///
-/// The lease is renewed automatically, also after a reconnect, and released when it is dropped. If the server can't be reached for too
-/// long, the lease is [lost](Self::lost).
+/// Acquire a lease with [`Node::lease`] or [`Node::try_lease`]. It is renewed automatically,
+/// including after a reconnect, and is released when this value is dropped. If the server is
+/// unreachable for too long, the lease is [lost](Self::lost).
 ///
-/// A program that was paused (by its system, a debugger, a machine that sleeps) may go on before it notices that its lease is lost. So
-/// give the [token](Self::token) along with everything that the lease protects, and refuse what comes with a smaller token than the
-/// largest one so far. The server does so for [`Lease::write`].
+/// # Fencing
+///
+/// A process can be paused, for example by a debugger or because the machine goes to sleep. When it
+/// resumes, it may keep working for a moment before it notices that it has lost the lease. To guard
+/// against this, send the [fencing token](Self::token) with every request to the protected
+/// resource, and have the resource reject any token that is lower than the highest one it has seen.
+/// The server does this automatically for [`Lease::write`].
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// use std::time::Duration;
+///
+/// let mut lease = node.lease("nightly-report", Duration::from_secs(10)).await?;
+/// println!("resuming after {}", String::from_utf8_lossy(lease.state()));
+///
+/// // Save progress for the next holder.
+/// lease.write("page 7").await?;
+/// lease.release().await;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`Node::lease`]: crate::Node::lease
+/// [`Node::try_lease`]: crate::Node::try_lease
 #[derive(Debug)]
 pub struct Lease {
     name: LeaseName,
@@ -33,43 +58,48 @@ pub struct Lease {
     hold: Hold,
 }
 
-/// Why a lease is not taken, or its state not stored.
+/// An error returned by an operation on a lease or by [`Node::decide`].
+///
+/// [`Node::decide`]: crate::Node::decide
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LeaseError {
-    /// The lease's name is invalid.
+    /// The name of the lease or decision is invalid.
     #[error("invalid lease name: {0}")]
     Name(NameError),
-    /// The TTL is out of bounds.
+    /// The time to live is not between one second and one hour.
     #[error("invalid lease TTL: must be between 1 second and 1 hour")]
     Ttl,
-    /// The state is too long.
+    /// The state passed to [`Lease::write`] is larger than 4 KiB.
     #[error("lease state is too large: {len} bytes (limit {MAX_LEASE_STATE_BYTES})")]
     State {
-        /// The state's length in bytes.
+        /// The size of the state, in bytes.
         len: usize,
     },
-    /// The value of a decision is too long, or too many are to be forgotten at once.
+    /// The value passed to [`Node::decide`] is longer than 255 bytes, or the list of decisions to
+    /// forget contains more than 64 names.
+    ///
+    /// [`Node::decide`]: crate::Node::decide
     #[error(
         "the decision value is too large (limit {MAX_DECISION_BYTES} bytes), or the list of decisions to \
          forget is too long (limit {MAX_FORGOTTEN})"
     )]
     Decision,
-    /// Another node holds the lease, or this node by another [`Lease`].
+    /// The lease is already held, either by another node or by another [`Lease`] on this node.
     #[error("the lease is held by node {name}")]
     Held {
-        /// The holder's key.
+        /// The ID of the node that holds the lease.
         id: NodeId,
-        /// The holder's name.
+        /// The name of the node that holds the lease.
         name: String,
     },
-    /// The lease has ended, and nothing was stored.
+    /// This node no longer holds the lease, so the operation had no effect.
     #[error("this node no longer holds the lease")]
     Lost,
-    /// The server refuses it.
+    /// The request was rejected. The [`Refusal`] contains the reason.
     #[error("{}: {}", .0.code, .0.hint)]
     Refused(Refusal),
-    /// This node has left, or was rejected.
+    /// This node has shut down.
     #[error("this node has shut down; start a new one")]
     NodeEnded,
 }
@@ -86,7 +116,7 @@ impl From<Refusal> for LeaseError {
     }
 }
 
-/// Stops waiting for a lease when its future is dropped.
+/// A guard that cancels a pending lease request when the future is dropped.
 struct Waiting<'a> {
     commands: &'a mpsc::Sender<Command>,
     lease: u32,
@@ -96,13 +126,13 @@ struct Waiting<'a> {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         if !self.is_answered {
-            // If the queue is full the lease is released as soon as it is taken.
+            // If the command queue is full, the lease is instead released as soon as it is granted.
             let _ = self.commands.try_send(Command::EndLease { lease: self.lease });
         }
     }
 }
 
-/// Takes a lease, and waits until it is free if that is wanted.
+/// Acquires a lease. If `wait` is `true`, waits until the lease is available.
 pub(crate) async fn take(
     dialer: &Dialer,
     name: &str,
@@ -124,7 +154,7 @@ pub(crate) async fn take(
     Ok(Lease { name, token, state, lost, commands: commands.clone(), hold })
 }
 
-/// Proposes a value for a name, and returns the first value that was written under it.
+/// Proposes a value for a decision, and returns the value that was chosen.
 pub(crate) fn decide(
     dialer: Dialer,
     name: &str,
@@ -149,37 +179,82 @@ fn decision(name: &str, value: &[u8], forget: &[&str]) -> Result<LeaseWish, Leas
 }
 
 impl Lease {
-    /// The lease's name.
+    /// Returns the name of the lease.
     #[must_use]
     pub fn name(&self) -> &str {
         self.name.as_str()
     }
 
-    /// The fencing token. It is larger than that of every earlier holder.
+    /// Returns the fencing token, which is higher than that of every previous holder.
     #[must_use]
     pub fn token(&self) -> u64 {
         self.token
     }
 
-    /// The state that was stored with the lease last, by this holder or an earlier one. Empty if none was.
+    /// Returns the state that was last stored with [`Lease::write`], by this holder or a previous
+    /// one.
+    ///
+    /// The slice is empty if no state has been stored.
     #[must_use]
     pub fn state(&self) -> &[u8] {
         &self.state
     }
 
-    /// Waits until the lease is lost: it could not be renewed, the operator has broken it, or the node has ended. From the moment that
-    /// this returns, a tenth of the TTL is left until another node can have the lease, unless the operator has broken it. Cancelling loses
-    /// nothing.
+    /// Waits until this node loses the lease.
+    ///
+    /// This happens if the lease cannot be renewed, if the operator revokes it with
+    /// `meetpoint leases break`, or if the node shuts down. Unless the operator revoked the lease,
+    /// you have one tenth of its time to live to stop your work before another node can acquire it.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(lease: meetpoint::Lease) -> Result<(), Box<dyn std::error::Error>> {
+    /// # async fn run_job() {}
+    /// tokio::select! {
+    ///     () = run_job() => println!("the job is done"),
+    ///     () = lease.lost() => println!("lost the lease, so the job was stopped"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn lost(&self) {
-        // The other end is gone when the node has ended.
+        // The sender is dropped when the node shuts down, which also means that the lease is lost.
         let _ = self.lost.clone().wait_for(|is_lost| *is_lost).await;
     }
 
-    /// Stores something with the lease, for the next holder: at most 4 KiB, which replace the earlier state. The server takes it only from
-    /// the present holder. While there is no server, this waits. The state of a cancelled call may be stored.
+    /// Stores state with the lease, replacing any previous state.
+    ///
+    /// The next holder can read it with [`Lease::state`]. The server accepts writes only from the
+    /// current holder. If the node is disconnected from the server, this call waits until it
+    /// reconnects.
     ///
     /// # Errors
-    /// [`LeaseError::Lost`] if the lease has ended: nothing was stored. After [`LeaseError::Refused`] it may have been.
+    ///
+    /// - [`LeaseError::State`] if the state is larger than 4 KiB.
+    /// - [`LeaseError::Lost`] if this node no longer holds the lease. The state was not stored.
+    /// - [`LeaseError::Refused`] if the server returned an error. The state may have been stored
+    ///   anyway.
+    /// - [`LeaseError::NodeEnded`] if this node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is not cancel safe. If it is canceled, the server may still store the new state,
+    /// while [`Lease::state`] continues to return the old one.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(mut lease: meetpoint::Lease) -> Result<(), Box<dyn std::error::Error>> {
+    /// lease.write("page 7").await?;
+    /// assert_eq!(lease.state(), b"page 7");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn write(&mut self, state: impl Into<Vec<u8>>) -> Result<(), LeaseError> {
         let state = state.into();
         if state.len() > MAX_LEASE_STATE_BYTES {
@@ -193,7 +268,13 @@ impl Lease {
         Ok(())
     }
 
-    /// Releases the lease, and waits until the server has done so, or the lease has ended by itself. Cancelling ends only the wait.
+    /// Releases the lease, and waits until the server confirms this or the lease expires.
+    ///
+    /// Dropping the lease also releases it, but does not wait.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. The lease is released even if the future is dropped.
     pub async fn release(self) {
         let Self { mut lost, hold, .. } = self;
         drop(hold);

@@ -1,21 +1,22 @@
-//! Who keeps whom alive, and how a connection ends.
+//! Manages the lifetime of connections, and defines what each handle keeps alive.
 //!
-//! | handle | keeps alive | if the node ends first |
-//! |---|---|---|
-//! | `Node` | driver, sockets, the default protocol | |
-//! | `Stream`, `Listener`, `Connector` | a `Node`; a `Stream` also its connection | fails with the reason |
-//! | `Protocol` | its name, and the connections that wait for `accept` | `accept` ends, `connect` fails |
-//! | `Connection`, `SendStream`, `RecvStream`, `WebRtcConn` | the connection | fails, after all that was received has been read |
-//! | `Lease`, `Room`, `Events`, `Directory`, `Logs` | nothing | ends or fails |
+//! - A `Node` keeps the driver, the sockets and the default protocol alive.
+//! - A `Stream`, `Listener` or `Connector` holds a `Node`, and a `Stream` also holds its
+//!   connection. If the node shuts down anyway, their operations fail with the reason.
+//! - A `Protocol` keeps its name registered, and holds the connections that are waiting to be
+//!   accepted. After the node shuts down, `accept` returns `None` and `connect` fails.
+//! - A `Connection`, `SendStream`, `RecvStream` or `WebRtcConn` keeps its connection open. After
+//!   the node shuts down, received data can still be read, and then operations fail.
+//! - A `Lease`, `Room`, `Events`, `Directory` or `Logs` keeps nothing alive. After the node shuts
+//!   down, it reports the end of its stream or an error.
 //!
-//! Each connection has one task from its handshake to its end ([`Supervisor`]), which holds the path to the peer. It closes the connection
+//! Each established connection has a [`Supervisor`] task, which keeps the path to the peer in use.
+//! The supervisor closes the connection immediately if the peer is lost or its permit no longer
+//! allows the connection. It closes the connection after [lingering](crate::quic::linger) if the
+//! application drops the last handle or closes it gracefully, or if the node leaves or is dropped.
 //!
-//! * at once when the peer is lost, or its permit no longer allows the connection;
-//! * after [lingering](crate::quic::linger) when the application has dropped the last handle or closes gracefully, or when the node
-//!   leaves or is dropped.
-//!
-//! `Connection::close`, and a node that is rejected or has failed, do not linger. The node's sockets close when its driver ends, whatever
-//! handles are left.
+//! Connections do not linger after `Connection::close`, or when the node is rejected or fails. The
+//! node's sockets close when the driver exits, regardless of any remaining handles.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -39,16 +40,16 @@ use crate::quic::datagrams::outgoing::Outgoing;
 use crate::quic::streams::Streams;
 use crate::quic::{self, CLOSE_LOST, DENIED, is_turned_away, linger};
 
-/// The reasons with which a node closes its connections after all their data was acknowledged.
+/// The close reasons that a node sends when it shuts down and all data has been acknowledged.
 pub(crate) const NODE_LEAVES: &str = "the node leaves the cluster";
 pub(crate) const NODE_DROPPED: &str = "the node was dropped";
 
-/// How long a node that ends waits for a silent peer: longer than the repair of a path takes.
+/// How long a graceful close waits for an unresponsive peer. This is long enough to repair a path.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The reports of undelivered data that a node keeps.
+/// Maximum number of [`Undelivered`] reports that a node keeps.
 const MAX_REPORTS: usize = 1024;
 
-/// The settings of a node's connections.
+/// Settings that apply to all connections of a node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
     pub(crate) linger: Duration,
@@ -67,7 +68,7 @@ pub(crate) struct Connections {
     pub(crate) settings: Settings,
     supervisors: TaskTracker,
     states: Mutex<Vec<Weak<State>>>,
-    /// Cancelled when the node begins to end.
+    /// Canceled when the node begins to shut down.
     pub(crate) ending: CancellationToken,
     end_reason: OnceLock<String>,
     undelivered: Mutex<VecDeque<Undelivered>>,
@@ -78,14 +79,14 @@ impl Connections {
         Self { settings, ..Self::default() }
     }
 
-    /// Makes all connections linger and close. The first reason counts.
+    /// Makes all connections linger and then close. Only the first reason is kept.
     pub(crate) fn end(&self, reason: &str) {
         self.end_reason.get_or_init(|| reason.to_owned());
         self.ending.cancel();
         self.supervisors.close();
     }
 
-    /// Why the node ends; `None` while it runs.
+    /// Returns the reason why the node is shutting down, or `None` if it is still running.
     pub(crate) fn end_reason(&self) -> Option<&str> {
         self.end_reason.get().map(String::as_str)
     }
@@ -95,7 +96,7 @@ impl Connections {
         self.supervisors.wait().await;
     }
 
-    /// The connections that have not ended.
+    /// Returns the connections that are still open.
     pub(crate) fn open(&self) -> Vec<Arc<State>> {
         let states = self.states.lock();
         states.iter().filter_map(Weak::upgrade).filter(|state| !state.ended.is_cancelled()).collect()
@@ -128,22 +129,22 @@ impl Connections {
 pub(crate) struct State {
     pub(crate) peer: NodeId,
     pub(crate) identity: Identity,
-    /// The peer's owner and tags at the handshake.
+    /// The peer's owner and tags at the time of the handshake.
     pub(super) attributes: Attributes,
     pub(super) permit: watch::Receiver<Permit>,
     protocol: String,
-    /// Shared and never cloned, because [`Streams`] counts quinn's handles.
+    /// Shared through an `Arc` instead of being cloned, because [`Streams`] counts quinn's handles.
     pub(crate) quic: Arc<quinn::Connection>,
     pub(crate) streams: Streams,
     pub(crate) incoming: Datagrams,
     pub(crate) outgoing: Outgoing,
-    /// Cancelled when the last `Connection` is dropped.
+    /// Canceled when the last `Connection` is dropped.
     pub(super) released: CancellationToken,
-    /// Cancelled by `Connection::close_gracefully`.
+    /// Canceled by `Connection::close_gracefully`.
     pub(super) closing: CancellationToken,
-    /// Cancelled when the supervisor has ended, and made its report.
+    /// Canceled after the supervisor has reported any undelivered data and exited.
     pub(super) ended: CancellationToken,
-    /// The code of a close after lingering.
+    /// The error code to send when the connection closes after lingering.
     pub(crate) close_code: AtomicU64,
     close_reason: OnceLock<String>,
     is_lingering: AtomicBool,
@@ -181,7 +182,7 @@ impl State {
         }
     }
 
-    /// Closes the connection at once. One that has ended keeps its reason.
+    /// Closes the connection immediately. If it is already closed, the original reason is kept.
     pub(super) fn close(&self, code: VarInt, reason: &str) {
         if self.quic.close_reason().is_none() {
             self.close_reason.get_or_init(|| reason.to_owned());
@@ -189,7 +190,7 @@ impl State {
         }
     }
 
-    /// Whether the connection only delivers its last data.
+    /// Returns `true` if the connection is delivering its remaining data before it closes.
     pub(crate) fn is_lingering(&self) -> bool {
         self.is_lingering.load(Relaxed)
     }
@@ -203,31 +204,31 @@ impl State {
         self.close_reason.get().map(String::as_str).or(self.node.end_reason())
     }
 
-    /// The end of the connection in words. quinn's word for each local reason is "closed".
+    /// Describes why the connection closed. quinn reports every local close as just "closed".
     pub(crate) fn describe(&self, end: &ConnectionError) -> String {
         let reason = self.local_close_reason().filter(|reason| !reason.is_empty());
         reason.map_or_else(|| end.to_string(), str::to_owned)
     }
 }
 
-/// The task that ends a connection.
+/// The task that monitors a connection and closes it when necessary.
 pub(super) struct Supervisor {
     pub(super) state: Arc<State>,
     pub(super) path: Arc<PeerUse>,
     pub(super) direction: Direction,
 }
 
-/// The way in which a connection ends.
+/// The outcome of supervising a connection.
 enum End<'a> {
-    /// The peer, the application or the driver has closed it.
+    /// The connection was closed by the peer, the application or the driver.
     Closed,
-    /// The peer has acknowledged all that was written.
+    /// The peer acknowledged all data that was written.
     Flushed(&'a str),
     Lost(&'a str),
 }
 
 impl Supervisor {
-    /// Runs until the connection has ended. `lost` completes when the peer is lost.
+    /// Runs until the connection is closed. `lost` must complete when the peer is lost.
     pub(super) fn run(self, lost: impl Future<Output = &'static str>) -> impl Future<Output = ()> {
         let running = self.state.node.supervisors.token();
         self.state.node.add(&self.state);
@@ -251,7 +252,8 @@ impl Supervisor {
         let dropped = async {
             released.cancelled().await;
             streams.dropped(quic).await;
-            // Nobody waits for this, so it may outlast an outage.
+            // No caller is waiting, so the connection can use the full linger time to ride out an
+            // outage.
             self.linger(node.settings.linger, "").await
         };
         let reason = tokio::select! {
@@ -307,13 +309,13 @@ impl Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        // Calls from another runtime would wait for ever.
+        // Otherwise, calls made from another runtime would wait forever.
         self.state.close(CLOSE_LOST, "the node's runtime shut down");
         self.state.ended.cancel();
     }
 }
 
-/// Whether the peer has closed a connection because its node has left or was dropped.
+/// Returns `true` if the peer closed the connection because its node left or was dropped.
 pub(crate) fn is_node_end(error: &ConnectionError) -> bool {
     matches!(error, ConnectionError::ApplicationClosed(close) if close.reason == NODE_LEAVES || close.reason == NODE_DROPPED)
 }

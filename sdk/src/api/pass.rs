@@ -1,4 +1,4 @@
-//! Calls the application's backend for passes.
+//! Fetches passes (JWTs) from the application's backend.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -12,14 +12,16 @@ use meetpoint_proto::wire::Pass;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-/// The limit on one call. A backend that starts on demand takes some seconds.
+/// Timeout for a single call. A backend that starts on demand can take several seconds to respond.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const NO_ANSWER: &str = "the backend did not respond in time";
 
-/// The function of [`Builder::pass`](crate::Builder::pass).
+/// The callback passed to [`Builder::pass`].
+///
+/// [`Builder::pass`]: crate::Builder::pass
 pub(crate) type Backend = Arc<dyn Fn(NodeId) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
-/// Calls the backend once, and logs a failure.
+/// Calls the backend once, and logs the error if the call fails.
 pub(crate) async fn fetch(backend: &Backend, key: NodeId) -> Result<Pass, String> {
     // The mutex keeps this future `Sync`, like that of `Builder::start`.
     let mut call = Mutex::new(backend(key));
@@ -28,7 +30,8 @@ pub(crate) async fn fetch(backend: &Backend, key: NodeId) -> Result<Pass, String
     pass.inspect_err(|error| tracing::warn!(%error, "failed to fetch pass; retrying"))
 }
 
-/// Refuses what is no JWT at all, such as an error page. The server's refusal would end the node.
+/// Rejects responses that are clearly not JWTs, such as error pages. If one reached the server, the
+/// resulting rejection would shut the node down.
 fn parse(text: &str) -> Result<Pass, String> {
     let is_encoded = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     if is_encoded && text.len() <= MAX_PASS_BYTES && text.split('.').count() == 3 {

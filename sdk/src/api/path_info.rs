@@ -1,4 +1,4 @@
-//! The path to a peer, as the application sees it.
+//! Public information about the network path to a peer.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,47 +6,62 @@ use std::time::Duration;
 use meetpoint_agent::Base;
 use meetpoint_proto::NodeId;
 
-/// The present path to a peer.
+/// Information about the network path to a peer, provided by [`Connection::path`].
+///
+/// [`Connection::path`]: crate::Connection::path
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PathInfo {
-    /// Direct or relayed.
+    /// Whether the path is direct, relayed or a detour.
     pub kind: PathKind,
-    /// The source address of the peer's datagrams: its own, its NAT's, or on a detour the carrier's.
+    /// The address from which the peer's packets arrive.
+    ///
+    /// On a direct path, this is the address of the peer or its NAT. On a detour, it is the address
+    /// of the forwarding node.
     pub remote: SocketAddr,
-    /// The round trip of the newest check; an estimate until the first one is answered.
+    /// The round-trip time measured by the latest connectivity check, or an estimate if no check
+    /// has completed yet.
     pub rtt: Duration,
-    /// Time from the connect call to the first verified packet. If the call had to wait for the peer to join, it is counted
-    /// from then, and on the accepting side from the introduction.
+    /// How long it took to establish the path.
+    ///
+    /// This is measured from the `connect` call to the first verified packet, and excludes any time
+    /// spent waiting for the peer to come online. On the accepting side, it is measured from the
+    /// moment that the server introduced the two nodes.
     pub elapsed: Duration,
-    /// The carrier and the time saved, if the path is a detour.
+    /// Details of the detour, if the path is a [`PathKind::Detour`].
     pub detour: Option<Detour>,
 }
 
-/// A path through another node, which carries the datagrams because that is quicker.
+/// Details of a path that is routed through another node to reduce latency.
+///
+/// See [`Builder::detours`].
+///
+/// [`Builder::detours`]: crate::Builder::detours
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Detour {
-    /// The node that carries them. It can't read them.
+    /// The node that forwards the traffic. It cannot read the data.
     pub through: NodeId,
-    /// The round trip without the detour.
+    /// The round-trip time without the detour.
     pub instead_of: Duration,
 }
 
-/// The kinds of paths.
+/// How traffic is routed to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum PathKind {
-    /// Straight to the peer's own address or its NAT's.
+    /// Traffic goes directly to the peer or its NAT.
     Direct,
-    /// Through a server's relay, which can't read the data.
+    /// Traffic goes through a server's relay, which cannot read the data.
     Relayed,
-    /// Through another node, because that is quicker ([`Builder::detours`](crate::Builder::detours)).
+    /// Traffic goes through another node, because that is faster. See [`Builder::detours`].
+    ///
+    /// [`Builder::detours`]: crate::Builder::detours
     Detour,
 }
 
 impl PathKind {
-    /// The word used in events.
+    /// Returns the lowercase name of this kind: `"direct"`, `"relayed"` or `"detour"`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -1,21 +1,25 @@
-//! Applies a peer's permit to connections. Streams, datagrams and WebRTC flows need no check of their own: they end with their connection.
+//! Enforces a peer's permit on connections.
+//!
+//! Streams, datagrams and WebRTC flows need no separate checks, because they close together with
+//! their connection.
 
 use meetpoint_proto::access::{Action, Permit};
 use tokio::sync::watch;
 
 use crate::quic::DEFAULT_PROTOCOL;
 
-/// The protocol of a byte stream is this, followed by the service's name.
+/// The protocol name of a byte stream is this prefix followed by the service name.
 pub(crate) const STREAM_PREFIX: &str = "meetpoint-stream/1/";
 
-/// The side that has opened a connection: the peer, or this node.
+/// Whether a connection was opened by the peer (inbound) or by this node (outbound).
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Direction {
     Inbound,
     Outbound,
 }
 
-/// Whether a permit allows a connection. Offers and the cluster layer check each name or operation themselves.
+/// Returns `true` if the permit allows the connection. The offer and cluster protocols perform
+/// their own checks for individual offers and operations.
 pub(super) fn allows(permit: &Permit, direction: Direction, protocol: &str) -> bool {
     let allowed = match direction {
         Direction::Inbound => &permit.inbound,
@@ -33,7 +37,8 @@ pub(super) fn allows(permit: &Permit, direction: Direction, protocol: &str) -> b
     }
 }
 
-/// Waits until the permit no longer allows something. The end of the node is no denial.
+/// Waits until `is_allowed` returns `false` for the permit. Node shutdown does not count as a
+/// denial.
 pub(super) async fn denied(mut permit: watch::Receiver<Permit>, is_allowed: impl Fn(&Permit) -> bool) {
     let has_ended = permit.wait_for(move |permit| !is_allowed(permit)).await.is_err();
     if has_ended {

@@ -1,16 +1,23 @@
-//! The protocols of a node: each has a name, and connections of its own.
+//! Named application protocols, each with its own connections.
 //!
-//! All protocols of two nodes use the one path between them, so NAT mappings and consent checks exist once. On that path each
-//! connection is a QUIC connection of its own, and not a part of one that all protocols share. Measured over a link of 20
-//! Mbit/s and 40 ms round trip: while one protocol transfers data by five streams, a message of 100
-//! bytes takes 73 ms there and back by another protocol's connection. On the same connection it takes 430 ms, also with a
-//! higher priority, because the streams share congestion window, send buffer and flow control. For that, a further connection
-//! costs a handshake of one round trip, 63 KiB of memory at each end, and a keepalive every 100 s.
+//! All protocols between two nodes share one path, so NAT mappings and consent checks are not
+//! duplicated. On that path, each connection is a separate QUIC connection, so that a bulk transfer
+//! does not delay other protocols.
 //!
-//! Released nodes do the same: a node refuses a handshake whose protocol (ALPN) it does not know, by an error of its
-//! own ([`HandshakeError::ProtocolNotAccepted`](crate::HandshakeError::ProtocolNotAccepted)).
+//! This was measured on a 20 Mbit/s link with a round-trip time of 40 ms. While one protocol
+//! transfers data on five streams, a 100-byte message makes a round trip in 73 ms on a separate
+//! connection. On the same connection, it takes 430 ms even with a higher priority, because the
+//! streams share the congestion window, the send buffer and flow control. Each additional
+//! connection costs a handshake of one round trip, 63 KiB of memory at each end, and a keepalive
+//! every 100 seconds.
 //!
-//! Deliberately absent: priorities between protocols. Streams of one connection have priorities (`SendStream::set_priority`).
+//! This design is also compatible with older nodes, which reject a handshake for an unknown
+//! protocol (ALPN) with a distinct error, [`HandshakeError::ProtocolNotAccepted`].
+//!
+//! There are deliberately no priorities between protocols. Streams within one connection can be
+//! prioritized with `SendStream::set_priority`.
+//!
+//! [`HandshakeError::ProtocolNotAccepted`]: crate::HandshakeError::ProtocolNotAccepted
 
 use std::future::pending;
 use std::sync::Arc;
@@ -41,16 +48,24 @@ use crate::quic::{
 use crate::tasks::{SyncBoxFuture, Tasks};
 use crate::trace::Span;
 
-/// A peer that leaves closes its connections and refuses new ones, but is present until it has said goodbye to the server. A connect
-/// that waits for the peer repeats such a failed handshake this many times, because it may come from the presence that ends.
+/// How many times `connect_when_present` retries a failed handshake. A peer that is shutting down
+/// rejects new connections, but appears online until it has notified the server, so the failure may
+/// come from a session that is about to close.
 const MAX_HANDSHAKE_RETRIES: u32 = 30;
 const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A protocol that this node accepts, besides the one of [`Node::connect`](crate::Node::connect) and
-/// [`Node::accept`](crate::Node::accept). Made by [`Node::protocol`](crate::Node::protocol).
+/// A handle for opening and accepting the connections of one application protocol.
 ///
-/// Clones share one queue of accepted connections. When the last clone is dropped the node does not accept the protocol any
-/// more; connections that there are stay. A handle does not keep the node running.
+/// Create a handle with [`Node::protocol`]. Its connections are separate from those of other
+/// protocols, and from those of [`Node::connect`] and [`Node::accept`].
+///
+/// Clones share the same queue of incoming connections. When the last clone is dropped, the node
+/// stops accepting the protocol, but connections that you have already opened or accepted stay
+/// open. The handle does not keep the node alive.
+///
+/// [`Node::accept`]: crate::Node::accept
+/// [`Node::connect`]: crate::Node::connect
+/// [`Node::protocol`]: crate::Node::protocol
 #[derive(Debug, Clone)]
 pub struct Protocol(Arc<Inner>);
 
@@ -66,11 +81,12 @@ impl Protocol {
         Self::with_backlog(name, ACCEPT_QUEUE, dialer)
     }
 
-    /// A protocol for which up to `backlog` connections wait.
+    /// Registers a protocol with a queue of up to `backlog` incoming connections.
     pub(crate) fn with_backlog(name: &str, backlog: usize, dialer: Dialer) -> Result<Self, ProtocolError> {
         let owner = dialer.clone();
         let protocol = name.to_owned();
-        // A connection holds its path while it waits, and can be accepted after the peer has gone.
+        // A queued connection keeps its path in use, and can still be accepted after the peer has
+        // left.
         let adopt = move |(peer, quic)| {
             owner.connection(Direction::Inbound, &protocol, peer, quic, owner.shared.use_peer(peer)).ok()
         };
@@ -82,41 +98,104 @@ impl Protocol {
         &self.0.dialer
     }
 
-    /// The protocol's name (ALPN, RFC 7301).
+    /// Returns the name of the protocol, which is its ALPN identifier (RFC 7301).
     #[must_use]
     pub fn name(&self) -> &str {
         &self.0.name
     }
 
-    /// Connects to a peer that is present, over the path that there is or one that is found now. While the node has no server, this
-    /// waits for one. Cancelling is as for [`Node::connect`](crate::Node::connect).
+    /// Connects to an online peer using this protocol.
+    ///
+    /// This works like [`Node::connect`], and reuses the existing path to the peer if there is one.
+    /// Otherwise, if this node is disconnected from the server, the call waits until it reconnects.
     ///
     /// # Errors
-    /// [`ConnectError`]; nothing is left behind. If the peer does not accept this protocol it is
-    /// [`HandshakeError::ProtocolNotAccepted`](crate::HandshakeError::ProtocolNotAccepted).
+    ///
+    /// Returns [`ConnectError::Handshake`] with [`HandshakeError::ProtocolNotAccepted`] if the peer
+    /// has not registered this protocol. The other errors are the same as for [`Node::connect`].
+    ///
+    /// # Cancel safety
+    ///
+    /// As with [`Node::connect`], canceling this method abandons the attempt and leaves no
+    /// connection open.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let chat = node.protocol("chat/1")?;
+    /// let connection = chat.connect("bob").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`HandshakeError::ProtocolNotAccepted`]: crate::HandshakeError::ProtocolNotAccepted
+    /// [`Node::connect`]: crate::Node::connect
     pub async fn connect(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
         self.0.dialer.connect(&self.0.name, peer.into(), false).await
     }
 
-    /// Connects to a peer, and waits for it to join if it is not present. If it leaves during the attempt, this waits for its return.
-    /// Cancelling is as for [`Node::connect`](crate::Node::connect).
+    /// Connects to a peer using this protocol, waiting for it to come online if necessary.
+    ///
+    /// If the peer goes offline during the attempt, this method waits for it to return and tries
+    /// again.
     ///
     /// # Errors
-    /// As [`Protocol::connect`].
+    ///
+    /// Returns the same errors as [`Protocol::connect`], except that it waits if the peer is
+    /// offline or has not joined yet.
+    ///
+    /// # Cancel safety
+    ///
+    /// As with [`Node::connect`], canceling this method abandons the attempt and leaves no
+    /// connection open.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let chat = node.protocol("chat/1")?;
+    /// let connection = chat.connect_when_present("bob").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Node::connect`]: crate::Node::connect
     pub async fn connect_when_present(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
         self.0.dialer.connect(&self.0.name, peer.into(), true).await
     }
 
-    /// The next connection of a peer; `None` once the node has ended. Cancelling loses nothing.
+    /// Waits for the next incoming connection for this protocol, or returns `None` if the node has
+    /// shut down.
     ///
-    /// [`Connection::peer`] and [`Connection::peer_name`] tell whose it is. 64 connections wait at most; a peer whose
-    /// connection finds no place is told so.
+    /// Use [`Connection::peer`] or [`Connection::peer_name`] to identify the peer. Up to 64
+    /// connections can be waiting to be accepted. While that queue is full, new connections are
+    /// closed with a reason that says so.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no connection is lost.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// # async fn handle_chat(_: meetpoint::Connection) {}
+    /// let chat = node.protocol("chat/1")?;
+    /// while let Some(connection) = chat.accept().await {
+    ///     tokio::spawn(handle_chat(connection));
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn accept(&self) -> Option<Connection> {
         let Inner { name, dialer, accepting } = &*self.0;
         let next = async {
             loop {
                 let connection = accepting.lock().await.next().await?;
-                // The permit may have ended while the connection waited, and its data could still be read.
+                // Skip connections whose permit was revoked while they were queued, because their
+                // data would still be readable.
                 if connection.local_close_reason() != Some(DENIED) {
                     return Some(connection);
                 }
@@ -130,22 +209,43 @@ impl Protocol {
     }
 }
 
-/// Why there is no connection.
+/// An error that occurred while connecting to a peer.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The server could not introduce the two nodes, or no path was found.
+    /// The connection request was rejected, or no path to the peer was found.
+    ///
+    /// Check the `code` field of the [`Refusal`] for the cause. Common values are
+    /// [`Code::PeerOffline`], [`Code::NoPath`] and [`Code::AccessDenied`].
     #[error("{}: {}", .0.code, .0.hint)]
     Refused(Refusal),
-    /// There is a path, but the handshake failed.
+    /// A path to the peer was found, but the QUIC handshake failed.
     #[error(transparent)]
     Handshake(#[from] QuicError),
-    /// This node has left, was rejected, or has failed ([`Node::task_failure`](crate::Node::task_failure)).
+    /// This node has shut down, for example because it left the cluster, was rejected by the
+    /// server, or had an [internal failure](crate::Node::task_failure).
     #[error("this node has shut down; start a new one")]
     NodeEnded,
 }
 
-/// A peer, by name or by id.
+/// Identifies a peer by name or by ID.
+///
+/// You rarely need to use this type directly. Methods such as [`Node::connect`] accept anything
+/// that converts into it: a string that contains a name or an ID, a [`NodeId`], or a reference to a
+/// [`Peer`] or a [`RoomMember`].
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// let by_name = node.connect("bob").await?;
+/// let by_id = node.connect(by_name.peer()).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`Node::connect`]: crate::Node::connect
+/// [`RoomMember`]: crate::RoomMember
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerRef(pub(crate) String);
 
@@ -179,7 +279,7 @@ impl From<&Peer> for PeerRef {
     }
 }
 
-/// Finds paths to peers and connects over them, for all protocols of a node.
+/// Finds paths to peers and opens connections over them. Shared by all protocols of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
     pub(crate) id: NodeId,
@@ -203,12 +303,13 @@ impl Dialer {
         Self { id, shared, commands, requests: Arc::new(AtomicU32::new(1)), quic, tasks, connections }
     }
 
-    /// A number for a request to the driver.
+    /// Allocates an ID for a request to the driver.
     pub(crate) fn number(&self) -> u32 {
         self.requests.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Connects to a peer by the protocol of this name, which this node does not have to accept itself.
+    /// Connects to a peer using the given protocol, which does not have to be registered on this
+    /// node.
     pub(crate) fn connect<'a>(
         &'a self,
         protocol: &'a str,
@@ -247,7 +348,7 @@ impl Dialer {
             let mut has_left = false;
             let watching = async {
                 departure(self.shared.subscribe(), trim(&peer.0)).await;
-                // The attempt goes on: a peer that has only lost its server may still answer.
+                // Keep trying, because a peer that has only lost its server may still respond.
                 has_left = true;
                 pending().await
             };
@@ -257,7 +358,7 @@ impl Dialer {
                 outcome = self.try_connect(protocol, peer, true, span) => outcome,
             };
             match outcome {
-                // The failure concerns a presence that has ended, so wait for the next one.
+                // The failure belongs to the peer's previous session, so wait for its next one.
                 Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => {}
                 Err(ConnectError::Handshake(QuicError::Refused | QuicError::Lost(_) | QuicError::NoPath))
                     if retries < MAX_HANDSHAKE_RETRIES =>
@@ -278,7 +379,7 @@ impl Dialer {
         span: &Span,
     ) -> Result<Connection, ConnectError> {
         let (reply, answer) = oneshot::channel();
-        // Servers of earlier releases find a node only by the spelling that its owner has chosen.
+        // Older servers match names case-sensitively, so use the peer's registered spelling.
         let word = self.shared.spelling(trim(&peer.0));
         let _traced = self.shared.traced_connects.note(&word, span);
         let command = Command::Connect { peer: word.clone(), wait, reply };
@@ -298,7 +399,9 @@ impl Dialer {
         self.connection(Direction::Outbound, protocol, peer, quic?, in_use)
     }
 
-    /// Notes that no path was found, for [`Node::explain`](crate::Node::explain).
+    /// Converts a rejection into an error, and records a failed path search for [`Node::explain`].
+    ///
+    /// [`Node::explain`]: crate::Node::explain
     fn not_met(&self, word: &str, refusal: Refusal) -> ConnectError {
         if let Some(peer) = self.shared.find_peer(word).filter(|_| refusal.code == Code::NoPath) {
             self.note_meeting(peer.id, Outcome::Failed);
@@ -310,7 +413,7 @@ impl Dialer {
         self.shared.with_connect_history(|history| history.note(Instant::now(), peer, outcome));
     }
 
-    /// The peer's permit, if it allows this connection.
+    /// Returns the peer's permit, or an error if it does not allow this connection.
     fn permit(
         &self,
         direction: Direction,
@@ -325,7 +428,7 @@ impl Dialer {
         Ok(permit)
     }
 
-    /// Starts the supervisor of a connection whose handshake is done.
+    /// Wraps an established QUIC connection and starts its supervisor.
     fn connection(
         &self,
         direction: Direction,
@@ -353,7 +456,8 @@ fn describe(span: &Span, protocol: &str, connection: &Connection) {
     span.set("meetpoint.path", connection.path().borrow().kind.as_str());
 }
 
-/// Waits until the peer with this name or id leaves its server. Never returns if the events end first.
+/// Waits until the peer with the given name or ID goes offline. Never returns if the event stream
+/// ends first.
 async fn departure(mut events: Events, name_or_id: &str) {
     let mut id = None;
     while let Some(event) = events.next().await {

@@ -1,4 +1,4 @@
-//! Rooms: presence by a name.
+//! Rooms, which are named groups in which nodes can discover each other.
 
 mod roster;
 
@@ -19,19 +19,25 @@ use super::protocol::{Dialer, PeerRef};
 use super::shared::Shared;
 use roster::Roster;
 
-/// Another node in a room.
+/// Another node that is in a [`Room`].
+///
+/// You can pass a reference to a member to [`Node::connect`].
+///
+/// [`Node::connect`]: crate::Node::connect
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RoomMember {
-    /// The node's key.
+    /// The member's ID, which is its public key.
     pub id: NodeId,
-    /// The node's name.
+    /// The member's node name.
     pub name: String,
-    /// Its owner, as the server attests it.
+    /// The user who owns the node, if any. This value is provided by the server.
     pub owner: Option<String>,
-    /// Its tags, as the server attests them.
+    /// The node's tags. These are provided by the server.
     pub tags: Vec<String>,
-    /// Its own description, which nobody has checked.
+    /// The metadata that the member passed to [`Node::room_with`]. The server does not verify it.
+    ///
+    /// [`Node::room_with`]: crate::Node::room_with
     pub metadata: BTreeMap<String, String>,
 }
 
@@ -41,43 +47,74 @@ impl From<&RoomMember> for PeerRef {
     }
 }
 
-/// A change of a room's members.
+/// A change in the membership of a room, returned by [`Room::next`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RoomEvent {
-    /// A node is in the room, or its description has changed.
+    /// A node entered the room or was already in it, or the information about a member changed.
     Joined(RoomMember),
-    /// A node has left.
+    /// A node left the room.
     Left(RoomMember),
 }
 
-/// Why a node is not in a room.
+/// An error indicating that the node could not enter a room, or is no longer in it.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum RoomError {
-    /// The room's name is invalid.
+    /// The room name is invalid.
     #[error("invalid room name: {0}")]
     Name(NameError),
-    /// The metadata exceeds its limits.
+    /// The metadata is invalid or too large.
     #[error("{0}")]
     Metadata(ProfileError),
-    /// Another handle of this node has the room.
+    /// This node is already in the room through another [`Room`] handle.
     #[error("this node is already in the room; use the existing handle, or drop it first")]
     InUse,
-    /// The node may not enter, or not stay.
+    /// The node is not allowed to enter the room or to stay in it. The [`Refusal`] contains the
+    /// reason.
     #[error("{}: {}", .0.code, .0.hint)]
     Refused(Refusal),
-    /// This node has ended.
+    /// This node has shut down.
     #[error("this node has shut down; start a new one")]
     NodeEnded,
 }
 
-/// A room that this node is in, from [`Node::room`](crate::Node::room). Dropping it leaves the room, which closes connections that only a
-/// `same-room` rule allows. It does not keep the node running.
+/// A handle to a room, which is a named group in which nodes can discover each other.
 ///
-/// Under rules the node stays until its connections to members have delivered their last data, but only for 1 s if it still holds one.
+/// Enter a room with [`Node::room`]. The handle does not keep the node alive.
 ///
-/// Without a server the members stay as they were. Afterwards the node enters again, and a member that is not back within 40 s has left.
+/// # Leaving
+///
+/// Dropping the handle leaves the room, and closes any connections that are allowed only by a
+/// `same-room` access rule. If the cluster has access rules, the node stays in the room until its
+/// closing connections to other members have delivered their data. If you still hold one of those
+/// connections, the node waits for only one second.
+///
+/// # Reconnecting
+///
+/// While the node is disconnected from the server, the list of members does not change. After
+/// reconnecting, the node enters the room again automatically. Members that have not returned
+/// within 40 seconds are reported as having left.
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// use meetpoint::RoomEvent;
+///
+/// let mut room = node.room("lobby").await?;
+/// while let Ok(event) = room.next().await {
+///     match event {
+///         RoomEvent::Joined(member) => println!("{} is here", member.name),
+///         RoomEvent::Left(member) => println!("{} left", member.name),
+///         _ => {}
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`Node::room`]: crate::Node::room
 #[derive(Debug)]
 #[must_use = "dropping it leaves the room"]
 pub struct Room {
@@ -105,25 +142,85 @@ impl Room {
         Ok(room)
     }
 
-    /// The other members at present, whichever events have been read.
+    /// Returns the other nodes that are currently in the room.
+    ///
+    /// The list is up to date even if you have not read all events with [`Room::next`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(room: meetpoint::Room) -> Result<(), Box<dyn std::error::Error>> {
+    /// for member in room.members() {
+    ///     println!("{} is in the room", member.name);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn members(&self) -> Vec<RoomMember> {
         self.roster.lock().members.values().cloned().collect()
     }
 
-    /// The next event: first the members that were there, then all changes in order. A reader that lags by 4,096 events gets only their
-    /// net effect. Cancelling loses nothing.
+    /// Waits for the next change in the room's membership.
+    ///
+    /// The first events are a [`RoomEvent::Joined`] for each node that was already in the room. All
+    /// later changes follow in order. If you fall more than 4,096 events behind, the pending events
+    /// are merged so that they describe only the net change.
     ///
     /// # Errors
-    /// [`RoomError`] once this node is no longer in the room.
+    ///
+    /// Once this node is no longer in the room and all pending events have been read, this method
+    /// returns one of these errors:
+    ///
+    /// - [`RoomError::Refused`] if the server no longer allows the node in the room.
+    /// - [`RoomError::NodeEnded`] if this node has shut down.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
+    /// first, no event is lost.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(mut room: meetpoint::Room) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::RoomEvent;
+    ///
+    /// if let RoomEvent::Left(member) = room.next().await? {
+    ///     println!("{} left", member.name);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn next(&mut self) -> Result<RoomEvent, RoomError> {
         self.wait(|roster| roster.pop().map(|(event, _)| event)).await
     }
 
-    /// Reads events until one names a new member that is still there. Cancelling loses no such member.
+    /// Waits for the next new member, and returns it.
+    ///
+    /// Nodes that were in the room before this one count as new. This method reads from the same
+    /// queue as [`Room::next`]. It discards departures, updates to known members, and the arrivals
+    /// of members that have already left again.
     ///
     /// # Errors
-    /// As [`Room::next`].
+    ///
+    /// Returns the same errors as [`Room::next`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe in that no new member is lost if it is canceled. Events that it
+    /// has already discarded are not restored.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut room = node.room("game-7").await?;
+    /// let opponent = room.next_joined().await?;
+    /// println!("playing against {}", opponent.name);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn next_joined(&mut self) -> Result<RoomMember, RoomError> {
         self.wait(Roster::pop_joined).await
     }
@@ -148,7 +245,7 @@ impl Drop for Room {
     }
 }
 
-/// The driver's end of a [`Room`], which ends when this is dropped.
+/// The driver's side of a [`Room`]. Dropping it closes the room's event stream.
 #[derive(Debug)]
 pub(crate) struct RoomWriter {
     pub(crate) name: String,
@@ -168,7 +265,7 @@ impl RoomWriter {
 
     pub(crate) fn write(&self, news: RoomNews) {
         self.roster.lock().apply(news);
-        // A full channel wakes the reader as well.
+        // If the channel is full, a wakeup is already pending.
         let _ = self.changed.try_send(());
     }
 

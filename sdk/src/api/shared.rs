@@ -1,4 +1,4 @@
-//! The node's state that the application may read without waiting for the driver, which writes it.
+//! Node state that the driver writes, and that the application can read without waiting for it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,66 +17,67 @@ use super::path_info::PathInfo;
 use crate::server::stream::OpenOptions;
 use crate::trace::{Causes, Introductions};
 
-/// How many events a slow reader may lag behind before it misses some.
+/// How many events a subscriber can fall behind before it starts to miss them.
 const EVENT_QUEUE: usize = 256;
 
-/// The node's state, written by the driver alone.
+/// The state shared between the driver and the application's handles.
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: Mutex<State>,
-    /// How to open a stream to the server that the node is present at.
+    /// The options for opening a stream to the current server, or `None` while disconnected.
     server: watch::Sender<Option<OpenOptions>>,
-    /// Tells the driver which peers are no longer used.
+    /// Notifies the driver of peers that are no longer in use.
     unused: mpsc::UnboundedSender<Unused>,
-    /// The traced connects, by the word that names their peer.
+    /// The connection attempts that are being traced, keyed by peer name or ID.
     pub(crate) traced_connects: Causes<String>,
     pub(crate) traced_introductions: Introductions,
-    /// Tells the driver that the application has dropped some room.
+    /// Notifies the driver that the application has dropped a `Room`.
     pub(crate) room_dropped: Notify,
 }
 
 #[derive(Debug)]
 struct State {
-    /// `None` once the node has ended: readers then see the end.
+    /// Set to `None` when the node shuts down, which ends all subscriptions.
     events: Option<broadcast::Sender<Event>>,
     joined: Option<Event>,
-    /// The [`Event::TaskFailed`] that ended the node.
+    /// The [`Event::TaskFailed`] that shut the node down, if any.
     task_failed: Option<Event>,
     classification: Option<Classification>,
     behavior: Option<NatBehavior>,
     history: ConnectHistory,
     membership: Option<MembershipCertificate>,
-    /// Rules or a pass bind the node to its home server.
+    /// Whether access rules or a pass restrict the node to its home server.
     needs_home: bool,
-    /// By how much this machine's clock was ahead of the server's when that told its time.
+    /// How far the local clock was ahead of the server's when the server last reported its time.
     clock_ahead_ms: Option<i64>,
-    /// Why there is no server; `None` while there is one.
+    /// The reason why the node is disconnected from the server, or `None` while it is connected.
     server_error: Option<String>,
-    /// The server that the node is present at, if that is its cluster's home.
+    /// The current server, if it is the cluster's home server.
     home: Option<OpenOptions>,
-    /// The control channel uses long polling.
+    /// Whether the control channel uses long polling.
     polls: bool,
-    /// Whether the server has listed a relay.
+    /// Whether the server has advertised a relay.
     has_relay: bool,
     no_udp: Option<NoUdp>,
-    /// The URLs of the cluster's servers, as a server has last named them.
+    /// The URLs of the cluster's servers, as last reported by a server.
     known_servers: Vec<String>,
     peers: BTreeMap<NodeId, Peer>,
-    /// The NAT behavior of present peers, from introductions.
+    /// The NAT behavior of online peers, learned from introductions.
     peer_behaviors: HashMap<NodeId, NatBehavior>,
     paths: HashMap<NodeId, PeerPath>,
     uses: HashMap<NodeId, Weak<PeerUse>>,
 }
 
 impl State {
-    /// The peer of this name. If two names differ only in case, which only an older registry allows, the exact spelling wins.
+    /// Looks up a peer by name. Older registries allow names that differ only in case, so an exact
+    /// match is preferred.
     fn named(&self, name: &str) -> Option<&Peer> {
         let namesakes = self.peers.values().filter(|peer| is_same_name(&peer.name, name));
         namesakes.max_by_key(|peer| peer.name == name)
     }
 }
 
-/// A peer's name and capabilities in its certificate.
+/// The name and capabilities from a peer's certificate.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Identity {
     pub(crate) name: Arc<str>,
@@ -89,38 +90,39 @@ struct PeerPath {
     identity: Identity,
     path: watch::Sender<PathInfo>,
     permit: watch::Sender<Permit>,
-    /// `false`: it is lost, and connections wait for another one.
+    /// `false` if the path is lost and connections are waiting for a new one.
     is_open: bool,
     black_hole: Option<BlackHole>,
 }
 
-/// Why a node has no UDP.
+/// The reason why a node is not using UDP.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum NoUdp {
-    /// This port of the server does not answer.
+    /// The server does not respond on this UDP port.
     Blocked(u16),
     RelayOnly,
 }
 
-/// A peer whose last connection is gone.
+/// A notification that the last connection to a peer has closed.
 #[derive(Debug)]
 pub(crate) struct Unused {
     pub(crate) peer: NodeId,
-    /// Nothing suggests that the peer has gone.
+    /// Whether the path can be reused, because there is no sign that the peer has left.
     pub(crate) is_reusable: bool,
 }
 
-/// Held by each connection to a peer; when the last one is gone the peer's path may go too.
+/// A guard that every connection to a peer holds. The path may be released once it is dropped.
 #[derive(Debug)]
 pub(crate) struct PeerUse {
     peer: NodeId,
     is_reusable: AtomicBool,
-    /// Unbounded, because a drop can't wait; at most one message for each use that was counted.
+    /// Unbounded, because `Drop` cannot wait. Each guard sends at most one message.
     unused: mpsc::UnboundedSender<Unused>,
 }
 
 impl PeerUse {
-    /// Notes whether the end of a connection or a handshake leaves the path fit for the next one.
+    /// Records whether the path can be reused after a connection has closed or a handshake has
+    /// finished.
     pub(crate) fn set_reusable(&self, is_reusable: bool) {
         self.is_reusable.store(is_reusable, Relaxed);
     }
@@ -128,7 +130,7 @@ impl PeerUse {
 
 impl Drop for PeerUse {
     fn drop(&mut self) {
-        // If the driver is gone there is nothing to release.
+        // If the driver has exited, there is nothing to release.
         let _ = self.unused.send(Unused { peer: self.peer, is_reusable: self.is_reusable.load(Relaxed) });
     }
 }
@@ -170,7 +172,8 @@ impl Shared {
         )
     }
 
-    /// Changes the state by an event and sends it to the readers, under one lock: so a new reader gets each event once.
+    /// Applies an event to the state and broadcasts it. Both happen under the same lock, so that a
+    /// new subscriber sees each event exactly once.
     pub(crate) fn publish(&self, event: Event) {
         let mut state = self.state.lock();
         match &event {
@@ -178,7 +181,7 @@ impl Shared {
                 state.joined = Some(event.clone());
                 state.peers.clear();
                 state.peer_behaviors.clear();
-                // The class belongs to a presence, and this is a new one.
+                // The classification is valid for one session only, and a new session has started.
                 state.classification = None;
             }
             Event::TaskFailed(_) => state.task_failed = Some(event.clone()),
@@ -199,12 +202,12 @@ impl Shared {
             _ => {}
         }
         if let Some(events) = &state.events {
-            // Without readers there is nobody to tell.
+            // Sending fails only if there are no subscribers.
             let _ = events.send(event);
         }
     }
 
-    /// The node has ended: readers come to their end.
+    /// Clears the state and ends all subscriptions. Called when the node shuts down.
     pub(crate) fn end(&self) {
         self.set_server(None, false);
         let mut state = self.state.lock();
@@ -213,7 +216,7 @@ impl Shared {
         state.paths.clear();
     }
 
-    /// The node is present at this server from now on, or at none.
+    /// Records the server that the node is connected to, or `None` if it is disconnected.
     pub(crate) fn set_server(&self, server: Option<OpenOptions>, is_home: bool) {
         self.state.lock().home = server.clone().filter(|_| is_home);
         self.server.send_replace(server);
@@ -239,7 +242,7 @@ impl Shared {
         self.state.lock().has_relay
     }
 
-    /// Replaces the cluster's servers, and returns the former ones.
+    /// Replaces the list of the cluster's servers, and returns the previous list.
     pub(crate) fn replace_known_servers(&self, urls: Vec<String>) -> Vec<String> {
         std::mem::replace(&mut self.state.lock().known_servers, urls)
     }
@@ -256,7 +259,7 @@ impl Shared {
         self.state.lock().server_error.clone()
     }
 
-    /// The server that the node is present at, now and whenever that changes.
+    /// Returns a watch channel that holds the server that the node is connected to.
     pub(crate) fn server(&self) -> watch::Receiver<Option<OpenOptions>> {
         self.server.subscribe()
     }
@@ -269,7 +272,7 @@ impl Shared {
         let present = present.chain(state.task_failed.clone()).collect();
         let receiver = match &state.events {
             Some(events) => events.subscribe(),
-            // The sender is dropped at once, so the reader gets the present state and then the end.
+            // The sender is dropped immediately, so the stream ends after the current state.
             None => broadcast::Sender::new(1).subscribe(),
         };
         Events::new(present, receiver)
@@ -279,12 +282,12 @@ impl Shared {
         self.state.lock().classification
     }
 
-    /// The behavior of this node's NAT, once it is known.
+    /// Returns the behavior of this node's NAT, if it is known.
     pub(crate) fn behavior(&self) -> Option<NatBehavior> {
         self.state.lock().behavior
     }
 
-    /// Notes what a present peer has found out about its NAT.
+    /// Records the NAT behavior of a peer, if that peer is online.
     pub(crate) fn set_peer_behavior(&self, peer: NodeId, behavior: NatBehavior) {
         let mut state = self.state.lock();
         if state.peers.contains_key(&peer) {
@@ -296,12 +299,12 @@ impl Shared {
         self.state.lock().peer_behaviors.get(peer).copied()
     }
 
-    /// The outcomes of the last connects to peers.
+    /// Runs `act` with exclusive access to the history of connection attempts.
     pub(crate) fn with_connect_history<T>(&self, act: impl FnOnce(&mut ConnectHistory) -> T) -> T {
         act(&mut self.state.lock().history)
     }
 
-    /// The peer with this name or id, if it is present.
+    /// Looks up an online peer by name or ID.
     pub(crate) fn find_peer(&self, word: &str) -> Option<Peer> {
         let state = self.state.lock();
         match word.parse() {
@@ -310,7 +313,8 @@ impl Shared {
         }
     }
 
-    /// A peer's name as its owner writes it, if the peer is present. Other words stay as they are.
+    /// Normalizes an ID, or the name of an online peer, to its registered spelling. Any other
+    /// string is returned unchanged.
     pub(crate) fn spelling(&self, word: &str) -> String {
         match word.parse::<NodeId>() {
             Ok(id) => id.to_string(),
@@ -343,14 +347,15 @@ impl Shared {
         self.state.lock().membership.clone()
     }
 
-    /// The present peers, sorted by name.
+    /// Returns the online peers, sorted by name.
     pub(crate) fn peers(&self) -> Vec<Peer> {
         let mut peers: Vec<Peer> = self.state.lock().peers.values().cloned().collect();
         peers.sort_by(|a, b| a.name.cmp(&b.name));
         peers
     }
 
-    /// `permit` is the peer's first one; later ones come by [`Shared::set_permit`].
+    /// Adds or updates the path to a peer. `permit` is used only for a new entry. Later changes
+    /// arrive through [`Shared::set_permit`].
     pub(crate) fn set_path(
         &self,
         peer: NodeId,
@@ -387,7 +392,7 @@ impl Shared {
         }
     }
 
-    /// The permit for a peer that has a path or a connection, now and whenever it changes.
+    /// Returns a watch channel for the permit of a peer that has a path or a connection.
     pub(crate) fn permit(&self, peer: &NodeId) -> Option<watch::Receiver<Permit>> {
         self.state.lock().paths.get(peer).map(|known| known.permit.subscribe())
     }
@@ -400,14 +405,14 @@ impl Shared {
         self.state.lock().needs_home
     }
 
-    /// Gives a peer that has a path another name, for new connections.
+    /// Updates the name of a peer that has a path. Existing connections keep the old name.
     pub(crate) fn rename_peer(&self, peer: &NodeId, name: &str) {
         if let Some(known) = self.state.lock().paths.get_mut(peer) {
             known.identity.name = name.into();
         }
     }
 
-    /// The path is lost. Connections that watch it see the next one.
+    /// Marks the path to a peer as lost. Connections that are watching it will see the next path.
     pub(crate) fn forget_path(&self, peer: &NodeId) {
         let mut state = self.state.lock();
         if let Some(known) = state.paths.get_mut(peer) {
@@ -430,7 +435,7 @@ impl Shared {
         self.state.lock().no_udp
     }
 
-    /// To how many peers there is a path.
+    /// Returns the number of peers that currently have a path.
     pub(crate) fn path_count(&self) -> usize {
         self.state.lock().paths.values().filter(|known| known.is_open).count()
     }
@@ -440,28 +445,28 @@ impl Shared {
         state.paths.get(peer).filter(|known| known.is_open).map(|known| known.path.subscribe())
     }
 
-    /// The path to a peer, or its lost one for as long as that is remembered.
+    /// Returns the path to a peer, including a lost path that has not been removed yet.
     pub(crate) fn last_path(&self, peer: &NodeId) -> Option<watch::Receiver<PathInfo>> {
         self.state.lock().paths.get(peer).map(|known| known.path.subscribe())
     }
 
-    /// True if there is a path to this peer, and the text is the peer's name or id.
+    /// Returns `true` if the peer has a path and `text` is its name or ID.
     pub(crate) fn is_path_to(&self, peer: &NodeId, text: &str) -> bool {
         let name = self.peer_name(peer);
         name.is_some_and(|name| means_node(text, peer, &name))
     }
 
-    /// The name of a peer that has a path.
+    /// Returns the name of a peer that has a path.
     pub(crate) fn peer_name(&self, peer: &NodeId) -> Option<Arc<str>> {
         self.identity(peer).map(|identity| identity.name)
     }
 
-    /// The name and capabilities of a peer that has a path.
+    /// Returns the name and capabilities of a peer that has a path.
     pub(crate) fn identity(&self, peer: &NodeId) -> Option<Identity> {
         self.state.lock().paths.get(peer).map(|known| known.identity.clone())
     }
 
-    /// Counts one more use of a peer's path.
+    /// Returns a guard that marks the path to a peer as in use.
     pub(crate) fn use_peer(&self, peer: NodeId) -> Arc<PeerUse> {
         let mut state = self.state.lock();
         if let Some(held) = state.uses.get(&peer).and_then(Weak::upgrade) {
@@ -473,7 +478,7 @@ impl Shared {
         held
     }
 
-    /// True if no connection to this peer is left. Forgets it then.
+    /// Returns `true` if no connection to the peer remains, and removes its entry in that case.
     pub(crate) fn unused(&self, peer: &NodeId) -> bool {
         let mut state = self.state.lock();
         let unused = state.uses.get(peer).is_none_or(|held| held.strong_count() == 0);

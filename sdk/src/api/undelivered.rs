@@ -1,22 +1,29 @@
-//! The report of data that may not have reached a peer.
+//! Reports of data that may not have reached a peer.
 
 use meetpoint_proto::NodeId;
 use quinn::StreamId;
 use thiserror::Error;
 
-/// A connection that has ended before the peer acknowledged all of its streams, from [`Node::undelivered`](crate::Node::undelivered).
+/// A report about a connection that closed before the peer had acknowledged all stream data.
+///
+/// Returned by [`Node::undelivered`].
+///
+/// [`Node::undelivered`]: crate::Node::undelivered
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{peer_name} may not have received all data sent on protocol {protocol}: {reason}")]
 #[non_exhaustive]
 pub struct Undelivered {
-    /// The peer's key.
+    /// The ID of the peer.
     pub peer: NodeId,
-    /// The peer's name.
+    /// The name of the peer.
     pub peer_name: String,
-    /// The connection's protocol.
+    /// The name of the protocol that the connection used.
     pub protocol: String,
-    /// The streams whose end the peer has not acknowledged, by `SendStream::id`. Empty if any stream may be affected.
+    /// The IDs of the streams that were not fully acknowledged, as returned by [`SendStream::id`].
+    /// If this list is empty, any stream may be affected.
+    ///
+    /// [`SendStream::id`]: crate::SendStream::id
     pub streams: Vec<StreamId>,
-    /// Why the connection has ended.
+    /// The reason why the connection closed.
     pub reason: String,
 }

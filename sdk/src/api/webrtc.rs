@@ -1,36 +1,56 @@
-//! A connection as `webrtc_util::Conn`: WebRTC stacks of that family (`webrtc-sctp`, `webrtc-data`, `dtls` and what is
-//! built of them) run over the paths that Meetpoint finds.
+//! Runs WebRTC protocols over a Meetpoint connection.
+//!
+//! [`Connection::webrtc`] returns a [`WebRtcConn`], which implements the [`Conn`] trait from
+//! `webrtc-util`. You can use it as the transport for crates from the webrtc-rs project, such as
+//! `webrtc-sctp`, `webrtc-data` and `dtls`. They do not need ICE or TURN, because Meetpoint has
+//! already established a path to the peer.
+//!
+//! This module requires the `webrtc` feature.
+//!
+//! # Examples
 //!
 //! ```no_run
-//! # async fn example(connection: meetpoint::Connection) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn example(connection: meetpoint::Connection)
+//! # -> Result<(), Box<dyn std::error::Error>> {
 //! use std::sync::Arc;
 //!
-//! use meetpoint::webrtc::{Conn, FlowId};
+//! use meetpoint::webrtc::{Conn, FlowId, MAX_PACKET_LEN};
 //!
-//! // Both sides open the same flow; one of them is the stack's client and the other its server.
+//! // Both peers open the same flow. One acts as the client, and the other as the server.
 //! let conn: Arc<dyn Conn + Send + Sync> = Arc::new(connection.webrtc(FlowId::FIRST)?);
 //! conn.send(b"a packet").await?;
-//! let mut packet = vec![0; meetpoint::webrtc::MAX_PACKET_LEN];
+//!
+//! let mut packet = vec![0; MAX_PACKET_LEN];
 //! let len = conn.recv(&mut packet).await?;
-//! println!("{len} bytes of {:?}", conn.remote_addr());
+//! println!("received {len} bytes from {:?}", conn.remote_addr());
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! **Packets** go in QUIC datagrams: encrypted and authenticated by the peers' keys, and as unreliable and unordered as
-//! UDP's. (DTLS on top would encrypt a second time; SCTP does not need it here.) A packet that is too long for one datagram
-//! goes in several, up to [`MAX_PACKET_LEN`], and is lost if one of them is. SCTP's default packet of 1,191 bytes is longer
-//! than what QUIC leaves of 1,200. A packet longer than [`MAX_PACKET_LEN`] is refused with `ErrPacketTooBig`. Sending waits
-//! while QUIC's congestion control has no room.
+//! # Packets
 //!
-//! **Flows** ([`FlowId`]) are separate from each other and from the application's messages
-//! ([`Connection::send_datagram`](crate::Connection::send_datagram)). Packets that arrive before the flow is open at this
-//! side are lost, as before a socket is bound.
+//! Packets are sent in QUIC datagrams. Like UDP packets, they may be lost or arrive out of order.
+//! They are already encrypted and authenticated, so SCTP does not need DTLS, which would only
+//! encrypt them a second time.
 //!
-//! **Addresses.** The path below a connection may change at any time, and the stack does not notice. So the addresses of a
-//! flow only name the nodes: an address of the unique local range (RFC 4193) for each key. No packet is sent to them.
+//! A packet that does not fit in one datagram is split into fragments, and is lost if any fragment
+//! is lost. This includes packets of SCTP's default size of 1,191 bytes. Sending a packet larger
+//! than [`MAX_PACKET_LEN`] fails with `ErrPacketTooBig`. If the path is congested, sending waits
+//! for space in the queue.
 //!
-//! Such a stack needs no ICE and no TURN here, because Meetpoint has found the path.
+//! # Flows
+//!
+//! A connection can carry several independent flows of packets, each identified by a [`FlowId`].
+//! Flows are separate from the datagrams that you send with [`Connection::send_datagram`]. Packets
+//! that arrive before the flow has been opened locally are dropped, just like UDP packets sent to
+//! an unbound port.
+//!
+//! # Addresses
+//!
+//! The path to the peer can change at any time without affecting the WebRTC stack. For this reason,
+//! a flow does not report real network addresses. Its local and remote addresses are unique local
+//! IPv6 addresses (RFC 4193) derived from the node IDs. They serve only as identifiers, and no
+//! packets are sent to them.
 
 use std::any::Any;
 use std::fmt;
@@ -52,15 +72,15 @@ pub use crate::quic::datagrams::OpenError;
 pub use crate::quic::datagrams::packets::MAX_PACKET_LEN;
 pub use webrtc_util::Conn;
 
-/// The number of a flow, the same on both sides of a connection.
+/// Identifies a flow within a connection. Both peers must use the same ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FlowId(NonZeroU8);
 
 impl FlowId {
-    /// For programs that need only one.
+    /// The flow with ID 1, for applications that need only one flow.
     pub const FIRST: Self = Self(NonZeroU8::MIN);
 
-    /// The flow with this number, from 1 to 255.
+    /// Creates a flow ID from a number between 1 and 255.
     #[must_use]
     pub const fn new(number: NonZeroU8) -> Self {
         Self(number)
@@ -74,29 +94,51 @@ impl fmt::Display for FlowId {
 }
 
 impl Connection {
-    /// Opens a flow of packets as a `webrtc_util::Conn`. To be called within a tokio runtime. The flow is closed by
-    /// [`Conn::close`], or when the value is dropped, and can be opened again then.
+    /// Opens a flow of packets that WebRTC protocols can use as their transport.
+    ///
+    /// The flow is closed when you call [`Conn::close`] or drop the returned value. After that, its
+    /// ID can be reused. See the [`webrtc`](crate::webrtc) module for details.
+    ///
+    /// Requires the `webrtc` feature.
     ///
     /// # Errors
-    /// [`OpenError`]; nothing is left behind.
+    ///
+    /// - [`OpenError::Taken`] if this flow is already open on this side of the connection.
+    /// - [`OpenError::NoDatagrams`] if the peer does not support datagrams.
+    /// - [`OpenError::NoRuntime`] if called outside of a Tokio runtime.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(connection: meetpoint::Connection)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::webrtc::{Conn, FlowId};
+    ///
+    /// let conn = connection.webrtc(FlowId::FIRST)?;
+    /// conn.send(b"a packet").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn webrtc(&self, flow: FlowId) -> Result<WebRtcConn, OpenError> {
         let queue = self.state().incoming.open(flow.0.get())?;
         Ok(WebRtcConn { flow, connection: self.clone(), queue, sent: AtomicU32::new(0) })
     }
 }
 
-/// A flow of packets to the peer of a connection, as a `webrtc_util::Conn`.
+/// A flow of packets to a peer, which implements the [`Conn`] trait from `webrtc-util`.
+///
+/// Created by [`Connection::webrtc`].
 #[derive(Debug)]
 pub struct WebRtcConn {
     flow: FlowId,
     connection: Connection,
     queue: Arc<Queue>,
-    /// Numbers the packets that are sent in parts.
+    /// The sequence number of the next packet, which the peer uses to reassemble fragments.
     sent: AtomicU32,
 }
 
 impl WebRtcConn {
-    /// The connection below.
+    /// Returns the underlying connection.
     #[must_use]
     pub fn connection(&self) -> &Connection {
         &self.connection
@@ -114,15 +156,15 @@ impl WebRtcConn {
         Err(io::Error::new(io::ErrorKind::InvalidInput, text).into())
     }
 
-    /// Closes the flow at this side; the connection stays.
+    /// Closes the local side of the flow. The connection stays open.
     fn end(&self) {
-        // After `close` the number may belong to another flow.
+        // After `close`, the ID may have been reused by another flow.
         if !self.queue.is_closed() {
             self.connection.state().incoming.close(self.flow.0.get());
         }
     }
 
-    /// The error after the last packet.
+    /// Returns the error to report once the flow is closed.
     fn ended(&self) -> Error {
         match self.connection.close_reason() {
             Some(reason) => io::Error::new(io::ErrorKind::ConnectionAborted, reason).into(),
@@ -139,12 +181,16 @@ impl Drop for WebRtcConn {
 
 #[async_trait]
 impl Conn for WebRtcConn {
-    /// A flow is connected; another address than the peer's is refused.
+    /// Checks that `addr` is the peer's address, and returns an error otherwise. A flow is always
+    /// connected to its peer.
     async fn connect(&self, addr: SocketAddr) -> Result<(), Error> {
         self.check(addr)
     }
 
-    /// The next packet. One that `buf` is too short for is lost (`ErrBufferShort`). Cancelling loses nothing.
+    /// Waits for the next packet, and copies it into `buf`.
+    ///
+    /// If `buf` is too small, the packet is discarded and `ErrBufferShort` is returned. This method
+    /// is cancel safe.
     async fn recv(&self, buf: &mut [u8]) -> Result<usize, Error> {
         let packet = self.queue.next().await.ok_or_else(|| self.ended())?;
         buf.get_mut(..packet.len()).ok_or(Error::ErrBufferShort)?.copy_from_slice(&packet);
@@ -155,7 +201,7 @@ impl Conn for WebRtcConn {
         Ok((self.recv(buf).await?, self.remote()))
     }
 
-    /// Sends one packet, and waits until QUIC has taken it.
+    /// Sends one packet, first waiting for space in the send queue if the path is congested.
     async fn send(&self, buf: &[u8]) -> Result<usize, Error> {
         if self.queue.is_closed() {
             return Err(self.ended());
@@ -179,12 +225,12 @@ impl Conn for WebRtcConn {
         self.send(buf).await
     }
 
-    /// The name of this node as an address.
+    /// Returns the synthetic address that identifies this node.
     fn local_addr(&self) -> Result<SocketAddr, Error> {
         Ok(SyntheticAddr::of(&self.connection.local()).socket_addr())
     }
 
-    /// The name of the peer as an address.
+    /// Returns the synthetic address that identifies the peer.
     fn remote_addr(&self) -> Option<SocketAddr> {
         Some(self.remote())
     }

@@ -1,4 +1,6 @@
-//! The clients of the block directory and the logs. Each starts at its first use, so the linker drops it from programs that never ask for it.
+//! Access to the clients for the block directory and for logs.
+//!
+//! Each client starts on first use, so the linker can remove it from programs that never use it.
 
 use std::sync::OnceLock;
 
@@ -7,11 +9,12 @@ use crate::addons::directory::{Directory, DirectoryError, Settings};
 use crate::addons::logs::Logs;
 use crate::api::context::NodeContext;
 
-/// A directory client that starts with its node, because its settings may be invalid and its file may hold unsent updates.
+/// A directory client with custom settings. It starts together with the node, because the settings
+/// must be validated and its file may contain unsent updates.
 #[derive(Clone)]
 pub(super) struct ConfiguredDirectory {
     settings: Settings,
-    /// A pointer, so that only programs that call [`Self::new`] link the client.
+    /// A function pointer, so that the client is linked only into programs that call [`Self::new`].
     open: fn(&NodeContext, &Settings) -> Result<Directory, DirectoryError>,
 }
 
@@ -21,7 +24,7 @@ impl ConfiguredDirectory {
     }
 }
 
-/// The clients that have been started.
+/// The add-on clients that have been started so far.
 #[derive(Debug, Default)]
 pub(super) struct Addons {
     pub(super) directory: OnceLock<Directory>,
@@ -39,13 +42,43 @@ impl Addons {
 }
 
 impl Node {
-    /// The cluster's directory: which node has which block, and getting a block from whoever has it.
+    /// Returns a client for the cluster's block directory.
+    ///
+    /// The directory tracks which nodes store which blocks of data, and lets you download a block
+    /// from any of them. You can configure the client with [`Builder::directory`]. See the
+    /// [`directory`](crate::directory) module for details.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let directory = node.directory();
+    /// directory.announce("video-42", None).await?;
+    /// directory.flush().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Builder::directory`]: crate::Builder::directory
     #[must_use]
     pub fn directory(&self) -> Directory {
         self.addons.directory.get_or_init(|| Directory::with_defaults(&self.context)).clone()
     }
 
-    /// The cluster's logs: entries that all nodes read in the same order, on the disks of a majority of the servers.
+    /// Returns a client for the cluster's logs.
+    ///
+    /// A log is a sequence of entries that all nodes read in the same order. Each entry is stored
+    /// on disk by a majority of the servers. See the [`logs`](crate::logs) module for details.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let orders = node.logs().open("orders").await?;
+    /// orders.append("1 apple").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn logs(&self) -> Logs {
         self.addons.logs.get_or_init(|| Logs::start(&self.context)).clone()

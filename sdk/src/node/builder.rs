@@ -1,4 +1,4 @@
-//! The settings of a node, and its start.
+//! Configuration and startup of a node.
 
 mod credentials;
 
@@ -46,33 +46,61 @@ use crate::sources::{MAX_SOURCES, SeedSource, ServerError, Sources};
 use crate::tasks::Tasks;
 use credentials::PassSource;
 
-/// The seed of a server on this machine that was started without flags.
+/// The seed address of a local server that runs with the default settings.
 const DEFAULT_SEED: &str = "default@127.0.0.1:8080";
-/// Commands waiting for the driver; more make their callers wait.
+/// Capacity of the driver's command queue. Callers wait while it is full.
 const COMMAND_QUEUE: usize = 64;
-/// Shortest delay between attempts: less is a busy loop.
+/// Minimum delay between connection attempts, which prevents a busy loop.
 const MIN_RETRY: Duration = Duration::from_millis(10);
-/// Timeout for the port of an earlier attempt to be free again, and the interval between two attempts.
+/// How long to wait for a previous join attempt to release its UDP port.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const PORT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// How long a start waits for servers that do not answer.
+/// Default for [`Builder::start_timeout`].
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a router is asked to keep a mapping. If the node crashes, the port stays open for so long at most.
+/// Default lifetime of a port mapping. If the node crashes, the port stays open for up to this
+/// long.
 const PORT_LEASE: Duration = Duration::from_secs(20 * 60);
-/// Bounds on that. A mapping is renewed at half of its time.
+/// Minimum and maximum lifetime of a port mapping. Mappings are renewed halfway through.
 #[cfg(feature = "portmap")]
 const PORT_LEASES: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(24 * 60 * 60));
-/// The longest time that a connection waits for a path or lingers, and that a datagram waits.
+/// Upper limit for the path loss timeout, the linger timeout and the maximum age of a datagram.
 const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The work of [`Builder::start`], boxed so that it is not compiled into the caller's crate. A look-up of SRV records is not `Sync`.
+/// The future behind [`Builder::start`], boxed so that it is not compiled into the caller's crate.
+/// It is not `Sync` with the `dns` feature, because SRV lookups are not.
 #[cfg(feature = "dns")]
 type Starting = futures_util::future::BoxFuture<'static, Result<Node, StartError>>;
 #[cfg(not(feature = "dns"))]
 type Starting = crate::tasks::SyncBoxFuture<'static, Result<Node, StartError>>;
 
-/// The settings of a node. [`Builder::start`] checks them.
+/// Configures and starts a [`Node`].
+///
+/// Create a builder with [`Node::builder`], or with `Builder::default()` if you want to add servers
+/// separately. A node usually needs a server, a [name](Builder::name) and one of these credentials:
+///
+/// - A [join token](Builder::join_token), which is the usual choice.
+/// - A [cluster secret](Builder::cluster_secret), which all nodes in the cluster share.
+/// - A [pass](Builder::pass), which is a JWT that your application's backend signs for a user.
+///
+/// The configuration is not validated until you call [`Builder::start`].
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+/// use meetpoint::Node;
+///
+/// let node = Node::builder("https://rendezvous.example:8080")
+///     .name("alice")
+///     .join_token(token)
+///     .cluster("factory")
+///     .key_file("alice.key")
+///     .start()
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 #[must_use = "a builder does nothing until you call `start()`"]
 pub struct Builder {
@@ -90,7 +118,7 @@ pub struct Builder {
     key_file: Option<PathBuf>,
     key: Option<NodeKey>,
     pass_source: Option<PassSource>,
-    /// The backend with its first pass, once the start has fetched that.
+    /// The backend and its first pass, which is fetched during startup.
     pass: Option<(Backend, Pass)>,
     node_addr: Option<SocketAddr>,
     udp_addr: Option<SocketAddr>,
@@ -115,7 +143,7 @@ pub struct Builder {
 
 impl std::fmt::Debug for Builder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // Tokens and secrets must not get into logs.
+        // Omit tokens and secrets, so that they do not end up in logs.
         f.debug_struct("Builder")
             .field("servers", &self.servers)
             .field("name", &self.name)
@@ -124,7 +152,7 @@ impl std::fmt::Debug for Builder {
 }
 
 impl Default for Builder {
-    /// A node that knows no server yet.
+    /// Creates a builder with the default settings and no servers.
     fn default() -> Self {
         Self {
             servers: Vec::new(),
@@ -166,270 +194,772 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// One more server of the cluster: `http://HOST:PORT` or `https://HOST:PORT`. The node stays at one of them. When it loses
-    /// that one it tries all, the last good one first and the others in random order.
+    /// Adds a server by URL, in the form `https://HOST:PORT` or `http://HOST:PORT`.
+    ///
+    /// You can add up to 32 servers of the same cluster. The node is connected to one of them at a
+    /// time. If it loses that connection, it first retries the last server that worked, and then
+    /// tries the others in random order.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .server("https://backup.example:8080")
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn server(mut self, url: impl Into<String>) -> Self {
         self.servers.push(ConfiguredServer::Url(url.into()));
         self
     }
 
-    /// One more server of the cluster, as a seed: `name@host:port`. The node uses https, unless the seed is on this machine, or
-    /// no fingerprint is known and [`Builder::insecure_http`] is set.
+    /// Adds a server by its seed address, in the form `name@host:port`.
+    ///
+    /// The node connects using HTTPS, with two exceptions. It uses plain HTTP if the seed is on the
+    /// local machine, or if [`Builder::insecure_http`] is enabled and no certificate fingerprint is
+    /// known.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = meetpoint::Builder::default()
+    ///     .seed("main@203.0.113.10:8080")
+    ///     .seed("backup@203.0.113.20:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[allow(clippy::needless_pass_by_value, reason = "text and addresses alike")]
     pub fn seed(mut self, seed: impl ToString) -> Self {
         self.servers.push(ConfiguredServer::Seed(seed.to_string()));
         self
     }
 
-    /// The servers that [`Node::known_servers`] gave in an earlier run, so that the node can start while its own server is away. They are
-    /// tried after the others, and dropped when the cluster no longer names them. Texts that are no URLs are ignored.
+    /// Sets fallback servers that were saved from [`Node::known_servers`] in a previous run.
+    ///
+    /// This lets the node start even if its configured server is unavailable. The fallback servers
+    /// are tried after all others, and are discarded once the cluster no longer lists them. Invalid
+    /// URLs are ignored.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let saved = std::fs::read_to_string("servers.txt").unwrap_or_default();
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .known_servers(saved.lines())
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn known_servers(mut self, urls: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.known_servers = urls.into_iter().map(Into::into).collect();
         self
     }
 
-    /// The servers that the SRV records `_meetpoint._tcp.DOMAIN` name, by priority and weight (RFC 2782). They are looked up by
-    /// [`Builder::start`] and again every five minutes; servers that are no longer named are not tried again. Their
-    /// certificates have to be for the domain, or of a known fingerprint.
+    /// Discovers servers using the DNS SRV records at `_meetpoint._tcp.DOMAIN`.
+    ///
+    /// The servers are tried in order of priority and weight (RFC 2782). The records are looked up
+    /// at startup and then every five minutes, and servers that are no longer listed are not tried
+    /// again. Each server's certificate must be valid for `domain` or match a known
+    /// [fingerprint](Builder::fingerprint).
+    ///
+    /// Requires the `dns` feature.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = meetpoint::Builder::default()
+    ///     .seeds_of("example.com")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[cfg(feature = "dns")]
     pub fn seeds_of(mut self, domain: impl Into<String>) -> Self {
         self.servers.push(ConfiguredServer::Domain(domain.into()));
         self
     }
 
-    /// A source that tells the node of more servers for as long as it runs. At most 32.
+    /// Adds a source that discovers servers for as long as the node is running.
+    ///
+    /// You can add up to 32 sources. The [`sources`](crate::sources) module contains the built-in
+    /// ones.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::sources::SeedFile;
+    ///
+    /// let node = meetpoint::Builder::default()
+    ///     .source(SeedFile::new("/etc/meetpoint/seeds"))
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn source(mut self, source: impl SeedSource + 'static) -> Self {
         self.sources.push(Arc::new(source));
         self
     }
 
-    /// The cluster to join; `default` if not set.
+    /// Sets the name of the cluster to join.
+    ///
+    /// Defaults to `default`, or to the cluster specified in the node's [pass](Builder::pass).
     pub fn cluster(mut self, cluster: impl Into<String>) -> Self {
         self.cluster = cluster.into();
         self.is_cluster_set = true;
         self
     }
 
-    /// The node's name, unique in its cluster. Required, except with a [pass](Builder::pass).
+    /// Sets the node's name, which peers use to connect to it.
+    ///
+    /// A name consists of 1 to 63 letters, digits, `.`, `_` or `-`, and must start with a letter or
+    /// a digit. It must be unique within the cluster, ignoring case. This setting is required
+    /// unless the node joins with a [pass](Builder::pass).
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = name.into();
         self
     }
 
-    /// The right to join. A token made by the server also carries the fingerprint of its certificate.
+    /// Sets the join token that authorizes the node to join the cluster.
+    ///
+    /// A token generated by the server also contains the fingerprint of the server's certificate,
+    /// so the node can authenticate the server without a certificate authority. Surrounding
+    /// whitespace is ignored.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let token = std::fs::read_to_string("meetpoint-data/join-token")?;
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn join_token(mut self, token: impl Into<String>) -> Self {
         self.token = Some(token.into());
         self
     }
 
-    /// The secret that all nodes of the cluster share, `mps1...`, as the right to join. May be given several times, the newest
-    /// first. One that the server knows is enough, so that secrets can be replaced while nodes run.
+    /// Adds a cluster secret (`mps1...`), a credential that all nodes in the cluster share.
     ///
-    /// By https it also makes the server trustworthy: a server for whose certificate neither a fingerprint nor this machine's
-    /// roots vouch has to prove the secret before the node says anything of itself.
+    /// You can add up to eight secrets, starting with the newest. The server only needs to know one
+    /// of them, which lets you rotate secrets while nodes are running. See also
+    /// [`Node::set_cluster_secrets`].
+    ///
+    /// Over HTTPS, the secret also authenticates the server. If the server's certificate neither
+    /// matches a known fingerprint nor is trusted by the system's root certificates, the server
+    /// must prove that it knows the secret before the node reveals anything about itself.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = meetpoint::Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .cluster_secret(std::env::var("CLUSTER_SECRET")?)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn cluster_secret(mut self, secret: impl Into<String>) -> Self {
         self.secrets.push(secret.into());
         self
     }
 
-    /// The right to join at a server that is not the cluster's home: the text that [`Node::membership`] gave at the home server,
-    /// to a node with the same key and name.
+    /// Sets a membership certificate that was saved from [`Node::membership`] in a previous run.
+    ///
+    /// The certificate lets the node join through a foreign server, which is any server other than
+    /// the cluster's home server. The node must use the same key and name as when the certificate
+    /// was issued.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = meetpoint::Node::builder("https://foreign.example:8080")
+    ///     .name("alice")
+    ///     .key_file("alice.key")
+    ///     .membership(std::fs::read_to_string("alice.membership")?)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn membership(mut self, membership: impl Into<String>) -> Self {
         self.membership = Some(membership.into());
         self
     }
 
-    /// The fingerprint of a server's certificate, if the join token has none and no public authority vouches for the server. A
-    /// node with a cluster secret needs none. May be given several times; each server may have any of them.
+    /// Trusts servers whose TLS certificate has the given fingerprint.
+    ///
+    /// You need this if the server's certificate is not signed by a public certificate authority,
+    /// unless the node has a cluster secret or a join token that contains the fingerprint. If you
+    /// add several fingerprints, each server may match any of them.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::{Fingerprint, Node};
+    ///
+    /// // The server prints its fingerprint when it starts.
+    /// let fingerprint: Fingerprint = std::env::var("FINGERPRINT")?.parse()?;
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .fingerprint(fingerprint)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn fingerprint(mut self, fingerprint: Fingerprint) -> Self {
         self.fingerprints.push(fingerprint);
         self
     }
 
-    /// Something that this node can do, for the registry and for peers: a name. At most 16.
+    /// Adds a capability, which is a label that describes something this node can do.
+    ///
+    /// Capabilities are stored in the server's registry, and peers can read them with
+    /// [`Connection::peer_capabilities`]. They follow the same rules as [node
+    /// names](Builder::name). A node can have up to 16 capabilities.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .capability("print")
+    ///     .capability("scan")
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Connection::peer_capabilities`]: crate::Connection::peer_capabilities
     pub fn capability(mut self, capability: impl Into<String>) -> Self {
         self.profile.capabilities.push(capability.into());
         self
     }
 
-    /// Where this node runs: a name.
+    /// Sets the datacenter in which this node runs.
+    ///
+    /// The value follows the same rules as [node names](Builder::name).
     pub fn datacenter(mut self, datacenter: impl Into<String>) -> Self {
         self.profile.datacenter = Some(datacenter.into());
         self
     }
 
-    /// The rack in the datacenter: a name.
+    /// Sets the rack in which this node runs, within its [datacenter](Builder::datacenter).
+    ///
+    /// The value follows the same rules as [node names](Builder::name).
     pub fn rack(mut self, rack: impl Into<String>) -> Self {
         self.profile.rack = Some(rack.into());
         self
     }
 
-    /// Any other data that the registry shows. The key is a name. At most 16 entries with 1 KiB in total.
+    /// Adds a key-value pair to this node's entry in the server's registry.
+    ///
+    /// Keys follow the same rules as [node names](Builder::name), and values must not contain
+    /// control characters. A node can have up to 16 entries, with a total size of 1 KiB.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .metadata("location", "Building 3, second floor")
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn metadata(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.profile.metadata.insert(key.into(), value.into());
         self
     }
 
-    /// The file with the node's key; made (mode 0600) if it is missing. Without a file the node has a new key at each start, and
-    /// the registry forgets it when it leaves.
+    /// Sets the file that stores the node's private key, so that the node keeps its ID across
+    /// restarts.
+    ///
+    /// If the file does not exist, a new key is generated and saved with mode 0600. Without a key
+    /// file or a [key](Builder::key), the node generates a new key each time it starts, and the
+    /// server removes it from the registry when it leaves.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .key_file("alice.key")
+    ///     .start()
+    ///     .await?;
+    /// println!("this ID is the same on every run: {}", node.id());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.key_file = Some(path.into());
         self
     }
 
-    /// The node's public address, if it has one that it does not see itself (a cloud's 1:1 NAT). The node listens at its port, unless
-    /// [`Builder::port`] or [`Builder::udp_addr`] is set.
+    /// Sets the node's public address.
+    ///
+    /// Use this if the address is not assigned to a local interface, as with the 1:1 NAT of a cloud
+    /// provider. The node binds to the port of this address, unless you also set [`Builder::port`]
+    /// or [`Builder::udp_addr`].
     pub fn node_addr(mut self, addr: SocketAddr) -> Self {
         self.node_addr = Some(addr);
         self
     }
 
-    /// The address and port of the node's UDP socket: any free port on all addresses if not set. An address of IPv4 or of IPv6 is
-    /// used alone.
+    /// Sets the local address and port to which the node binds its UDP socket.
+    ///
+    /// By default, the node binds to a free port on all addresses. If you specify a particular IPv4
+    /// or IPv6 address, it uses only that address.
     pub fn udp_addr(mut self, addr: SocketAddr) -> Self {
         self.udp_addr = Some(addr);
         self
     }
 
-    /// The port of the node's UDP socket, for a firewall rule or a forwarded port; 0 is any free one. It replaces the port of
-    /// [`Builder::udp_addr`].
+    /// Sets the local port of the node's UDP socket.
+    ///
+    /// A fixed port is useful for firewall rules and port forwarding. Port 0 selects any free port.
+    /// This setting overrides the port in [`Builder::udp_addr`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .port(4500)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn port(mut self, port: u16) -> Self {
         self.port = Some(port);
         self
     }
 
-    /// The node's network type, if the user knows it. The server refuses a node whose address contradicts it.
+    /// Declares whether this node is on a private or a public network.
+    ///
+    /// This setting is optional. The server rejects the node if its address contradicts the
+    /// declaration.
     pub fn network_type(mut self, kind: NetworkType) -> Self {
         self.declared = Some(kind);
         self
     }
 
-    /// The network type that the cluster must have. With `Private` nothing is sent to a public address, whatever a server says.
+    /// Requires the cluster to have the given network type.
+    ///
+    /// With [`ClusterNetwork::Private`], the node also never sends anything to a public address,
+    /// regardless of what a server tells it.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::{ClusterNetwork, Node};
+    ///
+    /// let node = Node::builder("https://10.0.0.2:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .expect_network(ClusterNetwork::Private)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn expect_network(mut self, kind: ClusterNetwork) -> Self {
         self.expect = Some(kind);
         self
     }
 
-    /// Allows plain HTTP to a server that is not on this machine.
+    /// Sets whether the node may use unencrypted HTTP to connect to a remote server.
+    ///
+    /// Defaults to `false`, which allows plain HTTP only for servers on the local machine.
     pub fn insecure_http(mut self, allow: bool) -> Self {
         self.insecure_http = allow;
         self
     }
 
-    /// The proxy for all TCP connections to servers: `http://[USER:PASSWORD@]HOST:PORT` or `socks5://...`; an empty text for none. If not set,
-    /// `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` decide, and the node connects directly when that proxy fails. UDP is tried in any case. A node
-    /// that [expects](Builder::expect_network) a PRIVATE cluster uses no proxy.
+    /// Sets the proxy to use for all TCP connections to servers.
+    ///
+    /// The URL has the form `http://[USER:PASSWORD@]HOST:PORT` or
+    /// `socks5://[USER:PASSWORD@]HOST:PORT`. An empty string disables the proxy.
+    ///
+    /// By default, the node follows the `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` environment
+    /// variables, and falls back to a direct connection if the proxy configured there fails.
+    ///
+    /// The node still tries to use UDP when a proxy is set. A node that
+    /// [requires](Builder::expect_network) a private cluster never uses a proxy.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .proxy("http://proxy.example:3128")
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn proxy(mut self, url: impl Into<String>) -> Self {
         self.proxy = Some(url.into());
         self
     }
 
-    /// Whether [`Builder::start`] waits beyond its timeout for as long as the network shows a captive portal. The log names the portal's page.
+    /// Sets whether [`Builder::start`] keeps waiting while the network is behind a captive portal.
+    ///
+    /// If enabled, the start timeout is extended until the portal is gone, which gives the user
+    /// time to sign in. The URL of the portal is logged. Defaults to `false`.
     pub fn wait_for_portal(mut self, wait: bool) -> Self {
         self.waits_for_portal = wait;
         self
     }
 
-    /// Keeps this node's addresses from its peers: it sends no UDP, and all its paths lead through the relay by TCP. The server has to admit
-    /// relayed nodes.
+    /// Sets whether the node sends all traffic through the relay, to hide its addresses from peers.
+    ///
+    /// If enabled, the node does not use UDP, and connects to the relay over TCP. The server must
+    /// be configured to admit relayed nodes. Defaults to `false`.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .relay_only(true)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn relay_only(mut self, relay_only: bool) -> Self {
         self.is_relay_only = relay_only;
         self
     }
 
-    /// Lets the node become dormant whenever it has had no path to a peer for 5 s. It then sends no UDP, has no allocation or port mapping, and
-    /// does not update [`Node::peers`]. A connect by either side wakes it. At a server of an earlier release the node stays awake.
+    /// Sets whether the node may become dormant while it is idle, to save power.
+    ///
+    /// If enabled, the node becomes dormant after five seconds without a path to any peer. A
+    /// dormant node sends no UDP traffic, releases its relay allocation and port mapping, and does
+    /// not update [`Node::peers`]. It wakes up when it connects to a peer or a peer connects to it.
+    ///
+    /// The node stays awake if the server is too old to support dormancy. Defaults to `false`.
     pub fn dormant(mut self, allow: bool) -> Self {
         self.allows_dormancy = allow;
         self
     }
 
-    /// First and longest delay between attempts to reach a server: 1 s and 30 s if not set, and no less than 10 ms.
+    /// Sets the initial and maximum delay between attempts to reach a server.
+    ///
+    /// The delay doubles after each failure, and is randomized. The defaults are 1 second and 30
+    /// seconds. Values below 10 ms are raised to 10 ms.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .backoff(Duration::from_millis(200), Duration::from_secs(5))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn backoff(mut self, base: Duration, max: Duration) -> Self {
         (self.backoff.base, self.backoff.max) = (base.max(MIN_RETRY), max.max(MIN_RETRY));
         self
     }
 
-    /// The node ends when no server has admitted it for so long, at its start and later. If not set, a node that has started tries
-    /// for ever.
+    /// Shuts the node down if it cannot join any server for the given duration.
+    ///
+    /// During startup, this limit replaces [`Builder::start_timeout`]. If it is reached later, the
+    /// node emits [`Event::GivenUp`]. By default, a node that has started keeps reconnecting
+    /// indefinitely.
+    ///
+    /// [`Event::GivenUp`]: crate::Event::GivenUp
     pub fn give_up_after(mut self, limit: Duration) -> Self {
         self.backoff.give_up_after = Some(limit);
         self
     }
 
-    /// Lets the operator give this node another name (`meetpoint nodes rename`), which then counts instead of [`Builder::name`] for as long
-    /// as the node has its key. [`Node::current_name`] tells it. Off if not set, because other programs may rely on the name.
+    /// Sets whether the operator may rename this node with `meetpoint nodes rename`.
+    ///
+    /// The new name overrides [`Builder::name`] for as long as the node keeps its key. You can read
+    /// it with [`Node::current_name`]. Defaults to `false`, because other programs may rely on the
+    /// name.
     pub fn renamable(mut self, renamable: bool) -> Self {
         self.renamable = renamable;
         self
     }
 
-    /// How long [`Builder::start`] tries; 30 s if not set, or as long as [`Builder::give_up_after`] says. If no server runs at any of the
-    /// addresses, the log says so at once: a port may be wrong, or the server may be starting too. For an error without a wait, set one
-    /// second. The time in which the node waits for the operator's approval does not count, except for [`Builder::give_up_after`].
+    /// Sets how long [`Builder::start`] keeps trying to join the cluster.
+    ///
+    /// Defaults to 30 seconds. If [`Builder::give_up_after`] is set, that limit applies instead.
+    /// Time spent waiting for the operator to approve the node does not count toward the start
+    /// timeout, but it does count toward `give_up_after`.
+    ///
+    /// If no server is listening at any of the configured addresses, the node logs a warning
+    /// immediately but keeps trying, because the server may still be starting. To fail quickly
+    /// instead, use a timeout of about one second.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .start_timeout(Duration::from_secs(5))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn start_timeout(mut self, timeout: Duration) -> Self {
         self.start_timeout = timeout;
         self
     }
 
-    /// Whether the node asks its router for a port (PCP, NAT-PMP, UPnP) where that is of use: yes, if not set. Without the feature
-    /// `portmap` it never does.
+    /// Sets whether the node may request a port mapping from its router using PCP, NAT-PMP or UPnP.
+    ///
+    /// The node requests a mapping only on networks where it is useful. Defaults to `true`, but has
+    /// no effect unless the `portmap` feature is enabled.
     pub fn port_mapping(mut self, allow: bool) -> Self {
         self.maps_port = allow;
         self
     }
 
-    /// How long the router is asked to map a port to the node, where that is of use. If the node crashes the port stays open for
-    /// so long. A mapping is renewed at half of its time, and removed when the node leaves. 20 minutes if not set; at least 4 s
-    /// and at most a day.
+    /// Sets the lifetime of the port mappings that the node requests from its router.
+    ///
+    /// The node renews a mapping halfway through its lifetime, and removes it when leaving the
+    /// cluster. If the node crashes, the port stays open until the mapping expires. Defaults to 20
+    /// minutes, and is clamped to between four seconds and one day.
+    ///
+    /// Requires the `portmap` feature.
     #[cfg(feature = "portmap")]
     pub fn port_lease(mut self, lease: Duration) -> Self {
         self.port_lease = lease.clamp(PORT_LEASES.0, PORT_LEASES.1);
         self
     }
 
-    /// How long connections wait for another path when they have lost theirs: 40 s if not set. Then streams go on where they were. With two
-    /// hours, say, they outlive a laptop's sleep, as idle TCP connections do. If the server knows that the peer's node has ended, they
-    /// wait no longer than 40 s in any case. The shorter time of both nodes counts.
+    /// Sets how long a connection stays open after it loses its path to the peer.
+    ///
+    /// If a new path is found in time, all streams continue where they left off. With a long
+    /// timeout, such as two hours, connections can survive while a laptop is asleep, as idle TCP
+    /// connections do.
+    ///
+    /// Defaults to 40 seconds, and is capped at one day. If the two nodes use different timeouts,
+    /// the shorter one applies. If the server reports that the peer has shut down, the connection
+    /// closes within 40 seconds regardless of this setting.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .path_loss_timeout(Duration::from_secs(2 * 60 * 60))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn path_loss_timeout(mut self, timeout: Duration) -> Self {
         self.path_loss_timeout = timeout.min(MAX_WAIT);
         self
     }
 
-    /// How long a connection goes on sending what was written, after its last handle was dropped or when the node leaves or is dropped: 60 s
-    /// if not set. A node that ends gives up earlier on a peer that is silent for 10 s. [`Node::undelivered`] tells what was given up.
+    /// Sets how long a closing connection keeps trying to deliver data that has already been
+    /// written.
+    ///
+    /// A connection *lingers* in this way when its last handle is dropped, when you call
+    /// [`Connection::close_gracefully`], and when the node leaves the cluster or is dropped. It
+    /// closes as soon as the peer has acknowledged all data. During a graceful close or a node
+    /// shutdown, it also gives up if the peer does not respond for 10 seconds.
+    /// [`Node::undelivered`] lists the connections that closed with unacknowledged data.
+    ///
+    /// Defaults to 60 seconds, and is capped at one day.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .linger(Duration::from_secs(5))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Connection::close_gracefully`]: crate::Connection::close_gracefully
     pub fn linger(mut self, limit: Duration) -> Self {
         self.connections.linger = limit.min(MAX_WAIT);
         self
     }
 
-    /// How long a datagram may wait for a slow path before it is dropped: 250 ms if not set.
-    /// [`ConnectionStats::dropped_datagrams`](crate::ConnectionStats::dropped_datagrams) counts the drops.
+    /// Sets how long an outgoing datagram may be queued on a slow path before it is dropped.
+    ///
+    /// Defaults to 250 ms, and is capped at one day. Dropped datagrams are counted in
+    /// [`ConnectionStats::dropped_datagrams`].
+    ///
+    /// [`ConnectionStats::dropped_datagrams`]: crate::ConnectionStats::dropped_datagrams
     pub fn datagram_max_age(mut self, age: Duration) -> Self {
         self.connections.datagram_max_age = age.min(MAX_WAIT);
         self
     }
 
-    /// Lets paths lead through other nodes where that is quicker: by a tenth of the round trip or 5 ms, and for at least so long. In turn
-    /// this node carries up to 50,000 datagrams a second for its peers. `None`, as if it is not set, allows neither.
+    /// Allows traffic to be routed through another node when that reduces latency.
     ///
-    /// Only nodes that allow it are used, and only while they have direct paths to both ends. They can't read what they carry.
+    /// The node switches to such a *detour* once its round-trip time has been at least 10% or 5 ms
+    /// lower than that of the current path for the duration `after`. In return, this node forwards
+    /// up to 50,000 datagrams per second for its peers. The default is `None`, which disables both
+    /// detours and forwarding.
+    ///
+    /// A node is used for a detour only if it has enabled this setting too, and only while it has
+    /// direct paths to both ends. It cannot read the traffic that it forwards.
     pub fn detours(mut self, after: impl Into<Option<Duration>>) -> Self {
         self.detours = after.into();
         self
     }
 
-    /// How the node talks with the [directory](Node::directory).
+    /// Configures the client for the [block directory](Node::directory).
+    ///
+    /// If this is set, the client starts together with the node instead of on first use.
     pub fn directory(mut self, settings: directory::Settings) -> Self {
         self.directory = Some(ConfiguredDirectory::new(settings));
         self
     }
 
-    /// Starts the node and joins the cluster. Without any server or source, it warns and tries `default@127.0.0.1:8080`.
-    /// Cancelling ends the node.
+    /// Starts the node, and waits until it has joined the cluster.
+    ///
+    /// If the server is unreachable, this method retries until the [start
+    /// timeout](Builder::start_timeout) expires. If no server or source is configured, it logs a
+    /// warning and tries the local server at `default@127.0.0.1:8080`.
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left behind.
+    ///
+    /// If an error is returned, the node is shut down. The most common errors are:
+    ///
+    /// - [`StartError::NoServer`] if no server admitted the node in time, or if none of the servers
+    ///   could be authenticated.
+    /// - [`StartError::Rejected`] if the server rejected the node, for example because the join
+    ///   token is invalid or the name is taken.
+    /// - [`StartError::NoPass`] if the [pass](Builder::pass) callback did not return a pass in
+    ///   time.
+    /// - [`StartError::Key`] if the key file could not be read or created.
+    /// - [`StartError::Io`] if the UDP socket could not be bound.
+    ///
+    /// The other variants of [`StartError`] indicate an invalid configuration.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called outside of a Tokio runtime that has I/O and timers enabled. Also panics if
+    /// the start timeout or the [`Builder::give_up_after`] limit is too large to add to the current
+    /// time, as is the case for `Duration::MAX`.
+    ///
+    /// # Cancel safety
+    ///
+    /// Canceling this method shuts down the partially started node.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::{Node, StartError};
+    ///
+    /// let builder = Node::builder("https://rendezvous.example:8080").name("alice");
+    /// match builder.join_token(token).start().await {
+    ///     Ok(node) => println!("joined as {}", node.id()),
+    ///     Err(StartError::Rejected(refusal)) => eprintln!("rejected: {}", refusal.hint),
+    ///     Err(error) => eprintln!("failed to start: {error}"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn start(self) -> Result<Node, StartError> {
         self.start_boxed().await
     }
@@ -453,7 +983,7 @@ impl Builder {
         })
     }
 
-    /// Joins after another attempt, whose port is free again when its tasks have ended.
+    /// Joins again after a failed attempt, retrying until that attempt has released the UDP port.
     async fn join_again(self) -> Result<Node, StartError> {
         let until = Instant::now() + PORT_RELEASE_TIMEOUT;
         loop {
@@ -478,12 +1008,13 @@ impl Builder {
         }
         let mut sources = Sources::start(&all, &egress);
         if servers.is_empty() && !all.is_empty() {
-            // The node needs a first server. It is told of the others while it runs.
+            // Wait for the first server only. The sources report the others while the node is
+            // running.
             let first = first_heard_of(&mut sources, self.insecure_http);
             servers.extend(timeout_at(deadline, first).await.ok().flatten());
         }
         if servers.is_empty() {
-            // The domains are among the sources.
+            // The sources include the SRV domains, so their errors are the more recent ones.
             let last = sources.failures();
             if !last.is_empty() {
                 failures = last;
@@ -499,7 +1030,7 @@ impl Builder {
         let cancel = started.context.cancel.clone();
         let node = Node::new(started);
         node.tasks().spawn("shutdown", driver.run());
-        // From here on dropping the node ends the driver.
+        // From this point on, dropping the node stops the driver.
         match first_outcome(&mut stage, deadline, after_approval, waits_for_portal).await {
             Some(Stage::Joined) if has_pass => Ok(Node { name: node.current_name().into(), ..node }),
             Some(Stage::Joined) => Ok(node),
@@ -534,7 +1065,7 @@ impl Builder {
         Ok(egress)
     }
 
-    /// The address of the UDP socket.
+    /// Returns the address to which the UDP socket is bound.
     fn bind_addr(&self) -> SocketAddr {
         let ip = self.udp_addr.map_or(Ipv4Addr::UNSPECIFIED.into(), |addr| addr.ip());
         let port = self.port.or(self.udp_addr.or(self.node_addr).map(|addr| addr.port()));
@@ -626,27 +1157,45 @@ impl Builder {
 }
 
 impl Node {
-    /// The settings of a node that joins at the server `url`: `http://HOST:PORT` or `https://HOST:PORT`.
+    /// Creates a [`Builder`] for a node that joins a cluster through the server at `url`.
+    ///
+    /// The URL has the form `https://HOST:PORT` or `http://HOST:PORT`.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[allow(clippy::needless_pass_by_value, reason = "owned and borrowed text alike")]
     pub fn builder(url: impl Text) -> Builder {
         Builder::default().server(url.to_text())
     }
 }
 
-/// The cluster's name as the server has registered it, if the node has written it in another case.
+/// Returns the registered spelling of the cluster name, if the server rejected the configured name
+/// only because it differs in case.
 fn registered_name(refusal: &Refusal, written: &str) -> Option<String> {
     let name = refusal.detail.as_deref().filter(|_| refusal.code == Code::UnknownCluster)?;
     (name != trim(written) && is_same_name(name, trim(written))).then(|| name.to_owned())
 }
 
-/// The seed of the agent's random generator.
+/// Generates a seed for the agent's random number generator.
 fn random_seed() -> Result<[u8; 32], getrandom::Error> {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed)?;
     Ok(seed)
 }
 
-/// The first server that a source tells of; `None` if all sources have finished without one.
+/// Waits for any source to report a server. Returns `None` if they all finish without finding one.
 async fn first_heard_of(sources: &mut Sources, insecure_http: bool) -> Option<Server> {
     loop {
         let event = sources.next().await?;
@@ -656,7 +1205,8 @@ async fn first_heard_of(sources: &mut Sources, insecure_http: bool) -> Option<Se
     }
 }
 
-/// The node's socket. A sealed node has no IPv6, because the machine may get a global IPv6 address at any time.
+/// Binds the node's sockets. A sealed node (one that requires a private cluster) does not use IPv6,
+/// because the machine could be assigned a global IPv6 address at any time.
 fn bind(
     key: &NodeKey,
     addr: SocketAddr,
@@ -667,7 +1217,8 @@ fn bind(
     let (v4, v6) = match Some(addr.ip()).filter(|ip| !ip.is_unspecified()) {
         None => (Ipv4Addr::UNSPECIFIED, Some(Ipv6Addr::UNSPECIFIED)),
         Some(IpAddr::V4(v4)) => (v4, None),
-        // There is always a socket for IPv4; this one reaches nobody else.
+        // An IPv4 socket is always required, so bind it to loopback, where it cannot reach other
+        // hosts.
         Some(IpAddr::V6(v6)) => (Ipv4Addr::LOCALHOST, Some(v6)),
     };
     let v6 = v6.filter(|_| !sealed).map(|v6| SocketAddrV6::new(v6, port, 0, 0));
@@ -675,7 +1226,8 @@ fn bind(
     Mux::bind(binds, &key.id(), Arc::new(PathTable::default()), Arc::clone(egress))
 }
 
-/// If the user's settings contradict each other: that error itself; else what is wrong with each server.
+/// Builds the error for a start that cannot succeed. A contradictory configuration is reported
+/// directly. Otherwise, the error lists the failure of each server.
 fn hopeless_error(failures: &ConnectFailures) -> StartError {
     match failures.hopeless() {
         Some(error) if matches!(*error, OpenError::PlainRefused { .. }) => StartError::PlainHttp(error),

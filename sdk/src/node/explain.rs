@@ -1,7 +1,7 @@
-//! Why this node has a direct path to a peer, a relayed one, or none, from what the node itself knows.
+//! Explains why the path to a peer is direct, relayed or missing, using the node's local knowledge.
 //!
-//! The peer's NAT behavior is known from the last introduction to it. The server knows both sides at any time (`meetpoint explain`). The
-//! same function makes both sentences.
+//! The node learns about a peer's NAT only when it is introduced to that peer, whereas the server
+//! (`meetpoint explain`) always knows both sides. Both use the same function to build the message.
 
 use std::time::Instant;
 
@@ -16,16 +16,30 @@ use crate::clock::millis;
 use crate::server::stream::OpenOptions;
 
 impl Node {
-    /// Why this node has a direct path to a peer, or why not, in a sentence for people: what is known of both networks,
-    /// how the last connects ended, and the path that is in use. What the peer found out about its own NAT is known once the two were
-    /// introduced to each other.
+    /// Returns a human-readable explanation of this node's connectivity to a peer.
+    ///
+    /// Use this to find out why a connection is relayed or has failed. The message describes the
+    /// networks of both nodes, the outcome of recent connection attempts, and the current path.
+    /// Details of the peer's NAT are available only after an attempt to connect the two nodes.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// if let Err(error) = node.connect("bob").await {
+    ///     eprintln!("failed to connect: {error}");
+    ///     eprintln!("{}", node.explain("bob"));
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn explain(&self, peer: impl Into<PeerRef>) -> String {
         let PeerRef(word) = peer.into();
         explain(&self.current_name(), self.shared(), &word, Instant::now())
     }
 
-    /// Whether the server has listed a relay that this node can use.
+    /// Returns `true` if the server has advertised a relay that this node can use.
     #[doc(hidden)]
     #[must_use]
     pub fn has_relay(&self) -> bool {
@@ -68,7 +82,7 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
     [text].into_iter().chain(black_hole).chain(obstacles(name, shared)).collect::<Vec<String>>().join("; ")
 }
 
-/// The facts about this node's own network that bear on its paths.
+/// Describes the conditions on this node's own network that affect its paths.
 fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
     let mut found = Vec::new();
     if let Some(error) = shared.server_error() {
@@ -124,7 +138,7 @@ mod tests {
                     cause is a firewall or packet loss";
         assert_eq!(told("bob"), text);
         assert_eq!(told(&bob.to_string()), text);
-        // An introduction has told what the peer is behind.
+        // Simulate an introduction, which reveals the peer's NAT behavior.
         let symmetric = meetpoint_proto::Mapping::AddressAndPortDependent;
         shared.set_peer_behavior(bob, NatBehavior { mapping: Some(symmetric), ..behavior });
         shared.publish(crate::Event::PeerJoined(Peer {

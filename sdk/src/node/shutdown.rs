@@ -1,4 +1,4 @@
-//! The end of a node, by [`Node::leave`] or by the drop of its last clone.
+//! Node shutdown, triggered by [`Node::leave`] or by dropping the last clone.
 
 use std::sync::{Once, mpsc};
 use std::time::Duration;
@@ -13,14 +13,14 @@ use crate::api::protocol::Dialer;
 use crate::api::undelivered::Undelivered;
 use crate::driver::Stage;
 
-/// The limit on each step of leaving, apart from lingering.
+/// Timeout for each shutdown step other than lingering.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Shared by the clones of a node, which ends when this is dropped.
+/// A guard that all clones of a node share. Dropping it shuts the node down.
 #[derive(Debug)]
 pub(super) struct Shutdown {
     dialer: Dialer,
-    /// Ends the driver.
+    /// Stops the driver.
     cancel: CancellationToken,
     leaving: Once,
     left: CancellationToken,
@@ -48,7 +48,8 @@ impl Drop for Shutdown {
             dialer.quic.close(NODE_DROPPED).await;
             drop(running);
         });
-        // At the end of `main` the runtime is dropped next, and would take the unsent data with it.
+        // At the end of `main`, the runtime is about to be dropped, which would discard unsent
+        // data.
         if tasks.run_while_this_thread_blocks() {
             let _ = ended.recv_timeout(connections.settings.linger + STEP_TIMEOUT);
         }
@@ -62,11 +63,30 @@ fn end_connections(dialer: &Dialer, reason: &str) {
 }
 
 impl Node {
-    /// Leaves the cluster: [lingers](crate::Builder::linger) until the peers have acknowledged all that was written, closes the connections,
-    /// says goodbye to the server and frees the node's ports. Events and [`Node::accept`] come to their end. [`Node::undelivered`] then tells
-    /// what may not have arrived.
+    /// Leaves the cluster and shuts the node down gracefully.
     ///
-    /// If this is cancelled, the node goes on leaving in the background. Any number of calls wait for the same end.
+    /// The node stops accepting connections, [waits](crate::Builder::linger) for its peers to
+    /// acknowledge the data that has been written, and closes its connections. It then notifies the
+    /// server and releases its ports. Event streams end, and [`Node::accept`] returns `None`.
+    /// Afterward, you can call [`Node::undelivered`] to check whether any data may have been lost.
+    ///
+    /// This method affects all clones of the node. You can call it more than once, and every call
+    /// waits for the same shutdown to finish.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. Once it has been polled, the shutdown continues in the
+    /// background even if the future is dropped.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// tokio::signal::ctrl_c().await?;
+    /// node.leave().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn leave(&self) {
         self.begin_leaving();
         self.shutdown.left.cancelled().await;
@@ -84,13 +104,49 @@ impl Node {
         });
     }
 
-    /// Waits until the node takes no more connections, for whatever reason. The future does not keep the node alive. Cancelling has no effect.
+    /// Returns a future that completes when the node begins to shut down, for any reason.
+    ///
+    /// At that point, the node no longer accepts connections, but existing ones may still be
+    /// delivering data. The future does not borrow the node or keep it alive.
+    ///
+    /// # Cancel safety
+    ///
+    /// The returned future is cancel safe.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let ended = node.ended();
+    /// tokio::spawn(async move {
+    ///     ended.await;
+    ///     println!("the node is shutting down");
+    /// });
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         self.dialer().connections.ending.clone().cancelled_owned()
     }
 
-    /// The connections that have ended before the peer acknowledged all of their streams, the oldest first. The last 1,024 are kept. For a
-    /// single stream, `SendStream::stopped` tells the same.
+    /// Returns the connections that closed before the peer had acknowledged all stream data.
+    ///
+    /// The node keeps the last 1,024 reports, and returns the oldest first. To check a single
+    /// stream instead, use [`SendStream::stopped`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.leave().await;
+    /// for report in node.undelivered() {
+    ///     eprintln!("{} may have missed data: {}", report.peer_name, report.reason);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`SendStream::stopped`]: crate::SendStream::stopped
     #[must_use]
     pub fn undelivered(&self) -> Vec<Undelivered> {
         self.dialer().connections.undelivered()
@@ -108,7 +164,7 @@ impl Node {
         self.dialer().quic.close(NODE_LEAVES).await;
         let goodbye = async {
             if self.commands().send(Command::Leave).await.is_ok() {
-                // An error means that the driver is gone, which is what this waits for.
+                // An error means that the driver has already exited, which is also fine.
                 let _ =
                     self.stage.wait_for(|stage| matches!(stage, Stage::Ended(_) | Stage::GivenUp(_))).await;
             }
@@ -117,9 +173,10 @@ impl Node {
             tracing::debug!("timed out waiting for the server to acknowledge shutdown");
         }
         self.shutdown.cancel.cancel();
-        // The driver is gone when it has taken back what the router has mapped; if that fails it ends with its lease.
+        // The driver exits after removing the port mapping. If the removal fails, the mapping
+        // expires on its own.
         let _ = timeout(STEP_TIMEOUT, self.commands().closed()).await;
-        // The directory's updates are in its file by then, if there is one.
+        // Wait for the directory client to save pending updates to its file, if it has one.
         if let Some(directory) = self.addons.directory.get() {
             let _ = timeout(STEP_TIMEOUT, directory.ended()).await;
         }

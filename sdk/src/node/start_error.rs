@@ -1,4 +1,4 @@
-//! Why a node did not start.
+//! Errors that occur while starting a node.
 
 use std::sync::Arc;
 
@@ -15,65 +15,80 @@ use crate::key::KeyError;
 use crate::server::stream::OpenError;
 use crate::sources::ServerError;
 
-/// Why a node did not start. Nothing is left behind.
+/// An error returned by [`Builder::start`] or [`Node::set_cluster_secrets`].
 ///
-/// The error's text names the cause, which therefore is no [`source`](std::error::Error::source): programs that print all sources would
-/// print it twice.
+/// The error message includes the underlying cause. The cause is not also returned by
+/// [`source`](std::error::Error::source), so that it does not appear twice when you print the error
+/// chain.
+///
+/// [`Builder::start`]: crate::Builder::start
+/// [`Node::set_cluster_secrets`]: crate::Node::set_cluster_secrets
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The text of [`Builder::proxy`](crate::Builder::proxy) is no proxy's URL.
+    /// The URL passed to [`Builder::proxy`] is invalid.
+    ///
+    /// [`Builder::proxy`]: crate::Builder::proxy
     #[error("{}", meetpoint_io::proxy::InvalidProxy)]
     Proxy,
-    /// A server's address is invalid, or there is none.
+    /// A server address is invalid, or too many servers or sources are configured.
     #[error(transparent)]
     Server(#[from] ServerError),
-    /// The node's name is invalid.
+    /// The node name is missing or invalid.
     #[error("invalid node name: {0}")]
     Name(NameError),
-    /// The cluster's name is invalid.
+    /// The cluster name is invalid.
     #[error("invalid cluster name: {0}")]
     Cluster(NameError),
-    /// The join token is invalid.
+    /// The join token is malformed.
     #[error("invalid join token: {0}")]
     Token(ParseTokenError),
-    /// A cluster secret is invalid.
+    /// A cluster secret is malformed.
     #[error("invalid cluster secret: {0}")]
     Secret(ParseSecretError),
-    /// There are more cluster secrets than a node may hold.
+    /// More than eight cluster secrets were provided.
     #[error("too many cluster secrets (limit {MAX_SECRETS})")]
     TooManySecrets,
-    /// The membership is invalid.
+    /// The value passed to [`Builder::membership`] is malformed.
+    ///
+    /// [`Builder::membership`]: crate::Builder::membership
     #[error("invalid membership: {0}")]
     Membership(ParseMembershipCertificateError),
-    /// The node's profile exceeds its limits.
+    /// The node's capabilities, datacenter, rack or metadata are invalid or exceed their limits.
     #[error(transparent)]
     Profile(#[from] ProfileError),
-    /// The key can't be loaded or created.
+    /// The node's key could not be loaded or created.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The join token would travel unencrypted.
+    /// The configuration would require unencrypted HTTP to a remote server, which is not allowed.
+    /// See [`Builder::insecure_http`].
+    ///
+    /// [`Builder::insecure_http`]: crate::Builder::insecure_http
     #[error("{0}")]
     PlainHttp(Arc<OpenError>),
-    /// The node insists on a PRIVATE cluster, and the server is not in the private network. Nothing was sent.
+    /// The node [requires](crate::Builder::expect_network) a private cluster, but the server is
+    /// outside the private network. Nothing was sent to the server.
     #[error("{0}")]
     Sealed(Arc<OpenError>),
-    /// The cluster does not take this node.
+    /// The server rejected the node. The [`Refusal`] contains the reason and a suggested fix.
     #[error("rejected: {}: {}{}", .0.code, .0.hint, pass_fault(.0))]
     Rejected(Refusal),
-    /// No server let the node join in time.
+    /// No server admitted the node before the timeout, or none could be authenticated.
     #[error("failed to join the cluster: {last}")]
     NoServer {
-        /// The newest failure of each server.
+        /// A description of the latest failure for each server.
         last: String,
     },
-    /// The function of [`Builder::pass`](crate::Builder::pass) gave no pass in time.
+    /// The callback passed to [`Builder::pass`] did not return a pass before the timeout.
+    ///
+    /// [`Builder::pass`]: crate::Builder::pass
     #[error("failed to fetch a pass (JWT) from the application's backend: {last}")]
     NoPass {
-        /// Its newest failure.
+        /// The latest error from the callback.
         last: String,
     },
-    /// The system refused a socket, or a secure random number.
+    /// A local operation failed, such as binding a socket, generating random numbers or starting
+    /// the directory client. Also returned if a background task failed or the node has shut down.
     #[error("{0}")]
     Io(String),
 }
@@ -96,13 +111,13 @@ impl From<ParseMembershipCertificateError> for StartError {
     }
 }
 
-/// What is wrong with a pass: the hint alone can't name the claim.
+/// Formats the details of a rejected pass, because the generic hint does not identify the claim.
 fn pass_fault(refusal: &Refusal) -> String {
     let detail = refusal.detail.as_ref().filter(|_| refusal.code == Code::BadPass);
     detail.map(|detail| format!(" ({detail})")).unwrap_or_default()
 }
 
-/// Reads cluster secrets, the newest first.
+/// Parses a list of cluster secrets, ordered from newest to oldest.
 pub(crate) fn parse_secrets(texts: &[String]) -> Result<Vec<ClusterSecret>, StartError> {
     if texts.len() > MAX_SECRETS {
         return Err(StartError::TooManySecrets);
@@ -117,7 +132,7 @@ mod tests {
 
     use super::*;
 
-    /// As programs print errors that use `anyhow` or the like.
+    /// Crates such as `anyhow` print the whole error chain, which must not repeat a cause.
     #[test]
     fn each_cause_is_printed_once() {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);

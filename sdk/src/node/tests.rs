@@ -1,4 +1,4 @@
-//! The failure of a task of a running node.
+//! Tests for background task failures and for starting add-ons on first use.
 
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
 use tokio::time::timeout;

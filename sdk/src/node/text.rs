@@ -1,11 +1,14 @@
-//! Text arguments.
+//! A trait for string arguments.
 
 use std::ops::Deref;
 
-/// A `String`, a `&str`, or anything else that dereferences to `str`. Unlike `AsRef<str>`, this includes all that coerces to `&str`, such as
+/// A string argument, such as a `&str` or a `String`.
+///
+/// This trait is implemented for `str` and for every type that dereferences to it, directly or
+/// indirectly. Unlike `AsRef<str>`, it therefore covers everything that coerces to `&str`, such as
 /// `&Arc<String>`.
 pub trait Text {
-    /// A copy of the text.
+    /// Copies the value into a new `String`.
     fn to_text(&self) -> String;
 }
 

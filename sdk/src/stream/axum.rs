@@ -1,4 +1,4 @@
-//! An axum router behind a [`Listener`].
+//! Support for serving an axum router on a [`Listener`].
 
 use std::future::pending;
 use std::io;
@@ -8,8 +8,26 @@ use axum::serve::IncomingStream;
 
 use super::{Listener, PeerIdentity, Stream};
 
-/// `axum::serve` has no way to learn that a listener has ended. Give it [`Node::ended`](crate::Node::ended) as the signal for its graceful
-/// shutdown.
+/// Lets you pass a [`Listener`] to `axum::serve`. Requires the `axum` feature.
+///
+/// `axum::serve` cannot detect that a listener has closed, so use [`Node::ended`] as its graceful
+/// shutdown signal.
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// use axum::Router;
+/// use axum::routing::get;
+///
+/// let router: Router = Router::new().route("/", get(|| async { "hello" }));
+/// let listener = node.listen("web")?;
+/// axum::serve(listener, router).with_graceful_shutdown(node.ended()).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`Node::ended`]: crate::Node::ended
 impl axum::serve::Listener for Listener {
     type Io = Stream;
     type Addr = PeerIdentity;
@@ -38,7 +56,7 @@ impl axum::serve::Listener for Listener {
     }
 }
 
-/// Lets handlers extract `ConnectInfo<PeerIdentity>`.
+/// Lets axum handlers identify the peer with the `ConnectInfo<PeerIdentity>` extractor.
 impl Connected<IncomingStream<'_, Listener>> for PeerIdentity {
     fn connect_info(stream: IncomingStream<'_, Listener>) -> Self {
         stream.remote_addr().clone()

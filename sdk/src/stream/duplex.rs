@@ -1,4 +1,4 @@
-//! Reads and writes of a [`Stream`].
+//! The [`Stream`] type, and its implementations of `AsyncRead` and `AsyncWrite`.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,18 +17,61 @@ use crate::node::Node;
 
 type Waiting<T> = Pin<Box<dyn Future<Output = T> + Send + Sync>>;
 
-/// A reliable byte stream to a peer in both directions, like a `TcpStream`. From [`Node::dial`] or [`Listener::accept`](super::Listener::accept).
+/// A reliable, bidirectional byte stream to a peer, like a [`TcpStream`].
 ///
-/// A stream keeps its node alive. `shutdown` ends the sending direction, and waits until the peer has acknowledged all of it. After a drop the
-/// rest is sent in the background. `tokio::io::split` gives halves for two tasks. A cancelled `read` or `write` has moved no byte.
+/// You get a stream from [`Node::dial`] or [`Listener::accept`]. It implements [`AsyncRead`] and
+/// [`AsyncWrite`], and either side can send first. To read and write from different tasks, use
+/// [`tokio::io::split()`]. A stream keeps its node alive.
+///
+/// # Closing
+///
+/// Calling [`shutdown`](tokio::io::AsyncWriteExt::shutdown) closes the sending direction, and waits
+/// until the peer has acknowledged all data. You can continue to read afterward. If you drop the
+/// stream instead, the remaining data is [delivered in the background](crate::Builder::linger).
+///
+/// # Errors
+///
+/// Reads and writes can fail with these kinds of I/O errors, among others:
+///
+/// - [`BrokenPipe`] if the peer closed the stream.
+/// - [`ConnectionReset`] if the peer closed the underlying connection and gave a reason.
+/// - [`ConnectionAborted`] if this node closed the underlying connection, for example because all
+///   paths to the peer were lost.
+///
+/// # Cancel safety
+///
+/// `read` and `write` are cancel safe. If they are canceled, no data has been transferred. As with
+/// TCP, methods such as `read_exact` and `write_all` are not cancel safe.
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// use tokio::io::{AsyncReadExt, AsyncWriteExt};
+///
+/// let mut stream = node.dial("bob", "echo").await?;
+/// stream.write_all(b"hello").await?;
+/// stream.shutdown().await?;
+///
+/// let mut reply = String::new();
+/// stream.read_to_string(&mut reply).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`BrokenPipe`]: std::io::ErrorKind::BrokenPipe
+/// [`ConnectionAborted`]: std::io::ErrorKind::ConnectionAborted
+/// [`ConnectionReset`]: std::io::ErrorKind::ConnectionReset
+/// [`Listener::accept`]: crate::Listener::accept
+/// [`TcpStream`]: tokio::net::TcpStream
 pub struct Stream {
-    /// An error if the connection had ended before it was accepted.
+    /// Holds an error if the connection closed before it was accepted.
     send: Result<SendStream, ConnectionError>,
     written: u64,
     shutdown: Option<Waiting<Result<Option<VarInt>, StoppedError>>>,
     recv: Receiving,
     connection: Connection,
-    /// Declared last, because dropping it may wait for the other fields to be dropped.
+    /// Declared last, because dropping the node can block until the other fields have been dropped.
     _node: Node,
 }
 
@@ -50,7 +93,22 @@ impl Stream {
         Self { send, written: 0, shutdown: None, recv, connection, _node: node }
     }
 
-    /// The connection below the stream, which tells the peer, the path and the statistics. Its one-way streams are in use.
+    /// Returns the underlying connection, which provides the peer's identity, the path and
+    /// statistics.
+    ///
+    /// Do not open or accept unidirectional streams on this connection, because the `Stream` uses
+    /// them to carry its data.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let stream = node.dial("bob", "mail").await?;
+    /// let path = *stream.connection().path().borrow();
+    /// println!("connected over a {} path", path.kind.as_str());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn connection(&self) -> &Connection {
         &self.connection
@@ -75,7 +133,7 @@ impl Stream {
     fn poll_acknowledged(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
         let send = self.send.as_mut().map_err(|end| end.clone())?;
         let stopped = self.shutdown.get_or_insert_with(|| {
-            // An error means that it is finished already.
+            // An error means that the stream is already finished.
             let _ = send.finish();
             Box::pin(send.stopped())
         });
@@ -84,7 +142,8 @@ impl Stream {
         Poll::Ready(stopped?.map_or(Ok(()), |code| Err(WriteError::Stopped(code))))
     }
 
-    /// Whether the peer has closed the connection regularly, after it had read all that was written.
+    /// Returns `true` if the peer closed the connection cleanly after reading all data that was
+    /// written.
     fn is_regular(&self, end: &ConnectionError) -> bool {
         let ConnectionError::ApplicationClosed(close) = end else { return false };
         (close.reason.is_empty() || is_node_end(end)) && close.error_code.into_inner() == self.written
@@ -130,7 +189,7 @@ impl AsyncRead for Stream {
         budget.made_progress();
         self.connection.state().close_code.fetch_add((buf.filled().len() - before) as u64, Relaxed);
         Poll::Ready(match read {
-            // A node that leaves ends its streams as a process that exits ends its sockets.
+            // Report EOF when the peer's node shuts down, as TCP does when a process exits.
             Err(ReadError::ConnectionLost(end)) if is_node_end(&end) && self.is_regular(&end) => Ok(()),
             Err(ReadError::ConnectionLost(end)) => Err(self.ended(&end)),
             read => read.map_err(io::Error::from),
@@ -167,7 +226,7 @@ impl AsyncWrite for Stream {
 impl Drop for Stream {
     fn drop(&mut self) {
         if let Receiving::Open(recv) = &mut self.recv {
-            // An error means that the stream was read to its end.
+            // An error means that the stream has already been read to the end.
             let _ = recv.stop(self.connection.state().regular_close_code());
         }
     }

@@ -1,4 +1,4 @@
-//! Clients of hyper and tonic over [`Stream`]s.
+//! Support for running hyper and tonic clients over [`Stream`]s.
 
 use std::io;
 use std::sync::Arc;
@@ -13,9 +13,15 @@ use tower_service::Service;
 use super::Stream;
 use crate::node::Node;
 
-/// A connector for hyper's `Client` and tonic's `Endpoint`, from [`Node::connector`]. It keeps its node alive.
+/// A connector that lets hyper and tonic clients send requests to peers.
 ///
-/// A URI's host is the name or id of a peer, as in `http://bob/`. Scheme and port are ignored: a stream is always encrypted.
+/// Create one with [`Node::connector`], and pass it to hyper's `Client` or tonic's `Endpoint`. It
+/// keeps the node alive.
+///
+/// The host in a URI is the name or ID of the peer, as in `http://bob/`. The scheme and port are
+/// ignored, because streams are always encrypted and are addressed by service name.
+///
+/// Requires the `tower` feature.
 #[derive(Debug, Clone)]
 pub struct Connector {
     node: Node,
@@ -23,7 +29,28 @@ pub struct Connector {
 }
 
 impl Node {
-    /// A connector that [dials](Node::dial) this service of the peer that a URI names.
+    /// Creates a connector for hyper and tonic clients.
+    ///
+    /// For each new connection, the connector [dials](Node::dial) `service` on the peer specified
+    /// by the host in the URI.
+    ///
+    /// Requires the `tower` feature.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use hyper_util::client::legacy::Client;
+    /// use hyper_util::rt::TokioExecutor;
+    ///
+    /// let connector = node.connector("web");
+    /// let client: Client<_, String> = Client::builder(TokioExecutor::new()).build(connector);
+    ///
+    /// let response = client.get("http://bob/".parse()?).await?;
+    /// println!("{}", response.status());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn connector(&self, service: &str) -> Connector {
         Connector { node: self.clone(), service: service.into() }

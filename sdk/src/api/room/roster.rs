@@ -1,4 +1,4 @@
-//! The members of a room, and the bounded queue of their changes.
+//! Tracks the members of a room, and queues a bounded number of membership events.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +7,8 @@ use meetpoint_proto::{NodeId, wire};
 
 use super::{RoomError, RoomEvent, RoomMember};
 
-/// More than the difference between any two states of a room.
+/// Capacity of the event queue. It is large enough to hold the difference between any two states of
+/// a room.
 const MAX_EVENTS: usize = 4_096;
 
 #[derive(Debug, Default)]
@@ -15,7 +16,7 @@ pub(super) struct Roster {
     pub(super) members: BTreeMap<NodeId, RoomMember>,
     pub(super) is_entered: bool,
     pub(super) error: Option<RoomError>,
-    /// The members according to the events that have been read.
+    /// The members as the reader knows them, based on the events that it has consumed.
     read: BTreeMap<NodeId, RoomMember>,
     events: VecDeque<RoomEvent>,
 }
@@ -42,7 +43,7 @@ impl Roster {
         }
     }
 
-    /// The next event, and whether its member is new to the reader.
+    /// Removes the next event, and returns it along with whether its member is new to the reader.
     pub(super) fn pop(&mut self) -> Option<(RoomEvent, bool)> {
         let event = self.events.pop_front()?;
         let former = match &event {

@@ -1,4 +1,4 @@
-//! A node's key from memory, and its passes.
+//! Builder methods for in-memory keys and for passes (JWTs).
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -15,43 +15,81 @@ use crate::api::pass::{self, Backend, NO_ANSWER};
 use crate::key::{KeyError, NodeKey};
 use crate::node::start_error::StartError;
 
-/// The settings of a node that joins by passes.
+/// The configuration of a node that joins with a pass.
 #[derive(Clone)]
 pub(super) struct PassSource {
     backend: Backend,
-    /// A pointer, so that only programs with passes link the parser.
+    /// A function pointer, so that the parser is linked only into programs that use passes.
     cluster_of: fn(&Pass) -> Option<String>,
 }
 
 impl Builder {
-    /// The node's key, instead of [`Builder::key_file`]. Store it by [`NodeKey::to_pem`].
+    /// Sets the node's private key directly, instead of loading it from a file.
+    ///
+    /// Use this to keep the key in a keychain or a database. [`NodeKey::to_pem`] and
+    /// [`NodeKey::from_pem`] convert a key to and from text. This setting takes precedence over
+    /// [`Builder::key_file`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String, stored_pem: String)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::{Node, NodeKey};
+    ///
+    /// let key = NodeKey::from_pem(&stored_pem)?;
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .key(key)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn key(mut self, key: NodeKey) -> Self {
         self.key = Some(key);
         self
     }
 
-    /// Joins by passes: JWTs that the application's backend signs for this node's key. A clone of `fetch` is called at the start, before
-    /// each pass ends, and for a [room](crate::Node::room) that the pass lacks. A call that fails or takes 20 s is logged and repeated
-    /// with [backoff](Builder::backoff). The first pass has a [start timeout](Builder::start_timeout) of its own.
+    /// Authenticates the node with a *pass*, which is a JWT that your application's backend signs
+    /// for this node's key.
     ///
-    /// The pass decides the node's name. Its audience `meetpoint:CLUSTER` names the cluster, unless [`Builder::cluster`] does. A server
-    /// without a public certificate needs [`Builder::fingerprint`].
+    /// The `fetch` callback receives the node's ID and returns a new pass. The node calls a clone
+    /// of it at startup, before the current pass expires, and when entering a
+    /// [room](crate::Node::room) that the current pass does not allow. If a call fails or takes
+    /// longer than 20 seconds, the error is logged and the call is retried with
+    /// [backoff](Builder::backoff). The [start timeout](Builder::start_timeout) applies separately
+    /// to fetching the first pass and to joining the cluster.
+    ///
+    /// The pass determines the node's name. Its audience, `meetpoint:CLUSTER`, determines the
+    /// cluster unless you set [`Builder::cluster`]. If the server's certificate is not signed by a
+    /// public certificate authority, you also need to set [`Builder::fingerprint`].
+    ///
+    /// # Examples
     ///
     /// ```no_run
-    /// # use meetpoint::{Node, NodeId, NodeKey};
     /// # #[derive(Clone)]
     /// # struct Backend;
-    /// # impl Backend { async fn pass_for(self, _: NodeId) -> std::io::Result<String> { Ok(String::new()) } }
-    /// # async fn example(server: &str, backend: Backend, stored_key: NodeKey) -> Result<(), Box<dyn std::error::Error>> {
-    /// let node = Node::builder(server).pass(|key| backend.pass_for(key)).key(stored_key).start().await?;
+    /// # impl Backend {
+    /// #     async fn pass_for(&self, _: meetpoint::NodeId) -> std::io::Result<String> {
+    /// #         Ok(String::new())
+    /// #     }
+    /// # }
+    /// # async fn example(backend: Backend) -> Result<(), Box<dyn std::error::Error>> {
+    /// // `backend` is a client for your own API, and implements `Clone`.
+    /// let node = meetpoint::Node::builder("https://rendezvous.example:8080")
+    ///     .pass(move |id| async move { backend.pass_for(id).await })
+    ///     .start()
+    ///     .await?;
+    ///
     /// let mut room = node.room("game-7").await?;
-    /// let peer = node.connect(&room.next_joined().await?).await?;
-    /// assert_eq!(peer.peer_owner(), Some("user-42"));
+    /// let opponent = room.next_joined().await?;
+    /// let connection = node.connect(&opponent).await?;
+    /// println!("playing against {:?}", connection.peer_owner());
     /// # Ok(())
     /// # }
     /// ```
-    ///
-    /// For a method that takes `&self`, write `move |key| async move { backend.pass_for(key).await }`.
     pub fn pass<F, E>(mut self, fetch: impl FnOnce(NodeId) -> F + Clone + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<String, E>> + Send + 'static,
@@ -71,7 +109,8 @@ impl Builder {
         }
     }
 
-    /// Fetches the first pass, if the node joins by passes, and completes the settings by it.
+    /// Fetches the first pass, if passes are configured, and fills in the settings that depend on
+    /// it.
     pub(super) async fn fetch_first_pass(&mut self) -> Result<(), StartError> {
         let Some(source) = self.pass_source.take() else { return Ok(()) };
         let key = self.node_key()?;
@@ -93,7 +132,7 @@ impl Builder {
         if let Some(cluster) = (source.cluster_of)(&pass).filter(|_| !self.is_cluster_set) {
             self.cluster = cluster;
         }
-        // A hello needs a name, which the server replaces.
+        // The `hello` message requires a name. The server replaces this placeholder.
         self.name = format!("node-{:.16}", key.id().to_string().as_str());
         self.key = Some(key);
         self.pass = Some((source.backend, pass));
@@ -101,7 +140,7 @@ impl Builder {
     }
 }
 
-/// The cluster that a pass names by its audience. The server verifies it.
+/// Extracts the cluster name from the audience of a pass. Verifying the pass is left to the server.
 fn cluster_of(pass: &Pass) -> Option<String> {
     let claims = BASE64URL_NOPAD.decode(pass.0.split('.').nth(1)?.as_bytes()).ok()?;
     let claims: Value = serde_json::from_slice(&claims).ok()?;
