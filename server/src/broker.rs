@@ -1,9 +1,13 @@
-//! Runs the broker, the state machine that handles the joins and introductions of nodes. One task owns it;
-//! all others use bounded channels.
+//! Runs the broker, which is the state machine that admits nodes and introduces them to each other.
 //!
-//! The loop never waits for the registry, a socket or a slow node: joins run in tasks of their own ([`registry`]), and each node has
-//! its own bounded queue of messages. A node whose queue is full is disconnected. Changes of the registry arrive in the same queue as
-//! the nodes' messages, so a node that connects after an operator got a response finds the change in force.
+//! A single task owns the broker, and all other tasks communicate with it over bounded channels.
+//! Its loop never waits for the registry, a socket or a slow node. Registry requests run in
+//! separate tasks (see [`registry`]), and each node has a bounded queue of outgoing messages. A
+//! node is disconnected if its queue fills up.
+//!
+//! Changes to the registry arrive through the same queue as messages from nodes. This guarantees
+//! that once an operator's request has returned, the change applies to every node that connects
+//! afterward.
 
 mod events;
 mod limiters;
@@ -45,36 +49,40 @@ use registry::RegistryResponse;
 use stun::StunQueue;
 use traces::Traces;
 
-/// Answers of the registry that wait for the broker.
-const MAX_WAITING_ANSWERS: usize = 256;
-/// How long an introduction lets two present nodes relay to each other inside this server: the lifetime of a membership certificate.
-/// Each further introduction of the two restarts it.
+/// The capacity of the channel that returns registry responses to the broker task.
+const MAX_PENDING_RESPONSES: usize = 256;
+/// How long two online nodes may relay to each other within this server after an introduction. This
+/// equals the lifetime of a membership certificate, and restarts with each new introduction.
 const PAIR_LIFETIME: Duration = Duration::from_secs(CERTIFICATE_LIFETIME_S);
 
-/// Burst of refused joins that are written to the audit log. Unauthenticated clients cause them, so their number must be bounded; the
-/// next entry counts the omitted ones.
+/// The number of rejected joins that may be written to the audit log in a burst. A limit is needed
+/// because unauthenticated clients can cause these entries. The next entry reports how many were
+/// omitted.
 const AUDITED_REFUSAL_BURST: u32 = 20;
-/// The interval between audited refusals after the burst: about 400 KB a day at most.
+/// The minimum interval between such entries once the burst is used up. This limits them to about
+/// 400 KB per day.
 const AUDITED_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 
+/// The sending side of a control connection.
 struct Outbound {
     outbox: Outbox,
+    /// Cancelled when the outbox overflows, which makes the connection's task disconnect the node.
     too_slow: CancellationToken,
-    /// The server that has forwarded the connection; `None` for a direct one.
+    /// The server that forwarded the connection, or `None` if the node connected directly.
     server: Option<u64>,
 }
 
-/// The STUN servers with which the broker works.
+/// The STUN servers that the broker uses.
 pub(crate) struct StunEnds {
-    /// This server's own.
+    /// The channels to the local STUN server.
     pub(crate) channels: StunChannels,
     /// The STUN servers of the seeds.
     pub(crate) sites: Arc<Sites>,
-    /// The home servers that use this server's own one too.
+    /// The home servers that also use the local STUN server.
     pub(crate) homes: Arc<HomeTable>,
 }
 
-/// The broker with its connections, channels and rate limits.
+/// The task that owns the broker, along with its connections, channels and rate limiters.
 pub(crate) struct BrokerTask {
     broker: Broker,
     service: Arc<Service>,
@@ -85,15 +93,16 @@ pub(crate) struct BrokerTask {
     stun: StunQueue,
     sites: Arc<Sites>,
     homes: Arc<HomeTable>,
-    answers: mpsc::Receiver<RegistryResponse>,
-    answer_sender: mpsc::Sender<RegistryResponse>,
+    responses: mpsc::Receiver<RegistryResponse>,
+    response_sender: mpsc::Sender<RegistryResponse>,
     connections: BTreeMap<ConnId, Outbound>,
-    /// Joins that the registry is processing; their nodes must not be forgotten meanwhile. The value has the inputs about the node that
-    /// came meanwhile, to be repeated after the answer.
+    /// The joins that the registry is currently processing. These nodes must not be deleted in the
+    /// meantime. Each value holds the inputs about the node that have arrived since the join
+    /// started, which are replayed after the registry responds.
     joining: BTreeMap<(ClusterName, NodeId, ConnId), Vec<Input>>,
-    /// Limits the audit entries for refused joins.
+    /// Rate limits the audit log entries for rejected joins.
     noted_refusals: TokenBucket,
-    /// Limits the log lines for refused proofs of cluster secrets.
+    /// Rate limits the log messages for invalid proofs of a cluster secret.
     logged_secrets: TokenBucket,
     limiters: Limiters,
     lookups: Lookups,
@@ -110,8 +119,9 @@ impl BrokerTask {
         stun: StunEnds,
         tasks: TaskTracker,
     ) -> Self {
-        let (answer_sender, answers) = mpsc::channel(MAX_WAITING_ANSWERS);
+        let (response_sender, responses) = mpsc::channel(MAX_PENDING_RESPONSES);
         let max_nodes = broker.limits().nodes;
+
         Self {
             broker,
             service,
@@ -122,8 +132,8 @@ impl BrokerTask {
             stun: StunQueue::new(stun.channels.requests, max_nodes),
             sites: stun.sites,
             homes: stun.homes,
-            answers,
-            answer_sender,
+            responses,
+            response_sender,
             connections: BTreeMap::new(),
             joining: BTreeMap::new(),
             noted_refusals: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
@@ -135,86 +145,99 @@ impl BrokerTask {
         }
     }
 
-    /// The metrics of joins and introductions.
+    /// Returns the metrics for joins and introductions.
     pub(crate) fn meetings(&self) -> &Meetings {
         &self.meetings
     }
 
-    /// Sets the relay addresses that nodes are given. Call it before [`Self::run`].
+    /// Sets the relay addresses that are advertised to nodes. This must be called before
+    /// [`Self::run`].
     pub(crate) fn relay(&mut self, access: RelayAccess) {
         self.broker.handle(Instant::now(), Input::Relay(access));
     }
 
-    /// Runs until `halt`. On `shutdown` all nodes are notified, and the loop continues to serve the remaining connections.
+    /// Runs the broker until `halt` is cancelled.
+    ///
+    /// When `shutdown` is cancelled, all nodes are notified, and the loop continues to serve the
+    /// remaining connections.
     pub(crate) async fn run(mut self, shutdown: CancellationToken, halt: CancellationToken) {
-        // The broker needs the wall time first, to check certificates.
-        self.tell_wall();
-        let mut wall = tokio::time::interval(WALL_INTERVAL);
-        let mut told = false;
+        // The broker cannot check certificates until it knows the wall-clock time.
+        self.update_wall_clock();
+        let mut wall_clock_timer = tokio::time::interval(WALL_INTERVAL);
+        let mut is_shutting_down = false;
+
         loop {
-            // Timers first: a flood of requests must not keep handshakes from timing out.
+            // Handle timers first, so that a flood of requests cannot prevent handshakes from
+            // timing out.
             let now = Instant::now();
             if self.broker.poll_timeout().is_some_and(|due| due <= now) {
                 self.broker.handle_timeout(now);
             }
             self.flush();
+
             let due = self.broker.poll_timeout();
             tokio::select! {
                 () = halt.cancelled() => return,
-                () = shutdown.cancelled(), if !told => {
-                    told = true;
+                () = shutdown.cancelled(), if !is_shutting_down => {
+                    is_shutting_down = true;
                     self.broker.handle(Instant::now(), Input::Shutdown);
                 }
-                Some(request) = self.requests.recv() => self.request(request),
-                Some(answer) = self.answers.recv() => {
-                    // The times in the answer are relative to the current wall time.
-                    self.tell_wall();
-                    self.answered(answer);
+                Some(request) = self.requests.recv() => self.handle_request(request),
+                Some(response) = self.responses.recv() => {
+                    // The timestamps in the response are based on the current wall-clock time.
+                    self.update_wall_clock();
+                    self.handle_registry_response(response);
                 }
-                Some(seen) = self.observations.recv() => self.seen(seen),
+                Some(observation) = self.observations.recv() => self.handle_observation(observation),
                 () = self.stun.has_room() => self.stun.pass_on(),
                 () = self.sites.changed.notified() => self.refresh_sites(),
-                _ = wall.tick() => self.tell_wall(),
+                _ = wall_clock_timer.tick() => self.update_wall_clock(),
                 () = clock::sleep_until(due) => {}
             }
         }
     }
 
-    /// Passes the STUN server's observation of a member to the broker.
-    fn seen(&mut self, seen: StunObservation) {
-        self.homes.observed(&seen);
-        let input = match seen {
+    /// Forwards an observed address or a new allocation from the STUN server to the broker.
+    fn handle_observation(&mut self, observation: StunObservation) {
+        self.homes.observed(&observation);
+
+        let input = match observation {
             StunObservation::Observed { presence, source } => Input::Observed { presence, source },
             StunObservation::Allocated { presence, relayed } => Input::Allocated { presence, relayed },
         };
         self.broker.handle(Instant::now(), input);
     }
 
-    fn tell_wall(&mut self) {
+    /// Updates the broker with the current wall-clock time.
+    fn update_wall_clock(&mut self) {
         self.broker.handle(Instant::now(), Input::Wall { unix_ms: UnixMs::now().unsigned() });
     }
 
-    fn request(&mut self, request: Request) {
+    /// Handles a request from a connection task or from the service layer.
+    fn handle_request(&mut self, request: Request) {
         let input = match request {
             Request::Open { conn, source, via, outbox, too_slow } => {
-                let (server, is_linked) =
-                    (via.as_ref().map(|via| via.server), matches!(outbox, Outbox::Link(..)));
+                let server = via.as_ref().map(|via| via.server);
+                let is_linked = matches!(outbox, Outbox::Link(..));
                 self.connections.insert(conn, Outbound { outbox, too_slow, server });
+
                 self.broker.handle(Instant::now(), Input::Opened { conn, source });
                 if is_linked {
                     self.broker.handle(Instant::now(), Input::Resumable { conn });
                 }
+
                 let Some(via) = via else { return };
                 Input::Site { conn, site: via.site }
             }
-            Request::Message { conn, message } => match self.held_back(conn, &message) {
-                Some(answer) => return self.deliver(conn, Outgoing::Message(Box::new(answer))),
-                None => {
-                    self.look_up_wanted(conn, &message);
-                    self.traces.message(&self.broker, conn, &message);
-                    Input::Message { conn, message }
+            Request::Message { conn, message } => {
+                if let Some(rejection) = self.limit_introductions(conn, &message) {
+                    return self.deliver(conn, Outgoing::Message(Box::new(rejection)));
                 }
-            },
+
+                self.look_up_wanted(conn, &message);
+                self.traces.message(&self.broker, conn, &message);
+                Input::Message { conn, message }
+            }
             Request::Malformed { conn, error } => Input::Malformed { conn, error },
             Request::Closed { conn, cause } => {
                 self.traces.closed(conn);
@@ -226,48 +249,61 @@ impl BrokerTask {
                 self.right_refused(node, source, &cluster, &ServiceError::BadToken(fault));
                 return self.rejected(SocketAddr::new(source, 0), Code::BadToken);
             }
-            Request::Tell(inputs) => return inputs.into_iter().for_each(|input| self.tell(input)),
+            Request::Tell(inputs) => {
+                for input in inputs {
+                    self.handle_service_input(input);
+                }
+                return;
+            }
             Request::Limits(limits) => return self.limiters.set(&limits),
             Request::CountConnections(reply) => {
                 let mut counts = BTreeMap::new();
                 for outbound in self.connections.values() {
                     *counts.entry(outbound.server).or_insert(0_usize) += 1;
                 }
-                return drop(reply.send(counts));
+
+                // The caller may have stopped waiting.
+                let _ = reply.send(counts);
+                return;
             }
             Request::Query(query) => return query(&self.broker),
         };
+
         self.broker.handle(Instant::now(), input);
     }
 
-    fn tell(&mut self, input: Input) {
-        // The node's join may be stored already while the broker has not got the answer yet.
+    /// Forwards an input from the service layer to the broker.
+    fn handle_service_input(&mut self, input: Input) {
+        // The registry may already have stored a join that the broker does not know about yet.
+        // Inputs that affect such a node must be replayed once the join completes.
         match &input {
             Input::EndPresence { cluster, node } => {
-                self.repeat_after_join(cluster, *node, |cluster, node| Input::EndPresence { cluster, node });
+                self.replay_after_join(cluster, *node, |cluster, node| Input::EndPresence { cluster, node });
             }
             Input::Renamed { cluster, node } => {
-                self.repeat_after_join(cluster, *node, |cluster, node| Input::Renamed { cluster, node });
+                self.replay_after_join(cluster, *node, |cluster, node| Input::Renamed { cluster, node });
             }
             Input::EndPass { cluster, node } => {
-                self.repeat_after_join(cluster, *node, |cluster, node| Input::EndPass { cluster, node });
+                self.replay_after_join(cluster, *node, |cluster, node| Input::EndPass { cluster, node });
             }
             Input::Attributes { cluster, node, attributes } => {
-                self.repeat_after_join(cluster, *node, |cluster, node| Input::Attributes {
+                self.replay_after_join(cluster, *node, |cluster, node| Input::Attributes {
                     cluster,
                     node,
                     attributes: attributes.clone(),
                 });
             }
             Input::LockOut { cluster, owner } => {
-                // The owners of joining nodes are not known yet.
-                for (_, repeated) in self.joining.iter_mut().filter(|((joined, ..), _)| joined == cluster) {
-                    repeated.push(Input::LockOut { cluster: cluster.clone(), owner: owner.clone() });
+                // The owners of joining nodes are not known yet, so queue this for all of them.
+                for ((joining_cluster, ..), pending) in &mut self.joining {
+                    if joining_cluster == cluster {
+                        pending.push(Input::LockOut { cluster: cluster.clone(), owner: owner.clone() });
+                    }
                 }
             }
             Input::Cluster(config) => {
-                // Refresh the seeds before the change, so that members get both together, and again after it,
-                // because a new cluster exists only then.
+                // Refresh the seeds before the change, so that members receive both updates
+                // together. Refresh them again afterward, because a new cluster only exists then.
                 let name = config.name.clone();
                 self.refresh_seeds(&name);
                 self.broker.handle(Instant::now(), input);
@@ -275,24 +311,30 @@ impl BrokerTask {
             }
             _ => {}
         }
+
         self.broker.handle(Instant::now(), input);
     }
 
-    fn repeat_after_join(
+    /// Queues an input to be replayed after each of the node's pending joins.
+    fn replay_after_join(
         &mut self,
         cluster: &ClusterName,
         node: NodeId,
-        input: impl Fn(ClusterName, NodeId) -> Input,
+        make_input: impl Fn(ClusterName, NodeId) -> Input,
     ) {
-        let joining = self.joining.iter_mut().filter(|((c, n, _), _)| (c, *n) == (cluster, node));
-        joining.for_each(|(_, repeated)| repeated.push(input(cluster.clone(), node)));
+        for ((joining_cluster, joining_node, _), pending) in &mut self.joining {
+            if joining_cluster == cluster && *joining_node == node {
+                pending.push(make_input(cluster.clone(), node));
+            }
+        }
     }
 
-    /// The refusal for a node that asks for introductions too often. Requests are counted by node key, so reconnecting does not reset
-    /// the limit.
-    fn held_back(&mut self, conn: ConnId, message: &ClientMessage) -> Option<ServerMessage> {
+    /// Applies the rate limit for introductions, and returns the error to send if the node has
+    /// exceeded it. Requests are counted per node key, so reconnecting does not reset the limit.
+    fn limit_introductions(&mut self, conn: ConnId, message: &ClientMessage) -> Option<ServerMessage> {
         let ClientMessage::Connect { request, .. } = message else { return None };
         let node = self.broker.member(conn)?;
+
         match self.limiters.introductions.count(Instant::now(), Key::Node(node)) {
             Verdict::Pass { .. } => None,
             Verdict::Refuse { wait } => {
@@ -303,11 +345,12 @@ impl BrokerTask {
         }
     }
 
+    /// Executes all of the broker's pending outputs.
     fn flush(&mut self) {
         while let Some(output) = self.traces.poll_output(&mut self.broker) {
             match output {
                 Output::Send { conn, mut message } => {
-                    self.complete(conn, &mut message);
+                    self.complete_message(conn, &mut message);
                     self.deliver(conn, Outgoing::Message(Box::new(message)));
                 }
                 Output::SendFrame { conn, frame } => self.deliver(conn, Outgoing::Frame(frame)),
@@ -335,8 +378,10 @@ impl BrokerTask {
                 Output::Unpair { cluster, presences } => {
                     self.tell_relays(&cluster, StunRequest::unpaired(presences));
                 }
-                // Sending fails on a single server, where no control link subscribes.
-                Output::Awaited { node } => drop(self.awaited.send(node)),
+                // This fails on a standalone server, where no control link is subscribed.
+                Output::Awaited { node } => {
+                    let _ = self.awaited.send(node);
+                }
                 Output::Lease(change) => self.change_lease(change),
                 Output::DialBack { conn, to, nonce } => {
                     let server = self.connections.get(&conn).and_then(|outbound| outbound.server);
@@ -356,8 +401,9 @@ impl BrokerTask {
     }
 
     /// Fills in the parts of an outgoing message that the broker does not know.
-    fn complete(&mut self, conn: ConnId, message: &mut ServerMessage) {
+    fn complete_message(&mut self, conn: ConnId, message: &mut ServerMessage) {
         self.authorize(conn, message);
+
         match message {
             ServerMessage::Cluster { .. } => self.send_seeds(conn),
             ServerMessage::Welcome(welcome) => {
@@ -369,12 +415,15 @@ impl BrokerTask {
         }
     }
 
+    /// Queues a message for a node.
     fn deliver(&mut self, conn: ConnId, message: Outgoing) {
         self.push(conn, Linked::Send(message));
     }
 
+    /// Adds an item to a connection's outbox, and disconnects the node if the outbox is full.
     fn push(&mut self, conn: ConnId, output: Linked) {
         let Some(outbound) = self.connections.get(&conn) else { return };
+
         if !outbound.outbox.push(output) {
             info!(conn = conn.0, "node is reading too slowly; closing connection");
             outbound.too_slow.cancel();

@@ -1,11 +1,15 @@
-//! A join, from hello to welcome.
+//! The server's side of the join handshake.
 //!
-//! All checks that need no cryptography are made at hello. The proof is checked as far as that is possible without the registry,
-//! which then checks the node's right to join. One valid right is enough, and a registered node needs none, because it has signed.
+//! When `hello` arrives, the broker runs all checks that need no cryptography and responds with
+//! `challenge`. When `proof` arrives, it verifies the node's signature and asks the registry to
+//! check the node's credentials. One valid credential is enough, and a registered node needs none
+//! because its signature identifies it. Once the registry has stored the join, the broker sends
+//! `welcome` and starts the session.
 //!
-//! A foreign server has only the cluster's public key. It admits a node by the membership certificate that the node shows,
-//! gets neither tokens nor secrets, makes no certificates, and ends the presence with the certificate. Such a node is called a
-//! visitor here.
+//! A foreign server only knows the cluster's public key, so it admits a node based on the node's
+//! membership certificate. Such a node is called a *visitor*. A foreign server never receives
+//! proofs of tokens or secrets and does not issue certificates. It closes a visitor's session when
+//! the certificate expires.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -32,10 +36,11 @@ use crate::passes::check_length;
 use crate::state::{Cluster, Joining, Phase, Presence, Rights, Timer};
 use crate::{Broker, millis};
 
-/// The delay after which a node that waits for approval asks again.
+/// How long a node that is waiting for approval should wait before it tries again.
 const APPROVAL_RETRY_MS: u64 = 5_000;
 
 impl Broker {
+    /// Handles a `hello` message by either challenging or rejecting the node.
     pub(crate) fn hello(&mut self, now: Instant, conn: ConnId, hello: Hello) {
         match self.check_hello(conn, &hello) {
             Err(refusal) => {
@@ -48,11 +53,11 @@ impl Broker {
                 self.hello_refused(now, conn, &hello, &refusal);
                 self.refuse(now, conn, refusal);
             }
-            Ok(checked) => self.challenge(now, conn, hello, checked),
+            Ok(validated) => self.issue_challenge(now, conn, hello, validated),
         }
     }
 
-    /// Checks all that can be checked without cryptography.
+    /// Runs all checks that need no cryptography.
     fn check_hello(&self, conn: ConnId, hello: &Hello) -> Result<ValidatedHello, Refusal> {
         if hello.protocol != PROTOCOL_VERSION {
             let detail = format!(
@@ -61,6 +66,7 @@ impl Broker {
             );
             return Err(Refusal::new(Code::ProtocolVersion).detail(detail));
         }
+
         let name = hello.name.parse::<NodeName>();
         let name = name.map_err(|error| Refusal::new(Code::BadName).detail(error))?;
         if hello.version.len() > MAX_TEXT_LEN || hello.version.chars().any(char::is_control) {
@@ -69,13 +75,16 @@ impl Broker {
         }
         let capabilities = hello.profile.check();
         let capabilities = capabilities.map_err(|error| Refusal::new(Code::BadMessage).detail(error))?;
-        let unknown = || Refusal::new(Code::UnknownCluster).detail(self.served_name(&hello.cluster));
-        let cluster_name = hello.cluster.parse::<ClusterName>().map_err(|_| unknown())?;
-        let cluster = self.clusters.get(&cluster_name).ok_or_else(unknown)?;
+
+        let unknown_cluster =
+            || Refusal::new(Code::UnknownCluster).detail(self.registered_cluster_name(&hello.cluster));
+        let cluster_name = hello.cluster.parse::<ClusterName>().map_err(|_| unknown_cluster())?;
+        let cluster = self.clusters.get(&cluster_name).ok_or_else(unknown_cluster)?;
         if hello.expect.is_some_and(|expect| expect != cluster.config.kind) {
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(cluster.config.kind));
         }
-        check_shown(&cluster.config, hello)?;
+        check_credentials(&cluster.config, hello)?;
+
         let source = self.conns.get(&conn).map(|state| state.source.ip());
         let source = source.ok_or_else(|| Refusal::new(Code::OutOfOrder))?;
         match Ruling::new(&cluster.config, source, &Claims::from(hello)).verdict {
@@ -88,32 +97,45 @@ impl Broker {
         }
     }
 
-    /// The registered name of the cluster that this text means, or else the text. Nodes sign the registered name and derive secrets
-    /// from it, so another spelling can't stand for it.
-    fn served_name<'a>(&'a self, text: &'a str) -> &'a str {
+    /// Returns the registered spelling of a cluster name, or `text` itself if no cluster matches.
+    ///
+    /// The result is only used in the error. A different spelling cannot be accepted, because nodes
+    /// sign the name and derive secrets from it.
+    fn registered_cluster_name<'a>(&'a self, text: &'a str) -> &'a str {
         let mut names = self.clusters.keys().map(ClusterName::as_str);
         names.find(|name| is_same_name(name, text)).unwrap_or(text)
     }
 
-    fn challenge(&mut self, now: Instant, conn: ConnId, mut hello: Hello, checked: ValidatedHello) {
-        // The transcript of revision 0 covers none of these.
-        hello.pass = hello.pass.filter(|_| hello.revision > 0);
-        hello.instance = hello.instance.filter(|_| hello.revision > 0);
-        hello.renamable &= hello.revision > 0;
-        let ValidatedHello { cluster, name, capabilities } = checked;
+    /// Builds the transcript and sends `challenge` in response to a valid `hello`.
+    fn issue_challenge(&mut self, now: Instant, conn: ConnId, mut hello: Hello, validated: ValidatedHello) {
+        if hello.revision == 0 {
+            // These fields cannot be trusted, because a revision 0 transcript does not cover them.
+            hello.pass = None;
+            hello.instance = None;
+            hello.renamable = false;
+        }
+
+        let ValidatedHello { cluster, name, capabilities } = validated;
         let Some(ClusterConfig { key, home, .. }) = self.clusters.get(&cluster).map(|known| &known.config)
         else {
             return;
         };
-        // A foreign server knows of a name that the operator has given only by the certificate, which the proof checks.
-        let certified = hello.certificate.as_ref().filter(|_| hello.renamable && home.is_some());
-        let name = certified.and_then(|text| text.name.parse().ok()).unwrap_or(name);
-        let own = PublicKey::from(key);
-        let (cluster_key, server_key) = home.map_or((own, None), |home| (home, Some(own)));
+
+        // If the operator has renamed the node, a foreign server can only learn the new name from
+        // the certificate. The certificate is verified later, together with the proof.
+        let certificate = if hello.renamable && home.is_some() { hello.certificate.as_ref() } else { None };
+        let name = certificate.and_then(|text| text.name.parse().ok()).unwrap_or(name);
+
+        let own_key = PublicKey::from(key);
+        let (cluster_key, server_key) = match *home {
+            Some(home_key) => (home_key, Some(own_key)),
+            None => (own_key, None),
+        };
         let nonce = Nonce::from_bytes(self.random());
         let presence = PresenceId::from_bytes(self.random());
         let challenge = Challenge::new(nonce, cluster_key, server_key);
         let transcript = Transcript::new(&hello, &challenge);
+
         let rights = Rights::default();
         let node = hello.node_id;
         let joining = Joining { hello, cluster, name, capabilities, transcript, presence, rights };
@@ -123,11 +145,13 @@ impl Broker {
         }
     }
 
+    /// Handles a `proof` message, and continues with admission if it is valid.
     pub(crate) fn proof(&mut self, now: Instant, conn: ConnId, proof: Proof) {
         let Some(state) = self.conns.get_mut(&conn) else { return };
         let Phase::Challenged(mut joining) = std::mem::replace(&mut state.phase, Phase::Greeting) else {
             return;
         };
+
         let source = state.source.ip();
         let refusal = match self.check_proof(now, source, &joining, proof) {
             Ok(rights) => {
@@ -137,25 +161,29 @@ impl Broker {
             Err(refusal) => Some(refusal),
         };
         if let Some(state) = self.conns.get_mut(&conn) {
-            let is_good = refusal.is_none();
-            state.phase = if is_good { Phase::Admitting(joining) } else { Phase::Challenged(joining) };
+            let is_valid = refusal.is_none();
+            state.phase = if is_valid { Phase::Admitting(joining) } else { Phase::Challenged(joining) };
         }
+
         match refusal {
             None => self.admit(now, conn),
             Some(refusal) => self.refuse(now, conn, refusal),
         }
     }
 
-    /// Has the registry check the node's right to join, and store the join.
+    /// Asks the registry to check the node's credentials and store the join.
     pub(crate) fn ask_registry(&mut self, conn: ConnId) {
         if let Some(state) = self.conns.get_mut(&conn) {
-            // An earlier answer may be outdated.
+            // The result of an earlier request may be outdated.
             state.attestation = None;
         }
+
         let Some(state) = self.conns.get(&conn) else { return };
         let Phase::Admitting(joining) = &state.phase else { return };
+
         let Rights { admission, visitor_until_unix_s } = joining.rights.clone();
-        let (source, claims) = (state.source.ip(), Claims::from(&joining.hello));
+        let source = state.source.ip();
+        let claims = Claims::from(&joining.hello);
         let cluster = self.clusters.get(&joining.cluster);
         let request = AdmitRequest {
             conn,
@@ -171,15 +199,17 @@ impl Broker {
             version: joining.hello.version.clone(),
             profile: joining.hello.profile.clone(),
             admission,
-            pass: joining.hello.pass.clone().filter(|_| visitor_until_unix_s.is_none()),
+            pass: if visitor_until_unix_s.is_some() { None } else { joining.hello.pass.clone() },
             visitor_until_unix_s,
             name_holder: self.name_holder(joining).map(|holder| holder.node),
             is_resumed: false,
         };
+
         self.outputs.push_back(Output::Admit(Box::new(request)));
     }
 
-    /// Checks a proof as far as that is possible without the registry.
+    /// Runs the checks on a proof that do not need the registry, and returns the credentials that
+    /// the node has presented.
     fn check_proof(
         &self,
         now: Instant,
@@ -191,6 +221,7 @@ impl Broker {
         if !joining.transcript.verify(Domain::Node, &PublicKey::from(node), &proof.node) {
             return Err(Refusal::new(Code::BadSignature));
         }
+
         let cluster =
             self.clusters.get(&joining.cluster).ok_or_else(|| Refusal::new(Code::UnknownCluster))?;
         let now_s = self.unix_ms(now) / 1000;
@@ -198,14 +229,17 @@ impl Broker {
         if is_home && cluster.revoked.get(&node).is_some_and(|until_s| now_s < *until_s) {
             return Err(Refusal::new(Code::Removed));
         }
-        let is_back = cluster.members.contains_key(&node);
-        if self.is_full() && !is_back {
+
+        // A node that is already online only replaces its session, so the limits do not apply.
+        let is_online = cluster.members.contains_key(&node);
+        if self.is_full() && !is_online {
             return Err(self.full_refusal());
         }
-        let is_full = self.sources.members(source) >= self.limits.members_per_source;
-        if is_full && !is_back {
+        let is_source_full = self.sources.members(source) >= self.limits.members_per_source;
+        if is_source_full && !is_online {
             return Err(Refusal::new(Code::SourceFull));
         }
+
         if let Some(home) = &cluster.config.home {
             let until_unix_s = check_visitor(joining, home, now_s)?;
             if cluster.is_revoked(&node, until_unix_s) {
@@ -213,16 +247,19 @@ impl Broker {
             }
             return Ok(Rights { admission: None, visitor_until_unix_s: Some(until_unix_s) });
         }
-        Ok(Rights { admission: claims(joining, proof)?, visitor_until_unix_s: None })
+
+        Ok(Rights { admission: admission_proof(joining, proof)?, visitor_until_unix_s: None })
     }
 
-    /// The present holder of the name, if that is another node.
+    /// Returns the session of another online node that is using the requested name, if there is
+    /// one.
     pub(crate) fn name_holder(&self, joining: &Joining) -> Option<&Presence> {
         let holders = self.clusters.get(&joining.cluster)?.names.holders(joining.name.as_str());
         let mut holders = holders.iter().filter_map(|(_, conn)| self.presence(*conn));
         holders.find(|holder| holder.node != joining.hello.node_id)
     }
 
+    /// Handles a join that the registry has rejected.
     pub(crate) fn registry_refused(
         &mut self,
         now: Instant,
@@ -234,12 +271,15 @@ impl Broker {
         if let Some(detail) = detail {
             refusal = refusal.detail(detail);
         }
-        if let Some(cause) = refusal.detail.as_ref().filter(|_| code == Code::Storage) {
+        if code == Code::Storage
+            && let Some(cause) = &refusal.detail
+        {
             refusal.hint = format!("the server cannot accept new nodes right now ({cause}); try again later");
         }
         if code == Code::ApprovalPending {
             refusal = refusal.retry_after_ms(APPROVAL_RETRY_MS);
         }
+
         if code == Code::NameTaken {
             self.name_refused(now, conn, refusal);
         } else {
@@ -247,7 +287,8 @@ impl Broker {
         }
     }
 
-    /// Replaces the name that a joining node has asked for.
+    /// Overrides the name that a joining node requested with the name assigned by the registry, if
+    /// any.
     pub(crate) fn give_name(&mut self, conn: ConnId, name: Option<NodeName>) {
         let phase = self.conns.get_mut(&conn).map(|state| &mut state.phase);
         if let (Some(Phase::Admitting(joining)), Some(name)) = (phase, name) {
@@ -255,6 +296,7 @@ impl Broker {
         }
     }
 
+    /// Handles a join that the registry has stored, by sending `welcome` and starting the session.
     pub(crate) fn admitted(
         &mut self,
         now: Instant,
@@ -264,9 +306,10 @@ impl Broker {
         resume_token: Option<ResumeToken>,
     ) {
         if self.other_process(conn).is_some() {
-            // Another process with the node's key has joined while the registry was asked.
+            // Another process with the same key joined while the registry request was in flight.
             return self.admit(now, conn);
         }
+
         let now_unix_ms = self.unix_ms(now);
         let Some(state) = self.conns.get_mut(&conn) else { return };
         let source = state.source;
@@ -274,7 +317,8 @@ impl Broker {
         let Some(cluster) = self.clusters.get_mut(&joining.cluster) else {
             return self.refuse(now, conn, Refusal::new(Code::UnknownCluster));
         };
-        // The cluster may have changed while the registry was asked.
+
+        // Repeat the checks, because the cluster may have changed while the request was in flight.
         let ruling = Ruling::new(&cluster.config, source.ip(), &Claims::from(&joining.hello));
         if let Admission::Reject(code) = ruling.verdict {
             return self.refuse(now, conn, Refusal::new(code));
@@ -287,12 +331,15 @@ impl Broker {
         if self.is_full() && !cluster.members.contains_key(&joining.hello.node_id) {
             return self.refuse(now, conn, self.full_refusal());
         }
-        let Some(certificate) = certificate(cluster, &joining, now_unix_ms / 1000, not_after_unix_s) else {
+
+        let Some(certificate) = welcome_certificate(cluster, &joining, now_unix_ms / 1000, not_after_unix_s)
+        else {
             return self.refuse(now, conn, Refusal::new(Code::NotHome));
         };
         let is_public = cluster.config.effective == EffectiveNetwork::Public;
         let has_rules = cluster.access.rules.is_some();
-        let hint = self.hints.of(now, &joining.cluster, source.ip()).filter(|_| is_public && !has_rules);
+        let hint =
+            if is_public && !has_rules { self.hints.of(now, &joining.cluster, source.ip()) } else { None };
         let welcome = Welcome {
             signature: joining.transcript.sign(Domain::Welcome, &cluster.config.key),
             session: joining.presence,
@@ -308,40 +355,48 @@ impl Broker {
             hint,
             has_rules,
             leases: cluster.config.home.is_none(),
-            // The shell adds these, because it has the registry.
+            // The server fills in these fields, because the broker has no access to the registry.
             leaderless: false,
             seeds: Vec::new(),
         };
-        let lacks_credential = welcome.effective == EffectiveNetwork::Public && welcome.stun.is_none();
-        self.replace_older(now, &joining);
+        let needs_credential = welcome.effective == EffectiveNetwork::Public && welcome.stun.is_none();
+
+        self.close_replaced_sessions(now, &joining);
         self.send(conn, ServerMessage::Welcome(Box::new(welcome)));
+
         let resume = resume_token.or(joining.hello.resume);
         let presence = Presence { resume, ..new_presence(now, *joining, certificate) };
         self.enter(now, conn, presence, &ruling);
-        if lacks_credential {
-            // The cluster became PUBLIC while the registry was asked.
-            self.mint(conn);
+
+        if needs_credential {
+            // The cluster became effectively PUBLIC while the request was in flight.
+            self.request_stun_credential(conn);
         }
     }
 
-    /// A node has one presence in a cluster: the newer connection replaces the older one.
-    fn replace_older(&mut self, now: Instant, joining: &Joining) {
+    /// Closes the sessions that conflict with a new join. A node can only have one session per
+    /// cluster, and the newest connection wins.
+    fn close_replaced_sessions(&mut self, now: Instant, joining: &Joining) {
         let Some(cluster) = self.clusters.get(&joining.cluster) else { return };
+
         let same_node = cluster.members.get(&joining.hello.node_id).copied();
-        // The registry has just given the name to this node, so a node that still uses it has lost it.
+        // The registry has just assigned the name to this node, so any other node that is still
+        // using it has lost it.
         let same_name = cluster.names.holder(&joining.name);
         for old in [same_node, same_name].into_iter().flatten() {
             self.close(now, old, Refusal::new(Code::Replaced));
         }
     }
 
-    /// Begins the presence.
+    /// Starts a session by adding the node to the cluster, setting its timers and announcing it to
+    /// its peers.
     pub(crate) fn enter(&mut self, now: Instant, conn: ConnId, mut presence: Presence, ruling: &Ruling) {
         self.begin_standing(now, conn, &mut presence);
         let name = presence.cluster.clone();
         let node = presence.node;
         self.end_announced_presence(&presence.cluster, &presence.node, true);
         self.timers.set(Timer::Forget(Box::new((presence.cluster.clone(), presence.node))), None);
+
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
         presence.announced = cluster.announced.len() < self.limits.announced_peers;
         if presence.announced {
@@ -350,9 +405,11 @@ impl Broker {
         if cluster.subscribers.len() < self.limits.subscribers {
             cluster.subscribers.insert(conn);
         } else if presence.revision < TAKES_PEER_NOTICE {
-            // The node does not say whether it has peers from an earlier presence.
+            // Older nodes do not report whether they still have peers from an earlier session, so
+            // assume that they do.
             cluster.removals.with_peers.insert(conn);
         }
+
         cluster.members.insert(presence.node, conn);
         cluster.refused.remove(&presence.node, &presence.name);
         cluster.names.insert(presence.name.clone(), conn);
@@ -363,6 +420,7 @@ impl Broker {
             node: presence.node,
             name: presence.name.clone(),
         }));
+
         let until_unix_s = presence.certificate.not_after_unix_s;
         if let Some(state) = self.conns.get_mut(&conn) {
             presence.is_inside =
@@ -370,33 +428,40 @@ impl Broker {
             state.phase = Phase::Member(Box::new(presence));
             self.sources.enter(state.source.ip());
         }
+
         self.set_membership_timer(now, conn, until_unix_s);
         self.timers.set(Timer::Handshake(conn), None);
         self.keepalive_changed(now, conn);
+
         self.note_return(now, node);
         self.record(conn);
         self.review_permits_of(now, &name, node, false);
         self.send_directory(conn);
         self.plan_lag_search(now, &name);
-        // A member that gets its class at once is announced with it.
+
+        // If the class is already known, applying the ruling announces the node together with it.
         if ruling.class().is_none() {
             self.announce(conn);
         }
         self.ask(now, conn);
-        self.apply(now, conn, ruling);
+        self.apply_ruling(now, conn, ruling);
         self.retry_waiting_for(now, conn);
     }
 }
 
-/// The validated content of a hello.
+/// The fields of a `hello` message that have been parsed and validated.
 struct ValidatedHello {
     cluster: ClusterName,
     name: NodeName,
     capabilities: Vec<Capability>,
 }
 
-/// Checks the credentials that a hello names. A hello without any may be from a registered node: the registry knows.
-fn check_shown(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refusal> {
+/// Checks that the credentials listed in `hello` are within the limits, and that a visitor has
+/// included its certificate.
+///
+/// A `hello` without any credentials is accepted here, because only the registry knows whether the
+/// node is already registered.
+fn check_credentials(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refusal> {
     if hello.secrets.len() > MAX_SECRETS {
         let detail = format!("too many cluster secrets (limit {MAX_SECRETS})");
         return Err(Refusal::new(Code::BadMessage).detail(detail));
@@ -404,28 +469,32 @@ fn check_shown(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refusal> {
     if cluster.home.is_some() && hello.certificate.is_none() {
         return Err(Refusal::new(Code::NotHome));
     }
+
     hello.pass.as_ref().map_or(Ok(()), check_length)
 }
 
-/// The rights that the registry has to check; none if the node shows none.
-fn claims(joining: &Joining, proof: Proof) -> Result<Option<AdmissionProof>, Refusal> {
+/// Collects the credentials for the registry to verify. Returns `None` if the node has not
+/// presented any.
+fn admission_proof(joining: &Joining, proof: Proof) -> Result<Option<AdmissionProof>, Refusal> {
     let Hello { token, resume, secrets, .. } = &joining.hello;
     if secrets.len() != proof.secrets.len() {
         return Err(
             Refusal::new(Code::BadMessage).detail("expected one proof for each secret listed in `hello`")
         );
     }
+
     let token = token.zip(proof.admission).map(|(token, signature)| TokenProof { token, signature });
     let secrets = secrets.iter().zip(proof.secrets).map(|(&secret, mac)| SecretProof { secret, mac });
     let secrets: Vec<SecretProof> = secrets.collect();
     if token.is_none() && resume.is_none() && secrets.is_empty() {
         return Ok(None);
     }
+
     let transcript = joining.transcript.clone();
     Ok(Some(AdmissionProof { transcript, resume: *resume, token, secrets }))
 }
 
-/// Until when the visitor is a member, by its certificate.
+/// Verifies a visitor's membership certificate, and returns its expiry time in Unix seconds.
 fn check_visitor(joining: &Joining, home: &PublicKey, now_unix_s: u64) -> Result<u64, Refusal> {
     let text = joining.hello.certificate.as_ref().ok_or_else(|| Refusal::new(Code::NotHome))?;
     let certificate = Certificate::verify(text, home, now_unix_s).map_err(|error| {
@@ -437,10 +506,11 @@ fn check_visitor(joining: &Joining, home: &PublicKey, now_unix_s: u64) -> Result
         };
         Refusal::new(code).detail(error)
     })?;
-    let is_its_own = certificate.cluster == joining.cluster
+
+    let matches_hello = certificate.cluster == joining.cluster
         && certificate.node == joining.hello.node_id
         && certificate.name == joining.name;
-    if is_its_own {
+    if matches_hello {
         Ok(certificate.not_after_unix_s)
     } else {
         let detail = "the membership certificate was issued for a different cluster, key or name";
@@ -448,8 +518,9 @@ fn check_visitor(joining: &Joining, home: &PublicKey, now_unix_s: u64) -> Result
     }
 }
 
-/// A new certificate, or the visitor's own.
-fn certificate(
+/// Returns the certificate to include in `welcome`. The home server issues a new one, while a
+/// foreign server returns the one that the visitor presented.
+fn welcome_certificate(
     cluster: &Cluster,
     joining: &Joining,
     now_unix_s: u64,
@@ -458,6 +529,7 @@ fn certificate(
     if cluster.config.home.is_some() {
         return joining.hello.certificate.as_deref().cloned();
     }
+
     let certificate = Certificate {
         cluster: joining.cluster.clone(),
         node: joining.hello.node_id,
@@ -469,6 +541,7 @@ fn certificate(
     Some(certificate.sign(&cluster.config.key))
 }
 
+/// Creates the session state for a node that has completed the handshake.
 fn new_presence(now: Instant, joining: Joining, certificate: CertificateText) -> Presence {
     let member = (joining.cluster, joining.hello.node_id, joining.name);
     Presence {

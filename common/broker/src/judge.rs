@@ -1,8 +1,10 @@
-//! Decides by the admission table whether the network of a joining node, or of a member, fits its cluster.
+//! Applies the admission table, which decides whether a node's network is allowed in its cluster.
 //!
-//! The table is applied when a node joins, when its cluster's effective network changes, and when its observed address
-//! changes. A joining node that does not pass is refused at once. A member stays connected, with its paths and requests, and
-//! has a probation to pass again. Then it is rejected with the code of the row that refuses it.
+//! The table is evaluated when a node joins, when the cluster's effective network changes, and when
+//! the node's observed address changes. A joining node that fails the check is rejected
+//! immediately. An existing member is instead put on *probation*, a grace period during which it
+//! stays connected and keeps its paths and requests. If it still fails when the probation expires,
+//! it is rejected with the error code of the matching row.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -18,7 +20,7 @@ use crate::Broker;
 use crate::api::{ClusterConfig, ConnId, Event, Forecast, Output, StunCredential};
 use crate::state::{Presence, Probation, Timer};
 
-/// The node's claims that the rules need.
+/// The information that a node reports about its own network, as input for the admission table.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Claims {
     pub(crate) declared: Option<NetworkType>,
@@ -38,33 +40,41 @@ impl From<&Presence> for Claims {
     }
 }
 
-/// The decision of the admission table.
+/// The result of evaluating the admission table.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ruling {
     pub(crate) verdict: Admission,
-    /// The row that decides.
+    /// The name of the row that matched.
     pub(crate) row: &'static str,
 }
 
 impl Ruling {
-    /// `seen` is the address at which the server sees the node.
-    pub(crate) fn new(cluster: &ClusterConfig, seen: IpAddr, claims: &Claims) -> Self {
-        let named = claims.node_addr.map(|addr| addr.ip());
-        let address = match rules::node_address(seen, claims.local_ip, named) {
+    /// Evaluates the admission table for a node that the server observes at `observed_ip`.
+    pub(crate) fn new(cluster: &ClusterConfig, observed_ip: IpAddr, claims: &Claims) -> Self {
+        let claimed_ip = claims.node_addr.map(|addr| addr.ip());
+        let address = match rules::node_address(observed_ip, claims.local_ip, claimed_ip) {
             Ok(address) => address,
             Err(code) => return Self { verdict: Admission::Reject(code), row: "address/named-elsewhere" },
         };
-        // An effectively PRIVATE cluster refuses a public source even if a private node is behind its NAT.
+
+        // An effectively PRIVATE cluster rejects any public source address, even if the node itself
+        // has a private address behind a NAT.
         let address = match cluster.effective {
-            EffectiveNetwork::Private => addr::classify(seen),
+            EffectiveNetwork::Private => addr::classify(observed_ip),
             EffectiveNetwork::Public => address,
         };
-        let (effective, kind, declared) = (cluster.effective, cluster.kind, claims.declared);
-        let row = rules::admission(&NodeFacts { effective, kind, address, declared });
+
+        let facts = NodeFacts {
+            effective: cluster.effective,
+            kind: cluster.kind,
+            address,
+            declared: claims.declared,
+        };
+        let row = rules::admission(&facts);
         Self { verdict: row.verdict, row: row.name }
     }
 
-    /// The class of a node that is admitted without a measurement.
+    /// Returns the node's class if it can be admitted without a reachability test.
     pub(crate) const fn class(&self) -> Option<(NetworkClass, Evidence)> {
         match self.verdict {
             Admission::Admit { class, evidence } => Some((class, evidence)),
@@ -73,94 +83,104 @@ impl Ruling {
     }
 }
 
-/// When a probation begins.
+/// The time from which a probation is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProbationStart {
-    /// Now, since the cluster has changed.
+    /// The probation starts over, because the cluster has changed.
     Now,
-    /// When the member first failed: changing its address must not prolong the probation.
+    /// A running probation continues, so that a member cannot extend it by changing its address.
     FirstFailure,
 }
 
 impl Broker {
-    /// The cluster's effective network has changed. Addresses that were observed before no longer count.
+    /// Re-evaluates a member after the cluster's effective network has changed. Previously observed
+    /// addresses are discarded.
     pub(crate) fn cluster_changed(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.observed.clear();
         presence.discovery = None;
+
         self.send_cluster(conn);
         if let Some(ruling) = self.ruling(conn) {
             self.judge_member(now, conn, &ruling, ProbationStart::Now);
         }
     }
 
-    /// Tells a member its cluster's effective network, and where to have its address observed.
+    /// Notifies a member of the cluster's effective network. If the member may use STUN, this first
+    /// requests a credential, and [`Self::credential`] sends the message.
     pub(crate) fn send_cluster(&mut self, conn: ConnId) {
         let Some(ruling) = self.ruling(conn) else { return };
         let Some(effective) = self.effective_of(conn) else { return };
-        let is_checked = !matches!(ruling.verdict, Admission::Reject(_));
-        if effective == EffectiveNetwork::Public && is_checked {
-            self.mint(conn);
+
+        let may_stay = !matches!(ruling.verdict, Admission::Reject(_));
+        if effective == EffectiveNetwork::Public && may_stay {
+            self.request_stun_credential(conn);
         } else {
             self.send(conn, ServerMessage::Cluster { effective, stun: None });
         }
     }
 
-    /// `admit_relayed` has changed. That concerns relayed members and those on probation.
+    /// Re-evaluates a member after the cluster's `admit_relayed` setting has changed. This only
+    /// affects members that are relayed or on probation.
     pub(crate) fn relaying_changed(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
         let is_relayed = presence.class.is_some_and(|found| found.relayed);
-        // A node that must be proven to be reachable is never admitted as a relayed one.
+        // A node that must prove its reachability is never admitted as a relayed node.
         let may_relay = presence.discovery.is_some_and(|discovery| !discovery.must_prove);
         if !may_relay || !(is_relayed || presence.probation.is_some()) {
             return;
         }
+
         presence.discovery = None;
         if let Some(ruling) = self.ruling(conn) {
             self.judge_member(now, conn, &ruling, ProbationStart::Now);
         }
     }
 
-    /// A member's observed or mapped address has changed.
+    /// Re-evaluates a member after its observed or port-mapped address has changed.
     pub(crate) fn mapping_changed(&mut self, now: Instant, conn: ConnId) {
         if let Some(ruling) = self.ruling(conn) {
             self.judge_member(now, conn, &ruling, ProbationStart::FirstFailure);
         }
     }
 
-    fn judge_member(&mut self, now: Instant, conn: ConnId, ruling: &Ruling, count: ProbationStart) {
+    /// Applies a ruling to an existing member, which is put on probation instead of being rejected.
+    fn judge_member(&mut self, now: Instant, conn: ConnId, ruling: &Ruling, start: ProbationStart) {
         match ruling.verdict {
             Admission::Reject(code) => {
                 self.stop_discovery(conn);
-                self.begin_probation(now, conn, count);
+                self.begin_probation(now, conn, start);
                 self.report_probation(conn, (code, ruling.row));
             }
             Admission::Discover(discovery) => {
-                let begins =
+                let is_new_discovery =
                     self.presence(conn).is_some_and(|presence| presence.discovery != Some(discovery));
-                if begins && count == ProbationStart::Now {
-                    self.begin_probation(now, conn, count);
+                if is_new_discovery && start == ProbationStart::Now {
+                    self.begin_probation(now, conn, start);
                 }
-                self.apply(now, conn, ruling);
+                self.apply_ruling(now, conn, ruling);
             }
-            Admission::Admit { .. } => self.apply(now, conn, ruling),
+            Admission::Admit { .. } => self.apply_ruling(now, conn, ruling),
         }
+
         self.report_reachability(conn, ruling.row);
     }
 
-    /// Repeats a member's classification if its reachability has changed while its class has not. A running dial-back ends with a
-    /// classification anyway.
+    /// Sends a member's classification again if its reachability has changed but its class has not.
+    /// This is skipped during a dial-back, which results in a new classification anyway.
     fn report_reachability(&mut self, conn: ConnId, row: &'static str) {
         let Some(presence) = self.presence(conn) else { return };
         let Some(found) = presence.class else { return };
+
         let reported = presence.reported_reachability.map(Reachability::as_str);
         if presence.dial_back.is_none() && presence.reachability().map(Reachability::as_str) != reported {
             self.settle(conn, found, row);
         }
     }
 
-    /// Carries out a decision for a node that joins, or one that does not reject a member.
-    pub(crate) fn apply(&mut self, now: Instant, conn: ConnId, ruling: &Ruling) {
+    /// Applies a ruling immediately. Use `judge_member` for rulings that may put a member on
+    /// probation.
+    pub(crate) fn apply_ruling(&mut self, now: Instant, conn: ConnId, ruling: &Ruling) {
         match ruling.verdict {
             Admission::Admit { class, evidence } => {
                 self.stop_discovery(conn);
@@ -173,67 +193,85 @@ impl Broker {
         }
     }
 
-    /// The decision on a member at present.
+    /// Evaluates the admission table for the current state of a member.
     fn ruling(&self, conn: ConnId) -> Option<Ruling> {
-        let (state, presence) = (self.conns.get(&conn)?, self.presence(conn)?);
+        let state = self.conns.get(&conn)?;
+        let presence = self.presence(conn)?;
         let cluster = self.clusters.get(&presence.cluster)?;
-        let seen = seen_at(presence, state.source.ip());
+        let observed_ip = observed_ip_of(presence, state.source.ip());
+
         let mut claims = Claims::from(presence);
-        // A private `--node-addr` that the control connection confirms does not contradict the public address of the node's NAT.
-        claims.node_addr.take_if(|named| {
-            named.ip() == state.source.ip() && addr::classify(named.ip()) == AddressClass::Private
-        });
-        Some(Ruling::new(&cluster.config, seen, &claims))
+        // A private `--node-addr` that matches the source of the control connection does not
+        // conflict with the public address of the node's NAT.
+        if let Some(node_addr) = claims.node_addr
+            && node_addr.ip() == state.source.ip()
+            && addr::classify(node_addr.ip()) == AddressClass::Private
+        {
+            claims.node_addr = None;
+        }
+
+        Some(Ruling::new(&cluster.config, observed_ip, &claims))
     }
 
-    /// What the rules would decide on each present member if the cluster changed to this effective network.
+    /// Predicts for each online member whether it would be rejected if the cluster changed to the
+    /// given effective network.
     #[must_use]
     pub fn forecast(&self, cluster: &ClusterName, effective: EffectiveNetwork) -> Vec<Forecast> {
         let Some(cluster) = self.clusters.get(cluster) else { return Vec::new() };
         let config = ClusterConfig { effective, ..cluster.config.clone() };
+
         let judge = |conn: &ConnId| {
             let presence = self.presence(*conn)?;
-            // The change discards all observed addresses.
-            let seen = self.conns.get(conn)?.source.ip();
-            let rejection = match Ruling::new(&config, seen, &Claims::from(presence)).verdict {
+            // The change would discard all observed addresses, so use the source of the connection.
+            let observed_ip = self.conns.get(conn)?.source.ip();
+            let rejection = match Ruling::new(&config, observed_ip, &Claims::from(presence)).verdict {
                 Admission::Reject(code) => Some(code),
                 Admission::Admit { .. } | Admission::Discover(_) => None,
             };
             Some(Forecast { name: presence.name.clone(), rejection })
         };
+
         cluster.members.values().filter_map(judge).collect()
     }
 
+    /// Returns the effective network of a member's cluster.
     pub(crate) fn effective_of(&self, conn: ConnId) -> Option<EffectiveNetwork> {
         Some(self.clusters.get(&self.presence(conn)?.cluster)?.config.effective)
     }
 
-    fn begin_probation(&mut self, now: Instant, conn: ConnId, count: ProbationStart) {
-        let end = now + self.limits.probation;
+    /// Puts a member on probation, and wakes it if it is dormant.
+    fn begin_probation(&mut self, now: Instant, conn: ConnId, start: ProbationStart) {
+        let until = now + self.limits.probation;
         let Some(presence) = self.presence_mut(conn) else { return };
-        let goes_on = presence.probation.filter(|_| count == ProbationStart::FirstFailure);
-        let probation = goes_on.unwrap_or(Probation { until: end, failing: None });
+
+        let probation = match presence.probation {
+            Some(running) if start == ProbationStart::FirstFailure => running,
+            _ => Probation { until, failing: None },
+        };
         presence.probation = Some(probation);
+
         self.timers.set(Timer::Probation(conn), Some(probation.until));
         self.wake(now, conn);
     }
 
-    /// Emits an event when a member begins to fail, or fails for another reason.
+    /// Emits an event when a member on probation first fails the check, or when the reason changes.
     pub(crate) fn report_probation(&mut self, conn: ConnId, (code, row): (Code, &'static str)) {
         let Some(presence) = self.presence_mut(conn) else { return };
         let Some(probation) = &mut presence.probation else { return };
+
         if probation.failing.replace(code) != Some(code) {
-            let (cluster, node) = (presence.cluster.clone(), presence.node);
+            let cluster = presence.cluster.clone();
+            let node = presence.node;
             self.outputs.push_back(Output::Event(Event::OnProbation { cluster, node, code, row }));
         }
     }
 
-    /// The probation of a member that must be proven to be reachable begins at once.
+    /// Starts the probation within which a member must prove that it is reachable.
     pub(crate) fn must_prove(&mut self, now: Instant, conn: ConnId) {
         self.begin_probation(now, conn, ProbationStart::FirstFailure);
     }
 
-    /// The member passes the rules.
+    /// Clears the probation of a member that has passed the check.
     pub(crate) fn passed(&mut self, conn: ConnId) {
         if let Some(presence) = self.presence_mut(conn) {
             presence.probation = None;
@@ -241,9 +279,10 @@ impl Broker {
         }
     }
 
-    /// The probation is over.
+    /// Handles an expired probation by either accepting or rejecting the member.
     pub(crate) fn probation_timeout(&mut self, now: Instant, conn: ConnId) {
         let Some(ruling) = self.ruling(conn) else { return };
+
         match ruling.verdict {
             Admission::Reject(code) => self.refuse(now, conn, Refusal::new(code)),
             Admission::Discover(discovery) => match self.discovered(conn, discovery) {
@@ -253,33 +292,37 @@ impl Broker {
                 }
                 (_, Err(code)) => self.refuse(now, conn, Refusal::new(code)),
             },
-            Admission::Admit { .. } => self.apply(now, conn, &ruling),
+            Admission::Admit { .. } => self.apply_ruling(now, conn, &ruling),
         }
     }
 
-    /// Asks for a STUN credential for a member whose cluster has become effectively PUBLIC.
-    pub(crate) fn mint(&mut self, conn: ConnId) {
+    /// Requests a STUN credential for a member after its cluster has become effectively PUBLIC.
+    pub(crate) fn request_stun_credential(&mut self, conn: ConnId) {
         let Some(presence) = self.presence(conn).map(|presence| presence.id) else { return };
         self.outputs.push_back(Output::Mint { conn, presence });
     }
 
-    /// Tells a member that its cluster has become effectively PUBLIC, with its credential.
+    /// Handles a newly issued STUN credential by sending it to the member, along with the
+    /// notification that the cluster is effectively PUBLIC.
     pub(crate) fn credential(&mut self, now: Instant, conn: ConnId, credential: Option<StunCredential>) {
         if self.effective_of(conn) != Some(EffectiveNetwork::Public) {
-            // The cluster has changed back, and the member was told so.
+            // The cluster has changed back in the meantime, and the member has been notified.
             return;
         }
         if credential.is_none() {
             return self.close(now, conn, Refusal::new(Code::ClusterChanged));
         }
+
         let stun = self.cluster_of(conn).and_then(|cluster| self.stun_access(conn, cluster, credential));
         self.send(conn, ServerMessage::Cluster { effective: EffectiveNetwork::Public, stun });
     }
 }
 
-/// The IP at which the server sees a member: its observed address, in the family of its control connection. Before there is
-/// one it is the source of that connection.
-fn seen_at(presence: &Presence, source: IpAddr) -> IpAddr {
+/// Returns the IP address at which the server observes a member.
+///
+/// This is the address observed via STUN in the same address family as the control connection. If
+/// there is none yet, it is the source address of that connection.
+fn observed_ip_of(presence: &Presence, source: IpAddr) -> IpAddr {
     let same_family = |addr: &SocketAddr| addr.is_ipv4() == source.is_ipv4();
     presence.mappings().find(same_family).map_or(source, |addr| addr.ip())
 }

@@ -1,12 +1,14 @@
-//! The control connection: joins a server, keeps the presence there, and reconnects.
+//! The state machine that joins a server, keeps the session alive and reconnects.
 //!
-//! The node proves itself by two signatures over the join's transcript, and asks the same of the
-//! server: the welcome must carry the cluster key's signature over that transcript. The key of the
-//! first welcome is pinned for the process's life. A server that shows another one is not joined,
-//! but tried again: an attacker that can only impersonate the server must not be able to end the node.
+//! Authentication is mutual. The node signs the join transcript with its own key and its join
+//! token, and the home server must sign the same transcript with the cluster key in its `welcome`
+//! message. The cluster key from the first `welcome` is pinned for the lifetime of the process. If
+//! a server presents a different key, the node does not join but keeps retrying, because an
+//! attacker who can only impersonate the server must not be able to shut the node down.
 //!
-//! [`servers`] chooses the next server. A final refusal from any server ends the node, except for refusals that concern only that
-//! server (`LOCAL_REFUSALS`): then the other servers are tried, and the node ends when all have refused in one round.
+//! [`servers`] chooses which server to try next. A permanent rejection from any server stops the
+//! node, unless the rejection is specific to that server (see [`refusals`]). In that case, the node
+//! tries the other servers, and only stops if all of them reject it in the same round.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -40,153 +42,170 @@ use recovery::URGENT_TRIAL_INTERVAL;
 pub(crate) use recovery::Urgency;
 use servers::Servers;
 
-/// Timeout for opening the connection: a TCP and a TLS handshake over a bad link.
+/// The timeout for opening a connection. It allows for the TCP and TLS handshakes on a poor link.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a server may take to open before the others are tried too (RFC 8305, section 5, has the same for
-/// addresses): more than two lost packets cost.
+/// How long to wait for a connection to open before trying the other servers in parallel, as Happy
+/// Eyeballs does for addresses (RFC 8305, section 5). It is long enough to recover from two lost
+/// packets.
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_secs(3);
-/// Timeout from the open connection to the welcome. The server gives a handshake 10 s as well.
+/// The timeout for receiving `welcome` after the connection has opened. The server applies its own
+/// timeout of 10 seconds.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
-/// Timeout for the server's answer to `leave`. It is short because the process wants to exit.
+/// The timeout for the response to `leave`. It is short because the process is about to exit.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The backoff is reset once the node has been connected for this long. The time is short, so that
-/// a node that has just recovered from a long outage also recovers quickly from the next failure.
-const STABLE_PRESENCE_TIME: Duration = Duration::from_secs(5);
-/// Bounds on the idle timeout that the server announces.
+/// How long a session must last before the backoff is reset. This is short, so that a node that has
+/// just recovered from a long outage also recovers quickly from the next failure.
+const STABLE_SESSION_TIME: Duration = Duration::from_secs(5);
+/// The range to which the server's idle timeout is clamped.
 const IDLE_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
-/// Delay between two attempts behind a captive portal. The attempts load the portal, not the server.
+/// The delay between attempts behind a captive portal. It can be short because the attempts never
+/// reach the server.
 const PORTAL_RETRY_DELAY: Duration = Duration::from_secs(3);
-/// Time for the user to log in at the portal. A server that was set up anew, with other keys, looks the same to its former nodes,
-/// and must not have so many attempts for ever.
+/// How long to keep retrying quickly while the user signs in to a captive portal. The limit is
+/// needed because a server that was reinstalled with new keys looks like a portal to its former
+/// nodes, and they should not flood it with attempts forever.
 const PORTAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// The jitter on a delay that the server has ordered is the backoff's first delay divided by this.
-const ORDERED_JITTER_DIVISOR: u32 = 4;
-/// A node that a busy server tells to come back sooner than this tries no other one meanwhile. Those that share its registry would refuse it
-/// too, and each refusal lengthens the queue of all.
+/// The base delay of the backoff is divided by this to get the maximum jitter that is added to a
+/// retry delay from the server.
+const RETRY_AFTER_JITTER_DIVISOR: u32 = 4;
+/// If a busy server requests a retry sooner than this, the node waits instead of trying other
+/// servers. Servers that share the registry would reject the node too, and each rejection makes the
+/// queue longer for everyone.
 const MAX_BUSY_WAIT: Duration = Duration::from_secs(5);
-/// Longest delay a server can order.
+/// The upper limit on a retry delay requested by the server.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
 
-/// The content of a welcome that the rest of the agent needs.
+/// The information from a verified `welcome` message that the rest of the agent needs.
 #[derive(Debug, Clone)]
 pub(crate) struct Welcomed {
     pub(crate) kind: ClusterNetwork,
     pub(crate) effective: EffectiveNetwork,
     pub(crate) cluster_key: PublicKey,
     pub(crate) clock: ServerClock,
-    /// The source address the node uses towards the server.
+    /// The local address of the control connection.
     pub(crate) local: IpAddr,
-    /// The address at which the node reached the server.
+    /// The remote address of the control connection.
     pub(crate) server: IpAddr,
-    /// From hello to challenge: a round trip of the control connection, and what the server took for it.
+    /// The time between sending `hello` and receiving `challenge`, which is one round trip plus the
+    /// server's processing time.
     pub(crate) round_trip: Option<Duration>,
-    /// The node's address as the server observed it.
+    /// The node's address as observed by the server.
     pub(crate) observed: IpAddr,
-    /// `None` if the cluster is effectively PRIVATE or the node is private-only.
+    /// The STUN servers and credential. This is `None` if the cluster is effectively PRIVATE or the
+    /// node is private-only.
     pub(crate) stun: Option<StunAccess>,
     /// How long the certificate and the STUN credential are valid.
     pub(crate) lifetime: Duration,
-    /// The node's certificate.
+    /// The node's membership certificate.
     pub(crate) certificate: CertificateText,
-    /// Nodes that are no members any more; not yet verified.
+    /// The revocations of removed nodes. Their signatures have not been verified yet.
     pub(crate) revoked: Vec<RevocationText>,
-    /// The behavior of this node's NAT, as other nodes behind it have reported it to the server.
+    /// The behavior of this node's NAT, as reported to the server by other nodes behind the same
+    /// NAT.
     pub(crate) hint: Option<NatBehavior>,
-    /// The protocol's revision that the server has.
+    /// The protocol revision that the server supports.
     pub(crate) revision: u16,
-    /// The server keeps leases.
+    /// Whether the server manages leases.
     pub(crate) leases: bool,
-    /// The server serves alone.
+    /// Whether the server is running without a leader.
     pub(crate) leaderless: bool,
-    /// The cluster had access rules when the presence began.
+    /// Whether the cluster had access rules when the session started.
     pub(crate) has_rules: bool,
-    /// Not the first welcome.
+    /// Whether the node has joined before.
     pub(crate) again: bool,
 }
 
-/// The result of a step of the control machine, for the rest of the agent.
+/// The result of passing an input to [`Control`], which the rest of the agent acts on.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// Nothing to act on.
+    /// No action is needed.
     Quiet,
-    /// The node is a member now.
+    /// The node has joined the cluster.
     Joined(Box<Welcomed>),
-    /// The membership was renewed.
+    /// The membership certificate was renewed.
     Renewed(Box<Renewal>),
-    /// Another server leads, and a new presence has begun on the same connection.
+    /// A new leader has taken over, and has started a new session on the same connection.
     Resumed(Box<Resumption>),
-    /// An attempt to replace the pass has failed.
+    /// An attempt to replace the node's pass (JWT) has failed.
     NoPass,
-    /// The node was a member and lost the connection.
+    /// The session was lost.
     Lost,
-    /// A message for the rest of the agent.
+    /// A message was received that the rest of the agent must handle.
     Deliver(Box<ServerMessage>),
 }
 
 #[derive(Debug)]
 enum State {
-    /// At `race_at` the other servers are tried too.
+    /// The connection is being opened.
     Opening {
+        /// When the attempt times out. This is `None` until the agent receives its first input.
         give_up: Option<Instant>,
+        /// When to start trying the other servers in parallel.
         race_at: Option<Instant>,
         /// A trial connection to this server has just opened, so further trials to it are ignored.
         is_confirmed: bool,
     },
-    Handshake {
-        give_up: Instant,
-        handshake: Box<Handshake>,
-    },
+    /// The node has sent `hello`, and is waiting for `challenge` or `welcome`.
+    Handshake { give_up: Instant, handshake: Box<Handshake> },
+    /// The node has joined and has an active session.
     Member(Presence),
+    /// The node is waiting before its next attempt.
     Waiting {
         until: Instant,
-        /// The wait only spreads the nodes of a lost server over time, and other servers are known.
+        /// Whether the delay may be skipped. This is the case if other servers are known, and the
+        /// delay only serves to stagger the reconnects after a server failure.
         is_optional: bool,
-        /// The server has rejected the node, so urgency does not shorten the wait.
+        /// Whether the server rejected the node, in which case urgency does not shorten the delay.
         is_ordered: bool,
     },
+    /// The node is suspended and makes no attempts to connect.
     Suspended {
-        /// The end of the wait that the suspension has interrupted.
+        /// When the next attempt was due, if the node was waiting when it was suspended.
         retry_at: Option<Instant>,
     },
-    Leaving {
-        give_up: Instant,
-    },
+    /// The node has sent `leave`, and is waiting for the confirmation.
+    Leaving { give_up: Instant },
+    /// The node has stopped permanently.
     Ended,
 }
 
-/// The state of the control connection.
+/// The state machine for the control connection.
 #[derive(Debug)]
 pub(crate) struct Control {
     state: State,
     backoff: Backoff,
-    pinned: Option<PublicKey>,
-    /// The server has welcomed this node before.
+    /// The cluster key that servers must present, once it is known.
+    pinned_key: Option<PublicKey>,
+    /// Whether the node has joined at least once.
     was_member: bool,
     servers: Servers,
     passes: Passes,
     dormant_pings: DormantPings,
+    /// How long the node may be offline before it stops. If this is `None`, it retries forever.
     give_up_after: Option<Duration>,
     urgency: Urgency,
-    /// Something else has answered the newest attempt in the server's place.
+    /// Whether the latest attempt appears to have been intercepted by a captive portal.
     is_intercepted: bool,
-    /// Since when the node is no member; from its first input on.
+    /// When the node went offline. Before the first join, this is the time of the first input.
     away_since: Option<Instant>,
 }
 
 impl Control {
-    /// Creates the machine, and asks the shell for the first connection.
+    /// Creates the state machine, and requests the first connection from the driver.
     pub(crate) fn new(env: &mut Env, ranks: Vec<ServerRank>) -> Self {
         let mut servers = Servers::new(ranks, env.config.backoff);
         let server = servers.begin(None, &mut env.rng);
         env.push(Output::OpenControl { server });
+
         let backoff = Backoff::new(env.config.backoff);
         let give_up_after = env.config.backoff.give_up_after;
-        let pinned = env.config.membership.as_ref().map(|membership| membership.cluster_key);
+        let pinned_key = env.config.membership.as_ref().map(|membership| membership.cluster_key);
         let state = State::Opening { give_up: None, race_at: None, is_confirmed: false };
+
         Self {
             state,
             backoff,
-            pinned,
+            pinned_key,
             was_member: false,
             servers,
             passes: Passes::new(env.config.backoff),
@@ -198,25 +217,29 @@ impl Control {
         }
     }
 
+    /// Returns whether the node has an active session.
     pub(crate) fn is_member(&self) -> bool {
         matches!(self.state, State::Member(_))
     }
 
-    /// Whether the node is present at its cluster's home server, which alone renews memberships.
+    /// Returns whether the node has a session with its home server, which is the only server that
+    /// can renew its certificate.
     pub(crate) fn is_at_home(&self) -> bool {
         matches!(&self.state, State::Member(presence) if presence.renewal.is_some())
     }
 
+    /// Returns whether the node has stopped permanently.
     pub(crate) fn has_ended(&self) -> bool {
         matches!(self.state, State::Ended)
     }
 
+    /// Returns when [`Self::handle_timeout`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let next = self.next_step()?;
+        let next = self.next_state_timeout()?;
         Some(self.give_up_at().map_or(next, |at| at.min(next)))
     }
 
-    /// When the node gives up because no server admits it.
+    /// Returns when the node gives up if no server has admitted it by then.
     fn give_up_at(&self) -> Option<Instant> {
         match self.state {
             State::Opening { .. } | State::Handshake { .. } | State::Waiting { .. } => {
@@ -226,13 +249,15 @@ impl Control {
         }
     }
 
-    fn next_step(&self) -> Option<Instant> {
+    /// Returns the earliest timer of the current state.
+    fn next_state_timeout(&self) -> Option<Instant> {
         match &self.state {
             State::Opening { give_up, race_at, .. } => [*race_at, *give_up].into_iter().flatten().min(),
             State::Handshake { give_up, .. } | State::Leaving { give_up } => Some(*give_up),
             State::Member(presence) => {
                 let next = presence.lost_at().min(presence.next_ping());
-                let renewal = presence.renewal.as_ref().map_or(next, |plan| plan.ask_at.min(plan.rejoin_at));
+                let renewal =
+                    presence.renewal.as_ref().map_or(next, |plan| plan.renew_at.min(plan.rejoin_at));
                 let overdue_at = presence.outstanding.trial_at(self.urgency, self.servers.others());
                 [Some(next.min(renewal)), presence.trial_at, overdue_at].into_iter().flatten().min()
             }
@@ -241,16 +266,21 @@ impl Control {
         }
     }
 
-    /// Starts the timer of the first attempt at the first input, because the agent is created without a time.
+    /// Starts the timers for the first attempt. This happens on the first input, because the
+    /// current time is not known when the agent is created.
     pub(crate) fn start_clock(&mut self, now: Instant) {
         if let State::Opening { give_up: give_up @ None, race_at, .. } = &mut self.state {
-            (*give_up, *race_at) = (Some(now + OPEN_TIMEOUT), Some(now + CONNECTION_ATTEMPT_DELAY));
+            *give_up = Some(now + OPEN_TIMEOUT);
+            *race_at = Some(now + CONNECTION_ATTEMPT_DELAY);
             self.away_since = Some(now);
         }
     }
 
-    /// Handles a changed route to the server. A connection from a former address dies silently, so a new one is opened at once. A
-    /// pending retry also starts at once, because another uplink may work.
+    /// Handles a change in the route to the server.
+    ///
+    /// If the source address has changed (`has_moved`), the old connection would fail silently, so
+    /// the node reconnects immediately. A pending retry also starts immediately, because the new
+    /// route may work.
     pub(crate) fn rerouted(&mut self, env: &mut Env, now: Instant, has_moved: bool) -> Step {
         match &mut self.state {
             State::Member(_) if has_moved => {
@@ -260,37 +290,44 @@ impl Control {
             State::Opening { .. } | State::Handshake { .. } if has_moved => {
                 self.open(env, now, self.servers.current());
             }
-            // The answer, or the lack of one, tells whether the connection has survived.
+            // Check whether the connection has survived.
             State::Member(presence) => presence.ping(env, now),
             State::Waiting { .. } => self.retry_now(now),
             _ => {}
         }
+
         Step::Quiet
     }
 
-    /// The machine has a network again, or one more. An attempt that began without it would go on only when TCP repeats its first packet,
-    /// which takes ever longer.
+    /// Handles a network becoming available.
+    ///
+    /// An attempt in progress is restarted. Otherwise, it would have to wait for TCP to retransmit
+    /// its first packet, and that delay grows with each retransmission.
     pub(crate) fn network_gained(&mut self, env: &mut Env, now: Instant) -> Step {
-        // Failures without a network say nothing about the servers.
+        // The earlier failures may have been caused by the missing network rather than by the
+        // servers.
         self.backoff.reset();
         self.dormant_pings = DormantPings::default();
+
         match &mut self.state {
             State::Opening { .. } | State::Handshake { .. } => self.open(env, now, self.servers.current()),
             State::Waiting { .. } => self.retry_now(now),
             State::Member(presence) => presence.ping(env, now),
             State::Leaving { .. } | State::Suspended { .. } | State::Ended => {}
         }
+
         Step::Quiet
     }
 
-    /// A connect request waits for a server, so this node goes before the idle ones that have lost the same server.
+    /// Skips an optional delay because a connect request is waiting. This lets the node reconnect
+    /// ahead of idle nodes that have lost the same server.
     pub(crate) fn skip_optional_wait(&mut self, now: Instant) {
         if let State::Waiting { until, is_optional: true, .. } = &mut self.state {
             *until = now;
         }
     }
 
-    /// Starts a scheduled attempt at once.
+    /// Starts the scheduled attempt immediately, unless every server has requested a delay.
     fn retry_now(&mut self, now: Instant) {
         if let State::Waiting { until, .. } = &mut self.state
             && self.servers.is_any_free(now)
@@ -300,6 +337,7 @@ impl Control {
         }
     }
 
+    /// Starts a connection attempt to `server`.
     fn open(&mut self, env: &mut Env, now: Instant, server: usize) {
         env.push(Output::OpenControl { server });
         self.state = State::Opening {
@@ -311,30 +349,39 @@ impl Control {
         self.away_since.get_or_insert(now);
     }
 
+    /// Handles a newly opened connection by starting the handshake.
     pub(crate) fn opened(&mut self, env: &mut Env, now: Instant, local: SocketAddr, server: SocketAddr) {
         if !matches!(self.state, State::Opening { .. }) {
             return;
         }
-        let (local, server) = (addr::unmap(local).ip(), addr::unmap(server).ip());
+
+        let local = addr::unmap(local).ip();
+        let server = addr::unmap(server).ip();
         let handshake = Box::new(Handshake::open(env, now, local, server, self.servers.resume()));
         self.state = State::Handshake { give_up: now + HANDSHAKE_TIMEOUT, handshake };
     }
 
+    /// Handles a connection that has closed or failed to open.
     pub(crate) fn closed(&mut self, env: &mut Env, now: Instant) -> Step {
         match self.state {
-            State::Opening { .. } | State::Handshake { .. } | State::Member(_) => self.lose(env, now, None),
-            State::Leaving { .. } => self.end(env, Ended::Left),
+            State::Opening { .. } | State::Handshake { .. } | State::Member(_) => {
+                self.handle_disconnect(env, now, None)
+            }
+            State::Leaving { .. } => self.terminate(env, Ended::Left),
             State::Waiting { .. } | State::Suspended { .. } | State::Ended => Step::Quiet,
         }
     }
 
-    /// The connection did not open, since something else has answered in the server's place. If that has been this node's server
-    /// before, it is a captive portal, behind which the server is there as soon as the user has logged in.
+    /// Handles an attempt that failed because something other than the server responded.
+    ///
+    /// If the node has joined before, this is assumed to be a captive portal. The server should
+    /// then become reachable as soon as the user signs in.
     pub(crate) fn intercepted(&mut self, env: &mut Env, now: Instant) -> Step {
         self.is_intercepted = self.was_member;
         self.closed(env, now)
     }
 
+    /// Leaves the cluster, and notifies the server if there is a session.
     pub(crate) fn leave(&mut self, env: &mut Env, now: Instant) -> Step {
         match self.state {
             State::Member(_) => {
@@ -345,24 +392,28 @@ impl Control {
             State::Opening { .. }
             | State::Handshake { .. }
             | State::Waiting { .. }
-            | State::Suspended { .. } => self.end(env, Ended::Left),
+            | State::Suspended { .. } => self.terminate(env, Ended::Left),
             State::Leaving { .. } | State::Ended => Step::Quiet,
         }
     }
 
+    /// Handles an expired timer. If several have expired, only the first match below is handled.
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant) -> Step {
         if self.give_up_at().is_some_and(|at| at <= now) {
-            return self.end(env, Ended::NoServer);
+            return self.terminate(env, Ended::NoServer);
         }
+
         let is_urgent = self.urgency == Urgency::Urgent;
         let others = self.servers.others();
         match &mut self.state {
+            // The application is waiting, so keep probing all servers.
             State::Opening { race_at, is_confirmed: false, .. }
                 if is_urgent && race_at.is_some_and(|at| at <= now) =>
             {
                 *race_at = Some(now + URGENT_TRIAL_INTERVAL);
                 self.try_all_servers(env, now);
             }
+            // The connection is slow to open, so try the remaining servers in parallel.
             State::Opening { race_at, .. } if race_at.is_some_and(|at| at <= now) => {
                 *race_at = None;
                 for &server in self.servers.left() {
@@ -372,30 +423,34 @@ impl Control {
             State::Opening { give_up: Some(give_up), .. } | State::Handshake { give_up, .. }
                 if *give_up <= now =>
             {
-                return self.lose(env, now, None);
+                return self.handle_disconnect(env, now, None);
             }
+            // The server has been silent for too long.
             State::Member(presence) if presence.lost_at() <= now => {
-                return self.lose(env, now, Some(Refusal::new(Code::TooSlow)));
+                return self.handle_disconnect(env, now, Some(Refusal::new(Code::TooSlow)));
             }
+            // A pong is overdue.
             State::Member(presence)
                 if presence.outstanding.trial_at(self.urgency, others).is_some_and(|at| at <= now) =>
             {
                 self.look_for_server(env, now);
             }
+            // The certificate was not renewed in time, so rejoin to get a new one.
             State::Member(Presence { renewal: Some(plan), .. }) if plan.rejoin_at <= now => {
                 self.backoff.reset();
                 self.open(env, now, self.servers.current());
                 return Step::Lost;
             }
+            // The session works, but another server may be more suitable.
             State::Member(presence) if presence.trial_at.is_some_and(|at| at <= now) => {
-                let (server, again) = self.servers.next_to_try(now);
-                presence.trial_at = Some(again);
+                let (server, next_trial_at) = self.servers.next_to_try(now);
+                presence.trial_at = Some(next_trial_at);
                 if let Some(server) = server {
                     env.push(Output::TryServer { server });
                 }
             }
-            State::Member(Presence { renewal: Some(plan), .. }) if plan.ask_at <= now => {
-                plan.ask_at = now + plan.retry;
+            State::Member(Presence { renewal: Some(plan), .. }) if plan.renew_at <= now => {
+                plan.renew_at = now + plan.retry_interval;
                 env.send(ClientMessage::Renew);
             }
             State::Member(presence) if presence.next_ping() <= now => {
@@ -405,48 +460,52 @@ impl Control {
                 let server = self.servers.begin(Some(now), &mut env.rng);
                 self.open(env, now, server);
             }
-            State::Leaving { give_up } if *give_up <= now => return self.end(env, Ended::Left),
+            State::Leaving { give_up } if *give_up <= now => return self.terminate(env, Ended::Left),
             _ => {}
         }
+
         Step::Quiet
     }
 
+    /// Handles a message from the server.
     pub(crate) fn message(&mut self, env: &mut Env, now: Instant, message: ServerMessage) -> Step {
         match (&mut self.state, message) {
             (State::Ended | State::Suspended { .. } | State::Waiting { .. } | State::Opening { .. }, _) => {
                 env.counters.control_refused += 1;
                 Step::Quiet
             }
-            (State::Leaving { .. }, ServerMessage::Left) => self.end(env, Ended::Left),
+            (State::Leaving { .. }, ServerMessage::Left) => self.terminate(env, Ended::Left),
             (State::Leaving { .. }, _) => Step::Quiet,
             (_, ServerMessage::Rejected(refusal) | ServerMessage::Closing(refusal)) => {
-                self.refused(env, now, refusal)
+                self.handle_refusal(env, now, refusal)
             }
             (State::Handshake { handshake, .. }, ServerMessage::Challenge(challenge)) => {
-                match handshake.challenged(env, now, self.pinned, &challenge) {
+                match handshake.handle_challenge(env, now, self.pinned_key, &challenge) {
                     Ok(()) => Step::Quiet,
-                    Err(refusal) if refusal.code == Code::ProtocolVersion => self.refused(env, now, refusal),
-                    Err(refusal) => self.distrust(env, now, refusal),
+                    Err(refusal) if refusal.code == Code::ProtocolVersion => {
+                        self.handle_refusal(env, now, refusal)
+                    }
+                    Err(refusal) => self.reject_server(env, now, refusal),
                 }
             }
             (State::Handshake { handshake, .. }, ServerMessage::Welcome(welcome)) => {
                 let token = welcome.session_token;
                 let is_visitor = handshake.is_visitor();
-                let checked = handshake.welcomed(env, now, *welcome);
-                self.welcomed(env, now, checked, is_visitor, token)
+                let verified = handshake.verify_welcome(env, now, *welcome);
+                self.handle_welcome(env, now, verified, is_visitor, token)
             }
             (State::Member(presence), ServerMessage::Certificate(renewal)) => {
-                presence.hear(now);
-                self.renewed(env, now, *renewal)
+                presence.record_activity(now);
+                self.handle_renewal(env, now, *renewal)
             }
             (State::Member(_), ServerMessage::PassRefused(refusal)) => {
                 self.passes.refused(env, now, &refusal)
             }
             (State::Member(_), ServerMessage::Draining { in_ms }) => {
-                self.change_server(env, now, Duration::from_millis(in_ms).min(MAX_RETRY_AFTER))
+                self.handle_draining(env, now, Duration::from_millis(in_ms).min(MAX_RETRY_AFTER))
             }
             (State::Member(presence), ServerMessage::Resumed(resumption)) => {
-                presence.hear(now);
+                presence.record_activity(now);
                 presence.outstanding.settle();
                 presence.is_leaderless = resumption.leaderless;
                 env.send(ClientMessage::Resumed { session: resumption.session });
@@ -457,77 +516,94 @@ impl Control {
                 Step::Resumed(resumption)
             }
             (State::Member(presence), message) => {
-                presence.hear(now);
-                presence.message(env, message)
+                presence.record_activity(now);
+                presence.handle_message(env, message)
             }
-            // The shell keeps the list of servers, so a redirect is for it.
+            // The driver manages the list of servers, so it also handles redirects.
             (State::Handshake { .. }, ServerMessage::Redirect { .. } | ServerMessage::Unknown) => Step::Quiet,
-            (State::Handshake { .. }, _) => self.distrust(env, now, Refusal::new(Code::OutOfOrder)),
+            (State::Handshake { .. }, _) => self.reject_server(env, now, Refusal::new(Code::OutOfOrder)),
         }
     }
 
-    /// The server will be gone soon. A node that knows another one goes there now, while its paths are as they were, and
-    /// comes back when the server may be there again; a node that knows none stays to the end.
-    fn change_server(&mut self, env: &mut Env, now: Instant, pause: Duration) -> Step {
+    /// Handles the announcement that the server is draining.
+    ///
+    /// If another server is available, the node switches to it now, while its paths are still
+    /// intact, and avoids the draining server for `pause`. Otherwise, the node stays connected for
+    /// as long as possible.
+    fn handle_draining(&mut self, env: &mut Env, now: Instant, pause: Duration) -> Step {
         let Some(server) = self.servers.leave(now, now + pause, &mut env.rng) else { return Step::Quiet };
+
         self.backoff.reset();
         self.open(env, now, server);
         Step::Lost
     }
 
-    fn welcomed(
+    /// Starts the session if the `welcome` message is valid, and disconnects otherwise.
+    fn handle_welcome(
         &mut self,
         env: &mut Env,
         now: Instant,
-        checked: Result<(Welcomed, Duration), Refusal>,
+        verified: Result<(Welcomed, Duration), Refusal>,
         is_visitor: bool,
         token: Option<ResumeToken>,
     ) -> Step {
-        let (mut membership, idle) = match checked {
-            Ok(checked) => checked,
+        let (mut membership, idle_timeout) = match verified {
+            Ok(verified) => verified,
             Err(refusal) if refusal.code == Code::ClusterTypeMismatch => {
-                return self.refused(env, now, refusal);
+                return self.handle_refusal(env, now, refusal);
             }
-            Err(refusal) => return self.distrust(env, now, refusal),
+            Err(refusal) => return self.reject_server(env, now, refusal),
         };
-        membership.again = std::mem::replace(&mut self.was_member, true);
-        self.pinned = Some(membership.cluster_key);
+
+        membership.again = self.was_member;
+        self.was_member = true;
+        self.pinned_key = Some(membership.cluster_key);
         self.servers.welcomed(is_visitor, token);
         self.away_since = None;
-        let renewal = (!is_visitor).then(|| RenewalPlan::new(env, now, membership.lifetime));
+
+        // A foreign server cannot renew the certificate.
+        let renewal = if is_visitor { None } else { Some(RenewalPlan::new(env, now, membership.lifetime)) };
         publish_membership(env, membership.cluster_key, &membership.certificate);
         self.state = State::Member(Presence {
             since: now,
             renewal,
-            clock_checked: None,
+            last_clock_check: None,
             is_leaderless: membership.leaderless,
             is_misplaced: false,
             trial_at: None,
             heard: now,
-            requested: now,
+            last_ping: now,
             outstanding: Box::default(),
             doubted: None,
             dormant_interval: None,
-            idle,
-            pings: 0,
+            idle_timeout,
+            ping_seq: 0,
         });
         self.plan_trial(env, now);
+
         Step::Joined(Box::new(membership))
     }
 
-    /// Another cluster of the same name may take the place of the one that this node was in.
+    /// Unpins the cluster key, so that the node can join a new cluster with the same name. Does
+    /// nothing while there is a session.
     pub(crate) fn forget_cluster(&mut self, now: Instant) {
         if self.is_member() {
             return;
         }
-        self.pinned = None;
+
+        self.pinned_key = None;
         if let State::Waiting { until, .. } = &mut self.state {
             self.backoff.reset();
             *until = now;
         }
     }
 
-    fn lose(&mut self, env: &mut Env, now: Instant, refusal: Option<Refusal>) -> Step {
+    /// Handles a failed attempt or a lost session.
+    ///
+    /// After a failed attempt, the node moves on to the next server in the current round. At the
+    /// end of a round, or after a lost session, it waits before starting a new round.
+    fn handle_disconnect(&mut self, env: &mut Env, now: Instant, refusal: Option<Refusal>) -> Step {
+        // Time that was spent waiting for the connection to open counts toward the backoff delay.
         let spent = match &self.state {
             State::Opening { give_up: Some(give_up), .. } => {
                 OPEN_TIMEOUT.saturating_sub(give_up.saturating_duration_since(now))
@@ -536,7 +612,7 @@ impl Control {
         };
         let was_member = match &self.state {
             State::Member(presence) => {
-                if now.saturating_duration_since(presence.since) >= STABLE_PRESENCE_TIME {
+                if now.saturating_duration_since(presence.since) >= STABLE_SESSION_TIME {
                     self.backoff.reset();
                 }
                 if presence.dormant_interval.is_some() {
@@ -546,20 +622,24 @@ impl Control {
             }
             _ => false,
         };
-        let ordered = refusal.as_ref().and_then(|refusal| refusal.retry_after_ms).unwrap_or(0);
-        let ordered = Duration::from_millis(ordered).min(MAX_RETRY_AFTER);
+
+        let retry_after_ms = refusal.as_ref().and_then(|refusal| refusal.retry_after_ms).unwrap_or(0);
+        let retry_after = Duration::from_millis(retry_after_ms).min(MAX_RETRY_AFTER);
         let base = env.config.backoff.base;
-        if ordered >= base {
-            // The server assigned a time for the retry. This is no failure, and more than a small jitter would miss that time.
-            self.servers.order(now + ordered + scale(base / ORDERED_JITTER_DIVISOR, env.rng.next_u32()));
-            if ordered < MAX_BUSY_WAIT
+        if retry_after >= base {
+            // The server has assigned a time slot for the retry. This does not count as a failure,
+            // and the jitter is kept small so that the node does not miss the slot.
+            self.servers
+                .order(now + retry_after + scale(base / RETRY_AFTER_JITTER_DIVISOR, env.rng.next_u32()));
+            if retry_after < MAX_BUSY_WAIT
                 && refusal.as_ref().is_some_and(|refusal| refusal.code == Code::ServerFull)
             {
                 self.servers.wait_for_current();
             }
         } else {
-            self.servers.note_pause(ordered);
+            self.servers.note_pause(retry_after);
         }
+
         if was_member {
             self.servers.end_round();
         } else if let Some(server) = self.servers.next() {
@@ -568,15 +648,21 @@ impl Control {
             self.open(env, now, server);
             return Step::Quiet;
         }
-        if let Some(refusal) = refusal.as_ref().filter(|_| self.servers.are_all_unfit()) {
-            return self.end(env, Ended::Rejected(refusal.clone()));
+
+        if self.servers.are_all_unfit()
+            && let Some(refusal) = &refusal
+        {
+            return self.terminate(env, Ended::Rejected(refusal.clone()));
         }
-        let is_recent = self.away_since.is_some_and(|since| now < since + PORTAL_TIMEOUT);
-        let longest = if self.is_intercepted && is_recent { PORTAL_RETRY_DELAY } else { Duration::MAX };
+
+        let is_recent_outage = self.away_since.is_some_and(|since| now < since + PORTAL_TIMEOUT);
+        let max_delay =
+            if self.is_intercepted && is_recent_outage { PORTAL_RETRY_DELAY } else { Duration::MAX };
         let is_optional =
             was_member && refusal.is_none() && self.servers.others() > 0 && !self.backoff.has_failed();
-        let mut retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(longest);
-        // A server that shuts down or drops a silent connection has no objection to this node.
+        let mut retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(max_delay);
+
+        // A shutdown or an idle timeout does not mean that the server objects to this node.
         let is_ordered =
             refusal.as_ref().is_some_and(|refusal| !matches!(refusal.code, Code::Shutdown | Code::TooSlow));
         if !is_ordered && let Some(limit) = self.retry_limit(env, now) {
@@ -587,10 +673,11 @@ impl Control {
         env.event(Event::Disconnected { refusal, retry_in });
         self.state = State::Waiting { until: now + retry_in, is_optional, is_ordered };
         self.away_since.get_or_insert(now);
+
         if was_member { Step::Lost } else { Step::Quiet }
     }
 
-    /// There is one more server of the cluster, or one has another rank, or was withdrawn.
+    /// Adds a server or changes its rank. If `rank` is `None`, the server is removed.
     pub(crate) fn set_server(
         &mut self,
         env: &mut Env,
@@ -601,9 +688,10 @@ impl Control {
         if !self.servers.set(server, rank) {
             return;
         }
+
         match &mut self.state {
             State::Opening { .. } | State::Waiting { .. } => env.push(Output::TryServer { server }),
-            // The node may have had no other server to try.
+            // Until now, there may have been no other server to try.
             State::Member(Presence { trial_at: None, .. }) => self.plan_trial(env, now),
             State::Handshake { .. }
             | State::Member(_)
@@ -613,7 +701,8 @@ impl Control {
         }
     }
 
-    fn end(&mut self, env: &mut Env, ended: Ended) -> Step {
+    /// Closes the connection and stops the node permanently.
+    fn terminate(&mut self, env: &mut Env, ended: Ended) -> Step {
         env.push(Output::CloseControl);
         self.state = State::Ended;
         env.push(Output::Ended(ended));

@@ -1,4 +1,8 @@
-//! Waits for the outcome of a node's first join, and logs why it takes long.
+//! Waits for the outcome of a node's first join.
+//!
+//! The driver retries failed attempts in the background and publishes its progress as a [`Stage`].
+//! This module watches those stages while the node starts, and logs a warning if the join is
+//! delayed.
 
 use std::time::Duration;
 
@@ -8,51 +12,65 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::driver::Stage;
 
-/// The longest retry delay of a node that waits for approval, for which its deadline is moved.
+/// The upper limit on the server's retry delay when the deadline is extended for a node that is
+/// waiting for approval.
 const MAX_APPROVAL_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// More than the time between two attempts behind a captive portal.
+/// How far the deadline is extended behind a captive portal. This must be longer than the interval
+/// between two attempts.
 const MAX_PORTAL_RETRY_DELAY: Duration = Duration::from_secs(120);
 
-/// The stage at which the start is decided; `None` if the deadline has passed or the driver is gone. While the server says that the node
-/// waits for approval, the deadline is moved to `after_approval` after the next attempt.
+/// Waits until the first join has succeeded or failed permanently, and returns that stage. Returns
+/// `None` if the deadline passes or the driver stops.
+///
+/// While the node is waiting for approval, the deadline is extended so that at least
+/// `after_approval` remains after the next attempt. If `waits_for_portal` is set, the deadline is
+/// also extended while a captive portal intercepts the attempts.
 pub(super) async fn first_outcome(
     stages: &mut watch::Receiver<Stage>,
     mut deadline: Instant,
     after_approval: Option<Duration>,
     waits_for_portal: bool,
 ) -> Option<Stage> {
-    let mut is_absence_told = false;
-    let mut is_limit_told = false;
-    let mut is_approval_told = false;
+    let mut warned_unreachable = false;
+    let mut warned_full = false;
+    let mut warned_approval = false;
     let mut was_behind_portal = false;
+
     loop {
         let stage = stages.borrow_and_update().clone();
         let failures = match &stage {
-            // The user may sign in at a portal just after it has intercepted an attempt. That attempt
-            // then looks like an untrusted certificate, so the next one decides.
+            // The user may sign in to a portal just after it has intercepted an attempt. That
+            // attempt then appears to fail with an untrusted certificate, so wait for one more.
             Stage::Starting(failures) if was_behind_portal || failures.hopeless().is_none() => failures,
             _ => return Some(stage),
         };
         was_behind_portal = failures.has_portal();
 
-        if failures.are_refusals() && !std::mem::replace(&mut is_absence_told, true) {
+        if failures.are_refusals() && !warned_unreachable {
+            warned_unreachable = true;
             tracing::warn!("no server is reachable yet; retrying: {failures}");
         }
-        if failures.refusal_with(Code::ServerFull).is_some() && !std::mem::replace(&mut is_limit_told, true) {
+        if failures.refusal_with(Code::ServerFull).is_some() && !warned_full {
+            warned_full = true;
             tracing::warn!("{failures}");
         }
+
         if let Some(refusal) = failures.refusal_with(Code::ApprovalPending) {
-            if !std::mem::replace(&mut is_approval_told, true) {
+            if !warned_approval {
+                warned_approval = true;
                 tracing::warn!("{}", refusal.detail.as_ref().unwrap_or(&refusal.hint));
             }
-            let retry = Duration::from_millis(refusal.retry_after_ms.unwrap_or_default());
-            let moved =
-                after_approval.map(|timeout| timeout.saturating_add(retry.min(MAX_APPROVAL_RETRY_DELAY) * 2));
-            deadline = moved.and_then(|moved| Instant::now().checked_add(moved)).unwrap_or(deadline);
+
+            if let Some(timeout) = after_approval {
+                let retry_delay = Duration::from_millis(refusal.retry_after_ms.unwrap_or_default());
+                let extension = timeout.saturating_add(retry_delay.min(MAX_APPROVAL_RETRY_DELAY) * 2);
+                deadline = Instant::now().checked_add(extension).unwrap_or(deadline);
+            }
         }
         if waits_for_portal && failures.has_portal() {
             deadline = deadline.max(Instant::now() + MAX_PORTAL_RETRY_DELAY);
         }
+
         timeout_at(deadline, stages.changed()).await.ok()?.ok()?;
     }
 }

@@ -1,4 +1,8 @@
-//! The control channel's task: carries the agent's messages to and from a server, without knowing what they mean.
+//! Runs the task that exchanges control messages with a server.
+//!
+//! The task only encodes, decodes and forwards messages, and leaves their interpretation to the
+//! agent. The driver queues outgoing messages on a [`Channel`], and receives incoming messages as
+//! [`ControlEvent`]s.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,71 +20,87 @@ use super::stream::{OpenError, OpenOptions};
 use super::transport::{self, Transport};
 use super::websocket::Control;
 
-/// Messages waiting to be sent. The agent sends a handful at a time; if so many wait the channel is stuck.
+/// The capacity of the outgoing queue. The agent only sends a few messages at a time, so a full
+/// queue means that the channel is stuck.
 const OUTGOING_QUEUE: usize = 256;
 
-/// How long one frame may take to leave. Longer, and the server does not read.
+/// The timeout for sending one frame. If it expires, the server has stopped reading.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Events of a channel, for the driver.
+/// An event that a channel reports to the driver.
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
-    /// The channel is open. The server may name other seeds, by URL.
+    /// The channel has opened. `seeds` contains the URLs of any other seeds that the server listed.
     Opened { local: SocketAddr, remote: SocketAddr, seeds: Vec<String>, polls: bool },
-    /// The server said something.
+    /// A message was received from the server.
     Message(ServerMessage),
-    /// The channel has ended, or never opened.
+    /// The channel has closed. Contains the error if it failed to open.
     Closed(Option<OpenError>),
 }
 
-/// The driver's end of one channel. Dropping it closes the channel, after what was sent before has gone.
+/// The driver's handle to a control channel.
+///
+/// Dropping the handle closes the channel once all queued messages have been sent.
 #[derive(Debug)]
 pub(crate) struct Channel {
     outgoing: mpsc::Sender<ClientMessage>,
 }
 
 impl Channel {
-    /// Starts opening a channel; what happens to it comes by `events`, marked with `number`, because an older
-    /// channel may still speak when a newer one is there. `polling_first` is as for [`transport::open`].
+    /// Creates a channel, and returns it together with the task that opens and runs it.
+    ///
+    /// The task tags each event with `channel_id`, because an old channel can still produce events
+    /// after it has been replaced. See [`transport::open`] for `polling_first`.
     pub(crate) fn open(
         options: OpenOptions,
         polling_first: bool,
-        number: u64,
+        channel_id: u64,
         events: mpsc::Sender<(u64, ControlEvent)>,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (outgoing, messages) = mpsc::channel(OUTGOING_QUEUE);
+
         let task = async move {
-            let end = match transport::open(&options, polling_first).await {
+            let open_error = match transport::open(&options, polling_first).await {
                 Ok(Transport::WebSocket(control)) => {
-                    converse(*control, messages, number, &events).boxed().await;
+                    run_websocket(*control, messages, channel_id, &events).boxed().await;
                     None
                 }
                 Ok(Transport::Polling(polling)) => {
-                    let (local, remote, seeds) = (polling.local, polling.remote, polling.seeds.clone());
-                    let opened = ControlEvent::Opened { local, remote, seeds, polls: true };
-                    if events.send((number, opened)).await.is_ok() {
+                    let opened = ControlEvent::Opened {
+                        local: polling.local,
+                        remote: polling.remote,
+                        seeds: polling.seeds.clone(),
+                        polls: true,
+                    };
+                    if events.send((channel_id, opened)).await.is_ok() {
                         let events = &events;
-                        let take = |text: String| async move { deliver(&text, number, events).await };
-                        polling.converse(messages, take).boxed().await;
+                        let on_message =
+                            |text: String| async move { forward_to_driver(&text, channel_id, events).await };
+                        polling.converse(messages, on_message).boxed().await;
                     }
                     None
                 }
                 Err(error) => Some(portal::diagnose(&options, error).boxed().await),
             };
-            // The driver may be gone before its channels.
-            let _ = events.send((number, ControlEvent::Closed(end))).await;
+
+            // The driver may stop before its channels do.
+            let _ = events.send((channel_id, ControlEvent::Closed(open_error))).await;
         };
+
         (Self { outgoing }, task)
     }
 
-    /// Queues a message; false if the channel is stuck. One that has ended says so by its events, after the server's last messages.
+    /// Queues a message for sending. Returns `false` if the channel is stuck.
+    ///
+    /// A closed channel is not an error here. The closure is reported as an event instead, so that
+    /// the driver receives the server's final messages first.
     #[must_use]
     pub(crate) fn send(&self, message: ClientMessage) -> bool {
         !matches!(self.outgoing.try_send(message), Err(TrySendError::Full(_)))
     }
 }
 
-/// Opens a control channel, and closes it at once.
+/// Probes a server by opening a control channel and closing it immediately.
 pub(crate) async fn try_open(options: OpenOptions) -> Trial {
     let is_leaderless = match transport::open(&options, false).await {
         Ok(Transport::Polling(polling)) => {
@@ -89,7 +109,7 @@ pub(crate) async fn try_open(options: OpenOptions) -> Trial {
             is_leaderless
         }
         Ok(Transport::WebSocket(mut control)) => {
-            // The channel has opened, whether or not the goodbye succeeds.
+            // The probe has succeeded even if the close frame cannot be sent.
             let _ = timeout(SEND_TIMEOUT, control.socket.close(None)).await;
             control.is_leaderless
         }
@@ -98,13 +118,15 @@ pub(crate) async fn try_open(options: OpenOptions) -> Trial {
             return Trial::Failed;
         }
     };
+
     if is_leaderless { Trial::Leaderless } else { Trial::Opened }
 }
 
-/// Passes a message of the server on to the driver. False if the channel has to end.
-async fn deliver(text: &str, number: u64, events: &mpsc::Sender<(u64, ControlEvent)>) -> bool {
+/// Decodes a message from the server and forwards it to the driver. Returns `false` if the channel
+/// must be closed.
+async fn forward_to_driver(text: &str, channel_id: u64, events: &mpsc::Sender<(u64, ControlEvent)>) -> bool {
     match wire::decode_server(text) {
-        Ok(message) => events.send((number, ControlEvent::Message(message))).await.is_ok(),
+        Ok(message) => events.send((channel_id, ControlEvent::Message(message))).await.is_ok(),
         Err(error) => {
             tracing::warn!(%error, "received an invalid control message from the server");
             false
@@ -112,18 +134,19 @@ async fn deliver(text: &str, number: u64, events: &mpsc::Sender<(u64, ControlEve
     }
 }
 
-/// Carries messages on a WebSocket until either side ends it.
-async fn converse(
+/// Sends and receives messages on a WebSocket until either side closes it.
+async fn run_websocket(
     control: Control,
     mut messages: mpsc::Receiver<ClientMessage>,
-    number: u64,
+    channel_id: u64,
     events: &mpsc::Sender<(u64, ControlEvent)>,
 ) {
     let Control { mut socket, local, remote, secure, seeds, .. } = control;
     tracing::debug!(%local, %remote, secure, "control channel opened");
-    if events.send((number, ControlEvent::Opened { local, remote, seeds, polls: false })).await.is_err() {
+    if events.send((channel_id, ControlEvent::Opened { local, remote, seeds, polls: false })).await.is_err() {
         return;
     }
+
     loop {
         tokio::select! {
             message = messages.recv() => {
@@ -131,6 +154,7 @@ async fn converse(
                     Some(message) => Message::text(wire::encode(message)),
                     None => Message::Close(None),
                 };
+
                 let sent = timeout(SEND_TIMEOUT, socket.send(frame)).await;
                 if message.is_none() || !matches!(sent, Ok(Ok(()))) {
                     return;
@@ -138,12 +162,13 @@ async fn converse(
             }
             frame = socket.next() => match frame {
                 Some(Ok(Message::Text(text))) => {
-                    if !deliver(&text, number, events).await {
+                    if !forward_to_driver(&text, channel_id, events).await {
                         return;
                     }
                 }
-                // Pings are answered by the library; anything else but text has no meaning here.
+                // tungstenite responds to pings automatically.
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
+                // Apart from that, the protocol only uses text frames.
                 Some(Ok(_)) | None => return,
                 Some(Err(error)) => {
                     tracing::debug!(%error, "control channel failed");
@@ -158,13 +183,16 @@ async fn converse(
 mod tests {
     use super::*;
 
-    /// The driver discards the events of a stuck channel, which may hold the server's refusal.
+    /// A closed channel must not be reported as stuck. The driver discards the events of a stuck
+    /// channel, and they may include the server's reason for rejecting the node.
     #[test]
-    fn a_full_channel_is_stuck_and_an_ended_one_is_not() {
+    fn full_channel_is_stuck_but_closed_channel_is_not() {
         let (outgoing, messages) = mpsc::channel(1);
         let channel = Channel { outgoing };
+
         assert!(channel.send(ClientMessage::Leave));
         assert!(!channel.send(ClientMessage::Leave));
+
         drop(messages);
         assert!(channel.send(ClientMessage::Leave));
     }

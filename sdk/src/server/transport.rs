@@ -1,7 +1,8 @@
-//! Chooses the transport of a control channel: a WebSocket, or long polling where no WebSocket passes.
+//! Chooses the transport for a control channel.
 //!
-//! Each new channel tries the WebSocket again, because the machine may be in another network by then. If neither opens, the
-//! WebSocket's error is reported.
+//! The node prefers a WebSocket, and falls back to HTTP long polling if the network blocks
+//! WebSockets. Each new channel tries a WebSocket again, because the machine may have moved to
+//! another network. If both transports fail, the WebSocket error is reported.
 
 use std::time::Duration;
 
@@ -12,10 +13,11 @@ use super::polling::{self, Polling};
 use super::stream::{OPEN_TIMEOUT, OpenError, OpenOptions, connect_by};
 use super::websocket::{self, Control};
 
-/// How long an upgrade may be unanswered before polling is tried beside it. Some proxies hold back the answer, waiting for its end.
+/// How long to wait for the response to an upgrade request before trying polling in parallel. Some
+/// proxies buffer a response until it is complete, which never happens with a WebSocket.
 const UPGRADE_DELAY: Duration = Duration::from_secs(3);
-/// The extra time that a WebSocket gets after polling has opened.
-const UPGRADE_LEAD: Duration = Duration::from_millis(200);
+/// The additional time that the WebSocket gets to open after polling has succeeded.
+const UPGRADE_GRACE_PERIOD: Duration = Duration::from_millis(200);
 
 /// An open control channel.
 pub(crate) enum Transport {
@@ -23,7 +25,9 @@ pub(crate) enum Transport {
     Polling(Box<Polling>),
 }
 
-/// Opens a control channel. `polling_first` is for networks in which a WebSocket opens, but carries nothing.
+/// Opens a control channel.
+///
+/// Set `polling_first` on networks where a WebSocket opens but never delivers any messages.
 ///
 /// # Errors
 /// See [`OpenError`].
@@ -34,67 +38,79 @@ pub(crate) fn open(
     Box::pin(async move {
         let deadline = Instant::now() + OPEN_TIMEOUT;
         if polling_first && let Some(polling) = polling::open(options, deadline).await? {
-            return Ok(by_polling(polling, &"no messages arrived on the previous WebSocket"));
+            return Ok(use_polling(polling, &"no messages arrived on the previous WebSocket"));
         }
+
         let link = connect_by(options, deadline).await?;
-        let mut upgrade = websocket::upgrade_by(options, link, deadline);
-        let beside = async {
+        let mut upgrade = websocket::upgrade_with_deadline(options, link, deadline);
+        let delayed_polling = async {
             sleep(UPGRADE_DELAY).await;
             let started = Instant::now();
             (polling::open(options, deadline).await, started.elapsed())
         };
+
         let upgraded = tokio::select! {
             biased;
             upgraded = &mut upgrade => upgraded,
-            (Ok(Some(polling)), took) = beside => {
-                // The first upgrade may be waiting for a server that has failed since. A new one
-                // needs as many round trips as polling did.
+            (Ok(Some(polling)), polling_time) = delayed_polling => {
+                // The first upgrade may be stuck on a server that has since failed, so race it
+                // against a new one. That should take about as long as opening the polling channel
+                // did.
                 let either = select_ok([upgrade, Box::pin(websocket::open(options))]);
-                let upgraded = timeout(took.min(UPGRADE_DELAY) + UPGRADE_LEAD, either).await;
+                let upgraded = timeout(polling_time.min(UPGRADE_DELAY) + UPGRADE_GRACE_PERIOD, either).await;
                 let upgraded = upgraded.ok().and_then(Result::ok).map(|(control, _)| control);
                 return Ok(prefer_websocket(upgraded, polling, &"no response to the upgrade request").await);
             }
         };
+
         match upgraded {
             Ok(control) => Ok(Transport::WebSocket(Box::new(control))),
+            // Status 429 is excluded because rate limiting is no reason to switch transports.
             Err(error @ (OpenError::Status { status: ..=428 | 430.., .. } | OpenError::Upgrade { .. })) => {
-                fall_back(options, deadline, error).await
+                fall_back_to_polling(options, deadline, error).await
             }
             Err(error) => Err(error),
         }
     })
 }
 
-/// Tries polling after an upgrade has failed.
-async fn fall_back(
+/// Tries long polling after the WebSocket upgrade has failed with `error`.
+async fn fall_back_to_polling(
     options: &OpenOptions,
     deadline: Instant,
     error: OpenError,
 ) -> Result<Transport, OpenError> {
     let polling = match polling::open(options, deadline).await {
         Ok(Some(polling)) => polling,
-        Err(hopeless) if hopeless.is_hopeless() => return Err(hopeless),
+        Err(fatal) if fatal.is_hopeless() => return Err(fatal),
         Ok(None) | Err(_) => return Err(error),
     };
-    // An upgrade also breaks off, or gets 5xx, while a server restarts. That server is back now.
+
+    // An aborted upgrade or a 5xx status can also mean that the server was restarting. Polling has
+    // just shown that the server is up, so give the WebSocket one more try.
     let upgraded = match error {
         OpenError::Status { status: ..500, .. } => None,
         _ => timeout(UPGRADE_DELAY, websocket::open(options)).await.ok().and_then(Result::ok),
     };
+
     Ok(prefer_websocket(upgraded, polling, &error).await)
 }
 
+/// Returns the WebSocket if it has opened, and closes the polling channel in that case. Otherwise,
+/// returns the polling channel.
 async fn prefer_websocket(
     upgraded: Option<Control>,
     polling: Polling,
     cause: &(dyn std::fmt::Display + Sync),
 ) -> Transport {
-    let Some(control) = upgraded else { return by_polling(polling, cause) };
+    let Some(control) = upgraded else { return use_polling(polling, cause) };
+
     polling.close().await;
     Transport::WebSocket(Box::new(control))
 }
 
-fn by_polling(polling: Polling, cause: &dyn std::fmt::Display) -> Transport {
+/// Selects long polling, and logs why the WebSocket could not be used.
+fn use_polling(polling: Polling, cause: &dyn std::fmt::Display) -> Transport {
     tracing::info!(%cause, "WebSocket unavailable; falling back to HTTP long polling");
     Transport::Polling(Box::new(polling))
 }

@@ -1,6 +1,10 @@
-//! Opens the control channel: a WebSocket to a server. [`crate::server::control`] carries the messages on it.
+//! Opens the WebSocket for a control channel.
 //!
-//! A server that the node trusts by the cluster secret alone proves it here: both proofs travel in headers of the upgrade.
+//! Once the WebSocket is open, [`crate::server::control`] exchanges messages over it.
+//!
+//! If the node relies only on the cluster secret to authenticate the server, both sides prove here
+//! that they know the secret. The proofs are sent in the headers of the upgrade request and
+//! response.
 
 use std::net::SocketAddr;
 
@@ -20,25 +24,27 @@ use super::stream::{
 };
 use super::url::ServerUrl;
 
-/// Largest message either side may send; the largest of the protocol is a tenth of it.
+/// The maximum size of a message in either direction. This is ten times the size of the largest
+/// message in the protocol.
 pub(crate) const MAX_MESSAGE_LEN: usize = 64 << 10;
 
-/// Bytes of messages waiting for a slow network; beyond it the channel is given up.
+/// The maximum number of bytes to buffer on a slow network before the channel is closed.
 const MAX_UNSENT_LEN: usize = 8 * MAX_MESSAGE_LEN;
 
-/// An open control channel.
+/// A control channel over an open WebSocket.
 pub(crate) struct Control {
-    /// The channel.
+    /// The underlying WebSocket.
     pub(crate) socket: WebSocketStream<Box<dyn ByteStream>>,
-    /// The node's address towards the server.
+    /// The local address of the connection.
     pub(crate) local: SocketAddr,
     /// The server's address.
     pub(crate) remote: SocketAddr,
-    /// Whether TLS protects it.
+    /// Whether the connection uses TLS.
     pub(crate) secure: bool,
-    /// URLs of the cluster's seeds, if the server has proven the secret and names them.
+    /// The URLs of the cluster's seeds, if the server listed them along with its proof of the
+    /// cluster secret.
     pub(crate) seeds: Vec<String>,
-    /// The server serves alone.
+    /// Whether the server is running without a leader.
     pub(crate) is_leaderless: bool,
 }
 
@@ -48,7 +54,7 @@ impl std::fmt::Debug for Control {
     }
 }
 
-/// Opens the control channel.
+/// Connects to the server and upgrades the connection to a WebSocket.
 ///
 /// # Errors
 /// See [`OpenError`].
@@ -56,23 +62,26 @@ pub(crate) async fn open(options: &OpenOptions) -> Result<Control, OpenError> {
     open_by(options, Instant::now() + OPEN_TIMEOUT).await
 }
 
+/// Like [`open`], but with an explicit deadline.
 async fn open_by(options: &OpenOptions, deadline: Instant) -> Result<Control, OpenError> {
-    upgrade_by(options, connect_by(options, deadline).await?, deadline).await
+    let link = connect_by(options, deadline).await?;
+    upgrade_with_deadline(options, link, deadline).await
 }
 
-/// Upgrades a connection to the server before the deadline.
-pub(crate) fn upgrade_by(
+/// Upgrades an established connection to a WebSocket, or fails when the deadline passes.
+pub(crate) fn upgrade_with_deadline(
     options: &OpenOptions,
     link: Link,
     deadline: Instant,
 ) -> BoxFuture<'_, Result<Control, OpenError>> {
     Box::pin(async move {
         let server = &options.server;
-        let late = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Upgrade };
-        timeout_at(deadline, upgrade(options, link)).await.map_err(late)?
+        let timed_out = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Upgrade };
+        timeout_at(deadline, upgrade(options, link)).await.map_err(timed_out)?
     })
 }
 
+/// Returns the WebSocket configuration, which limits the sizes of messages and buffers.
 pub(super) fn config() -> WebSocketConfig {
     WebSocketConfig::default()
         .max_message_size(Some(MAX_MESSAGE_LEN))
@@ -82,21 +91,29 @@ pub(super) fn config() -> WebSocketConfig {
         .max_write_buffer_size(MAX_UNSENT_LEN)
 }
 
-/// The request for a WebSocket. Its scheme is for the library's own dialling, which is not used.
+/// Builds the upgrade request.
+///
+/// The scheme is always `ws`, even with TLS. It would only matter if tungstenite opened the
+/// connection itself.
 pub(super) fn request(server: &ServerUrl) -> tungstenite::Result<tungstenite::handshake::client::Request> {
     format!("ws://{}{CONTROL_PATH}", server.authority()).into_client_request()
 }
 
+/// Performs the WebSocket handshake, and exchanges proofs of the cluster secret if the server has
+/// not been authenticated yet.
 async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError> {
     let Link { stream, local, remote, secure, unproven } = link;
     let server = &options.server;
-    let failed = |source| OpenError::Upgrade { server: server.clone(), source: Box::new(source) };
-    let mut request = request(server).map_err(failed)?;
+    let upgrade_error = |source| OpenError::Upgrade { server: server.clone(), source: Box::new(source) };
+
+    let mut request = request(server).map_err(upgrade_error)?;
     let keys = options.secrets.keys();
     if let Some(Unproven { binding, .. }) = &unproven {
-        let proofs = HeaderValue::try_from(binding.request(&keys)).map_err(|error| failed(error.into()))?;
+        let proofs =
+            HeaderValue::try_from(binding.request(&keys)).map_err(|error| upgrade_error(error.into()))?;
         request.headers_mut().insert(PROOF_HEADER, proofs);
     }
+
     match client_async_with_config(request, stream, Some(config())).await {
         Ok((socket, response)) => {
             let seeds = match unproven {
@@ -112,7 +129,7 @@ async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError
         Err(tungstenite::Error::Http(response)) => {
             Err(OpenError::Status { server: server.clone(), status: response.status().as_u16() })
         }
-        Err(source) => Err(failed(source)),
+        Err(source) => Err(upgrade_error(source)),
     }
 }
 

@@ -1,5 +1,8 @@
-//! The broker's requests to the registry: joins, renewals, credentials and leases. Each runs in a task of its own, and its answer
-//! returns to the loop through a channel.
+//! Runs the broker's requests to the registry for joins, renewals, credentials and leases.
+//!
+//! Each request runs in a separate task, so the broker loop never waits for the database. The
+//! response is sent back to the loop through a channel, and is then converted into an input for the
+//! broker.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,19 +21,20 @@ use crate::store::attestations::Attestation;
 use crate::types::limits::{Key, Verdict};
 use crate::util::clock::UnixMs;
 
-/// An answer of the registry.
+/// The response to a registry request.
 pub(super) enum RegistryResponse {
     /// The outcome of a join.
     Join(Join),
-    /// Absent peers, and the id of each that is registered.
+    /// A batch of lookups for offline peers, and the node ID of each peer that is registered.
     Peers(Vec<Lookup>, Result<Vec<Option<NodeId>>, ServiceError>),
-    /// The refusal for a member that wants to connect to a node that is not registered.
+    /// The error for a member that tried to connect to an unregistered node.
     UnknownPeer { conn: ConnId, request: u32, refusal: Refusal },
     /// The outcome of a member's request to renew its certificate.
     Renewal(ConnId, Result<Admission, ServiceError>),
-    /// The outcome of a member's next pass.
+    /// The outcome of a member's request to replace its pass (JWT).
     NextPass(ConnId, Result<Admission, ServiceError>),
-    /// A credential for a member of a cluster that became PUBLIC; `None`: it could not be made.
+    /// A STUN credential for a member of a cluster that has become effectively PUBLIC, or `None` if
+    /// it could not be issued.
     Credential(ConnId, Option<StunCredential>),
     /// The outcome of a lease change.
     Lease(Box<LeaseChange>, Result<LeaseChanged, ServiceError>),
@@ -39,7 +43,8 @@ pub(super) enum RegistryResponse {
 /// A join and its outcome.
 pub(super) struct Join {
     conn: ConnId,
-    who: (ClusterName, NodeId),
+    cluster: ClusterName,
+    node: NodeId,
     name: NodeName,
     source: IpAddr,
     ephemeral: bool,
@@ -47,36 +52,43 @@ pub(super) struct Join {
     result: Result<Admission, NotAdmitted>,
 }
 
-/// Why a node does not join.
+/// The reason why a node was not admitted.
 enum NotAdmitted {
-    /// Too many joins from its source have failed, and it is not registered.
-    Held(Duration),
-    /// The registry refused the join.
-    Refused(ServiceError),
+    /// The node is not registered, and too many joins from its source address have failed. Contains
+    /// the time until it may try again.
+    RateLimited(Duration),
+    /// The registry rejected the join.
+    Rejected(ServiceError),
 }
 
 impl BrokerTask {
-    /// Starts a task that submits a join to the registry.
+    /// Spawns a task that submits a join to the registry.
     ///
-    /// From a source with too many failed joins only registered nodes can join. The node has proven its key by now, so a guesser does
-    /// not lock out members that share its address.
+    /// After too many failed joins from a source address, only registered nodes may join from
+    /// there. The node's key has been verified at this point, so an attacker who guesses tokens
+    /// cannot lock out members that share the same address.
     pub(super) fn admit(&mut self, request: AdmitRequest) {
-        let (conn, source, ephemeral) = (request.conn, request.source, request.ephemeral);
+        let AdmitRequest { conn, node, source, ephemeral, .. } = request;
         let now = Instant::now();
         let has_pass = request.pass.is_some();
-        // A pass can't be guessed, and an application's users share addresses with strangers.
-        let held = self.limiters.failures.wait(now, Key::source(request.source)).filter(|_| !has_pass);
-        if held.is_some()
-            && let Verdict::Refuse { wait } = self.limiters.returns.count(now, Key::Node(request.node))
+
+        // Nodes with a pass are exempt. A pass cannot be guessed, and the users of an application
+        // often share their addresses with strangers.
+        let penalty = if has_pass { None } else { self.limiters.failures.wait(now, Key::source(source)) };
+        if penalty.is_some()
+            && let Verdict::Refuse { wait } = self.limiters.returns.count(now, Key::Node(node))
         {
             return self.broker.handle(now, Input::Held { conn, wait });
         }
-        let (who, name) = ((request.cluster.clone(), request.node), request.name.clone());
-        self.joining.insert((request.cluster.clone(), request.node, conn), Vec::new());
+
+        let cluster = request.cluster.clone();
+        let name = request.name.clone();
+        self.joining.insert((cluster.clone(), node, conn), Vec::new());
+
         let service = Arc::clone(&self.service);
         self.ask(async move {
-            let result = join(&service, request, held).await;
-            RegistryResponse::Join(Join { conn, who, name, source, ephemeral, has_pass, result })
+            let result = join(&service, request, penalty).await;
+            RegistryResponse::Join(Join { conn, cluster, node, name, source, ephemeral, has_pass, result })
         });
     }
 
@@ -84,7 +96,8 @@ impl BrokerTask {
     pub(super) fn renew(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
-            RegistryResponse::Renewal(conn, service.renew(UnixMs::now(), &cluster, node, presence).await)
+            let result = service.renew(UnixMs::now(), &cluster, node, presence).await;
+            RegistryResponse::Renewal(conn, result)
         });
     }
 
@@ -99,14 +112,12 @@ impl BrokerTask {
     ) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
-            RegistryResponse::NextPass(
-                conn,
-                service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await,
-            )
+            let result = service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await;
+            RegistryResponse::NextPass(conn, result)
         });
     }
 
-    /// Requests a STUN credential for a member of a cluster that became PUBLIC.
+    /// Requests a STUN credential for a member of a cluster that has become effectively PUBLIC.
     pub(super) fn mint(&self, conn: ConnId, presence: PresenceId) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
@@ -120,7 +131,7 @@ impl BrokerTask {
         });
     }
 
-    /// Changes a lease.
+    /// Asks the registry to apply a change to a lease.
     pub(super) fn change_lease(&self, change: Box<LeaseChange>) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
@@ -129,17 +140,19 @@ impl BrokerTask {
         });
     }
 
-    pub(super) fn ask(&self, question: impl Future<Output = RegistryResponse> + Send + 'static) {
-        let answers = self.answer_sender.clone();
+    /// Runs a registry request in a new task, and sends its response to the broker loop.
+    pub(super) fn ask(&self, request: impl Future<Output = RegistryResponse> + Send + 'static) {
+        let responses = self.response_sender.clone();
         self.tasks.spawn(async move {
-            // Sending fails only if the loop has ended.
-            let _ = answers.send(question.await).await;
+            // This only fails if the broker loop has stopped.
+            let _ = responses.send(request.await).await;
         });
     }
 
-    pub(super) fn answered(&mut self, answer: RegistryResponse) {
-        let input = match answer {
-            RegistryResponse::Join(join) => return self.joined(join),
+    /// Converts a registry response into an input for the broker.
+    pub(super) fn handle_registry_response(&mut self, response: RegistryResponse) {
+        let input = match response {
+            RegistryResponse::Join(join) => return self.finish_join(join),
             RegistryResponse::Peers(batch, found) => return self.looked_up(batch, found),
             RegistryResponse::UnknownPeer { conn, request, refusal } => {
                 Input::Absent { conn, request, registered: None, refusal }
@@ -176,9 +189,11 @@ impl BrokerTask {
                 Input::LeaseChanged { change, result }
             }
         };
+
         self.broker.handle(Instant::now(), input);
     }
 
+    /// Gives the broker the node's attributes and the terms of its pass, if there are any.
     fn attest(&mut self, conn: ConnId, attestation: Attestation) {
         if !attestation.is_empty() {
             let Attestation { attributes, pass } = attestation;
@@ -189,17 +204,20 @@ impl BrokerTask {
         }
     }
 
-    fn joined(&mut self, join: Join) {
-        let Join { conn, who: (cluster, node), name, source, ephemeral, has_pass, result } = join;
-        let mut repeated = self.joining.remove(&(cluster.clone(), node, conn)).unwrap_or_default();
-        let own = result.as_ref().ok().and_then(|admission| admission.attestation.attributes.owner.as_ref());
-        keep_own_lockouts(&mut repeated, own.cloned());
+    /// Reports the outcome of a join to the broker, and replays the inputs that arrived meanwhile.
+    fn finish_join(&mut self, join: Join) {
+        let Join { conn, cluster, node, name, source, ephemeral, has_pass, result } = join;
+
+        let mut pending = self.joining.remove(&(cluster.clone(), node, conn)).unwrap_or_default();
+        let owner = result.as_ref().ok().and_then(|admission| admission.attestation.attributes.owner.clone());
+        remove_unrelated_lockouts(&mut pending, owner);
+
         let input = match result {
             Ok(Admission { not_after_unix_s, credential, session_token, given_name, attestation }) => {
                 self.attest(conn, attestation);
                 if (ephemeral || has_pass) && !self.connections.contains_key(&conn) {
-                    // The node disconnected while its join was being stored. It has no presence whose end
-                    // would remove it, so remove it here.
+                    // Such a node is normally deleted when its session ends. This one disconnected
+                    // while the join was being stored, so it will never have a session.
                     self.forget(&cluster, node);
                 }
                 Input::Admitted {
@@ -210,8 +228,8 @@ impl BrokerTask {
                     given_name,
                 }
             }
-            Err(NotAdmitted::Held(wait)) => Input::Held { conn, wait },
-            Err(NotAdmitted::Refused(error)) => {
+            Err(NotAdmitted::RateLimited(wait)) => Input::Held { conn, wait },
+            Err(NotAdmitted::Rejected(error)) => {
                 let code = error.code();
                 if matches!(code, Code::BadToken | Code::BadSecret | Code::BadPass) {
                     self.right_refused(node, source, &cluster, &error);
@@ -219,67 +237,79 @@ impl BrokerTask {
                 if matches!(error, ServiceError::TooManyNodes) {
                     warn!(%cluster, %node, %name, %error, "new node rejected");
                 }
+
                 if code == Code::Storage {
                     warn!(%cluster, %node, %error, "failed to save join to the registry");
-                    // Other causes may contain file names, so they are only logged.
+                    // Other storage errors may contain file names, so the node does not see them.
                     let has_no_leader =
                         matches!(error, ServiceError::Store(StoreError::NotLeading | StoreError::NoLeader));
                     Input::Refused { conn, code, detail: has_no_leader.then(|| error.to_string()) }
                 } else {
-                    // Strangers must not learn the holder's address.
+                    // An untrusted node must not learn the address of the node that uses the name.
                     let is_trusted = !has_pass && self.service.rules(cluster.as_str()).is_none();
-                    let holder = (code == Code::NameTaken && is_trusted)
-                        .then(|| self.holder(&cluster, &name))
-                        .flatten();
+                    let holder = if code == Code::NameTaken && is_trusted {
+                        self.describe_name_holder(&cluster, &name)
+                    } else {
+                        None
+                    };
                     Input::Refused { conn, code, detail: Some(holder.unwrap_or_else(|| error.to_string())) }
                 }
             }
         };
-        for input in std::iter::once(input).chain(repeated) {
+
+        self.broker.handle(Instant::now(), input);
+        for input in pending {
             self.broker.handle(Instant::now(), input);
         }
     }
 
-    /// Describes the present node that has this name, for the refusal of another node that wants it.
-    fn holder(&self, cluster: &ClusterName, name: &NodeName) -> Option<String> {
+    /// Describes the online node that is using a name, for inclusion in a `name_taken` error.
+    fn describe_name_holder(&self, cluster: &ClusterName, name: &NodeName) -> Option<String> {
         let holder = self.broker.find(cluster, name.as_str())?;
         let since = holder.since.elapsed().as_secs();
         Some(format!("the name {name} is in use by a node at {} that joined {since} s ago", holder.source))
     }
 
-    /// Forgets an ephemeral node, unless it is present again or joining.
+    /// Deletes an ephemeral node from the registry, unless it is back online or currently joining.
     pub(super) fn forget(&self, cluster: &ClusterName, node: NodeId) {
-        let first = (cluster.clone(), node, ConnId(0));
-        let next = self.joining.range(first..).next();
-        let is_joining = next.is_some_and(|((c, n, _), _)| c == cluster && *n == node);
+        let first_key = (cluster.clone(), node, ConnId(0));
+        let first_join = self.joining.range(first_key..).next();
+        let is_joining = first_join.is_some_and(|((joining_cluster, joining_node, _), _)| {
+            joining_cluster == cluster && *joining_node == node
+        });
+
         if !is_joining && self.broker.presence_of(cluster, &node).is_none() {
             self.service.forget(cluster, node);
         }
     }
 }
 
+/// Submits a join to the registry. If the source address is rate limited (`penalty`), the node must
+/// already be registered.
 async fn join(
     service: &Service,
     request: AdmitRequest,
-    held: Option<Duration>,
+    penalty: Option<Duration>,
 ) -> Result<Admission, NotAdmitted> {
-    if let Some(wait) = held {
+    if let Some(wait) = penalty {
         match service.node(request.cluster.as_str(), &request.node).await {
             Ok(_) => {}
-            Err(ServiceError::UnknownNode) => return Err(NotAdmitted::Held(wait)),
-            Err(error) => return Err(NotAdmitted::Refused(error)),
+            Err(ServiceError::UnknownNode) => return Err(NotAdmitted::RateLimited(wait)),
+            Err(error) => return Err(NotAdmitted::Rejected(error)),
         }
     }
-    service.admit(UnixMs::now(), request).await.map_err(NotAdmitted::Refused)
+
+    service.admit(UnixMs::now(), request).await.map_err(NotAdmitted::Rejected)
 }
 
-/// Drops the lock-outs of other owners from the inputs that arrived during a join. One of the inputs may change the node's owner.
-fn keep_own_lockouts(inputs: &mut Vec<Input>, mut own: Option<String>) {
+/// Filters the inputs that arrived during a join, and removes the lockouts that apply to other
+/// owners. The owner is tracked along the way, because one of the inputs may change it.
+fn remove_unrelated_lockouts(inputs: &mut Vec<Input>, mut current_owner: Option<String>) {
     inputs.retain(|input| {
         if let Input::Attributes { attributes, .. } = input {
-            own.clone_from(&attributes.owner);
+            current_owner.clone_from(&attributes.owner);
         }
-        !matches!(input, Input::LockOut { owner, .. } if Some(owner) != own.as_ref())
+        !matches!(input, Input::LockOut { owner, .. } if Some(owner) != current_owner.as_ref())
     });
 }
 
@@ -290,14 +320,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lockout_reaches_a_node_that_gets_its_owner_during_its_join() {
+    fn lockout_applies_to_owner_assigned_during_join() {
         let cluster: ClusterName = "default".parse().unwrap();
         let lock = |owner: &str| Input::LockOut { cluster: cluster.clone(), owner: owner.to_owned() };
         let attributes = Attributes::new(Some("bob".to_owned()), Vec::new()).unwrap();
         let node = NodeId::from_bytes([1; NodeId::LEN]);
         let set = Input::Attributes { cluster: cluster.clone(), node, attributes };
+
         let mut inputs = vec![set, lock("ann"), lock("bob")];
-        keep_own_lockouts(&mut inputs, None);
+        remove_unrelated_lockouts(&mut inputs, None);
+
         assert!(matches!(inputs.as_slice(), [_, Input::LockOut { owner, .. }] if owner == "bob"));
     }
 }

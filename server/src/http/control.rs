@@ -1,14 +1,18 @@
-//! The control channel's WebSockets. The broker handles the messages; here they are only read and written.
+//! Serves the WebSocket endpoint of the control channel.
 //!
-//! Each connection has one task. A node that does not read is disconnected, by the broker's bounded queue or by the write
-//! timeout. A node that sends too much is read more slowly, so that TCP's flow control slows it down. A refused node gets the
-//! refusal, and a moment to read it, before the connection closes.
+//! This module only reads and writes messages, and the broker interprets them. Each connection runs
+//! in one task. A node that stops reading is disconnected when its bounded queue fills up or a
+//! write times out. If a node sends too quickly, the server delays its reads, so that TCP flow
+//! control slows the node down. A rejected node is sent the reason, and is given a moment to read
+//! it before the connection is closed.
 //!
-//! A task is as large as its largest state, and most are idle. So the futures that an idle connection does not wait for are boxed.
+//! A future is as large as its largest state, and most connections are idle. To save memory,
+//! futures that an idle connection does not await are boxed.
 //!
-//! A node that trusts the server by the cluster secret alone proves it in a header of its request ([`secret_proof`]). Where no
-//! WebSocket passes, [`polling`] carries the same messages. A server that does not lead holds the WebSockets of its nodes itself, and
-//! passes their messages over a [`link`].
+//! A node that authenticates the server using only the cluster secret includes a proof of that
+//! secret in a request header (see [`secret_proof`]). If the network blocks WebSockets, [`polling`]
+//! carries the same messages. With replicated servers, a follower terminates the WebSockets of its
+//! nodes and forwards their messages to the leader over a [`link`].
 
 pub(crate) mod buffer;
 pub(crate) mod frames;
@@ -54,16 +58,19 @@ use crate::net::hop::Hop;
 use crate::service::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via, queue};
 use crate::util::clock::millis;
 
-/// How long one batch of messages may take to reach the kernel.
+/// The timeout for writing one batch of messages to the socket.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a connection stays open after the last message, so that a TCP reset does not discard it.
+/// How long a connection stays open after the last message, so that a TCP reset does not discard
+/// the message before the node has read it.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
-/// Burst of messages from a node: enough for the candidates and connect requests of a node that rejoins.
+/// The number of messages that a node may send in a burst. It is large enough for the candidates
+/// and connect requests of a rejoining node.
 const MESSAGE_BURST: u32 = 256;
-/// The interval between messages after the burst. A busy node sends a few per second.
+/// The minimum interval between messages once the burst is used up. A busy node only sends a few
+/// messages per second.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Opens a control channel.
+/// Handles a WebSocket upgrade request, and spawns the task that serves the connection.
 pub(super) async fn upgrade(
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
@@ -73,19 +80,24 @@ pub(super) async fn upgrade(
     headers: HeaderMap,
     upgrade: Upgrade,
 ) -> Result<Response, Response> {
+    // The same endpoint also serves TURN over WebSocket.
     if turn_socket::is_requested(&headers) {
         let relay = turn_socket::Destination::of(&app, &headers).await.map_err(Problem::into_response)?;
         return Ok(turn_socket::open(upgrade.buffered, relay, source));
     }
-    let opening = opening_headers(&app, source, binding, &headers).await?;
-    let (response, pending) = upgrade.accept(opening);
-    // Each wrapper around a future may hold it twice, so the long-lived future is boxed.
-    let served = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop)));
-    app.lifecycle.tasks.spawn(app.lifecycle.halt.clone().run_until_cancelled_owned(served));
+
+    let response_headers = opening_headers(&app, source, binding, &headers).await?;
+    let (response, pending) = upgrade.accept(response_headers);
+
+    // Box the long-lived future, because each wrapper around it may double its size.
+    let task = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop)));
+    app.lifecycle.tasks.spawn(app.lifecycle.halt.clone().run_until_cancelled_owned(task));
+
     Ok(response)
 }
 
-/// The headers of the response that opens a channel, or the refusal of the node's proof.
+/// Returns the response headers for a new channel, or an error response if the node's proof of the
+/// cluster secret is invalid.
 async fn opening_headers(
     app: &App,
     source: SocketAddr,
@@ -93,20 +105,23 @@ async fn opening_headers(
     request: &HeaderMap,
 ) -> Result<HeaderMap, Response> {
     let mut headers = secret_proof::answer(app, source, binding, request).await?;
+
     if let Some(host) = request.get(HOST).and_then(|host| host.to_str().ok()) {
         Box::pin(app.links.linker.note_arrival(source.ip(), host)).await;
     }
     if app.raft_group.leaderless_since.is_some() {
         headers.insert(LEADERLESS_HEADER, HeaderValue::from_static("true"));
     }
+
     Ok(headers)
 }
 
-/// The receiver of what nodes send: the broker here, or the link to the leader's.
+/// The destination for messages from nodes, which is either the local broker or the link to the
+/// leader.
 trait Inbox {
-    /// Takes the text of a message.
+    /// Delivers the contents of a text frame.
     async fn text(&self, conn: ConnId, text: &str) -> Result<(), Gone>;
-    /// Takes the error of a frame that is no message.
+    /// Reports a frame that cannot contain a valid message.
     async fn invalid(&self, conn: ConnId, error: DecodeError) -> Result<(), Gone>;
 }
 
@@ -123,20 +138,22 @@ impl Inbox for BrokerHandle {
     }
 }
 
-/// The request does not ask for a WebSocket.
+/// The rejection for a request that is not a valid WebSocket upgrade.
 pub(crate) struct NoUpgrade(pub(crate) String);
 
 impl IntoResponse for NoUpgrade {
     fn into_response(self) -> Response {
-        // RFC 9110, sections 15.5.22 and 7.8.
+        // A 426 response must include these headers (RFC 9110, sections 15.5.22 and 7.8).
         let upgrade = [(CONNECTION, "upgrade"), (UPGRADE, "websocket")];
         (upgrade, Problem::new(ProblemCode::UpgradeRequired, self.0)).into_response()
     }
 }
 
-/// What stands between a node and this server.
+/// The intermediaries between a node and this server.
 struct Route {
+    /// The replicated server that forwarded the connection, if any.
     via: Option<Via>,
+    /// The seed or reverse proxy that forwarded the connection, if any.
     hop: Option<Hop>,
 }
 
@@ -145,10 +162,14 @@ impl Route {
         Self { via: via.map(|Extension(via)| via), hop: hop.map(|Extension(hop)| hop) }
     }
 
-    /// Corrects the apparent cause of a disconnect, because an intermediary may have closed the connection.
+    /// Returns the actual cause of a disconnect. A connection that closes abruptly normally means
+    /// that the node has exited, but an intermediary may have failed instead.
     async fn verify(self, cause: Disconnect) -> Disconnect {
+        if cause != Disconnect::Exited {
+            return cause;
+        }
+
         match self.hop {
-            _ if cause != Disconnect::Exited => cause,
             Some(hop) => {
                 if hop.outlives_connection().await {
                     cause
@@ -162,6 +183,7 @@ impl Route {
     }
 }
 
+/// Serves one control connection from the upgrade until it closes, and then notifies the broker.
 async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     let Some(socket) = Socket::open(pending).await else { return };
     let permit = match admit(&app, source, route.via.as_ref()) {
@@ -175,11 +197,12 @@ async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;
-    // This fails only if the broker's task has ended.
+    // This only fails if the broker task has stopped.
     let _ = Box::pin(app.broker.closed(id, cause)).await;
 }
 
-/// Reads and writes messages until the node or the broker ends the connection. The permit is released when the node has joined.
+/// Reads and writes messages until the node or the broker closes the connection, and returns the
+/// apparent cause. The permit is released as soon as the node has joined.
 async fn converse(
     socket: &Socket,
     mut permit: Option<JoinPermit>,
@@ -189,10 +212,11 @@ async fn converse(
     let Connection { id, outbound, too_slow } = connection;
     let mut write = pin!(write_messages(socket, outbound, &mut permit));
     let mut read = pin!(read_messages(socket, inbox, id));
+
     let end = tokio::select! {
         end = &mut read => {
             if end == ReadEnd::Unreadable {
-                // The refusal is being sent. Nothing after the invalid frame can be read.
+                // Nothing more can be read, but give the writer time to send the error.
                 let _ = Box::pin(timeout(WRITE_TIMEOUT, &mut write)).await;
                 Box::pin(sleep(CLOSE_DELAY)).await;
             }
@@ -200,7 +224,7 @@ async fn converse(
         }
         () = &mut write => Box::pin(timeout(CLOSE_DELAY, &mut read)).await.ok(),
         () = too_slow.cancelled() => {
-            // The node did not read the earlier messages, so it may not read this one either.
+            // The node has stopped reading, so only wait briefly for this message to be sent.
             socket.push(&encode(&ServerMessage::Closing(Refusal::new(Code::TooSlow))));
             flush(socket, CLOSE_DELAY).await;
             None
@@ -210,13 +234,17 @@ async fn converse(
     if end == Some(ReadEnd::Dropped) { Disconnect::Exited } else { Disconnect::Unknown }
 }
 
-/// Takes a permit for a connection that has not joined yet, or returns the refusal. A source with too many failed joins is not refused
-/// here: whether the node is a member is known only after it has signed.
+/// Acquires a permit for a connection that has not joined yet, or returns the reason for rejecting
+/// it.
+///
+/// The limit on failed joins per source is not enforced here. Registered nodes may still join from
+/// such a source, and the server cannot identify a node until it has verified its signature.
 fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit, Refusal> {
-    // A leader that drains still serves the nodes of the other servers.
+    // A draining leader still accepts connections that other servers forward to it.
     if via.is_none() {
         app.controls.drain().check_join()?;
     }
+
     app.access.joining_connections.acquire(Instant::now(), source.ip()).map_err(|wait| {
         Refusal::new(Code::ServerFull)
             .retry_after_ms(millis(wait))
@@ -224,22 +252,25 @@ fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit,
     })
 }
 
+/// Sends a rejection, and briefly waits for the node to close the connection.
 async fn refuse(socket: &Socket, refusal: Refusal) {
     debug!(code = %refusal.code, "control connection rejected");
     socket.push(&encode(&ServerMessage::Rejected(refusal)));
     socket.push_close();
+
     if flush(socket, CLOSE_DELAY).await {
         let closed = async { while socket.receive().await.is_ok_and(|message| !message.is_close()) {} };
         let _ = timeout(CLOSE_DELAY, closed).await;
     }
 }
 
-/// Sends the pushed messages. False if that fails or takes too long.
-async fn flush(socket: &Socket, within: Duration) -> bool {
-    matches!(Box::pin(timeout(within, socket.flush())).await, Ok(Ok(())))
+/// Writes all buffered messages. Returns `false` if the write fails or times out.
+async fn flush(socket: &Socket, time_limit: Duration) -> bool {
+    matches!(Box::pin(timeout(time_limit, socket.flush())).await, Ok(Ok(())))
 }
 
-/// Sends messages until the broker closes the queue, then closes the connection. Queued messages are written together.
+/// Sends messages until the broker closes the queue, and then closes the WebSocket. Messages that
+/// are already queued are batched into one write.
 async fn write_messages(
     socket: &Socket,
     mut outbound: queue::Receiver<Outgoing>,
@@ -262,14 +293,17 @@ async fn write_messages(
                 break;
             }
         }
+
         if !flush(socket, WRITE_TIMEOUT).await {
             return;
         }
     }
+
     socket.push_close();
     flush(socket, WRITE_TIMEOUT).await;
 }
 
+/// The reason why reading from a connection has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ReadEnd {
     /// The socket was closed without a close frame, as happens when a process exits.
@@ -280,14 +314,15 @@ enum ReadEnd {
     Unreadable,
 }
 
-/// Reads until the node closes.
+/// Reads messages at a limited rate and forwards them to the inbox until the connection closes.
 async fn read_messages(socket: &Socket, inbox: &impl Inbox, conn: ConnId) -> ReadEnd {
     let mut bucket = TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL);
     loop {
-        let delivery = Box::pin(deliver(socket.receive().await, inbox, conn));
+        let delivery = Box::pin(forward_to_inbox(socket.receive().await, inbox, conn));
         if let Err(end) = delivery.await {
             return end;
         }
+
         let delay = bucket.delay(Instant::now());
         if !delay.is_zero() {
             Box::pin(sleep(delay)).await;
@@ -295,13 +330,14 @@ async fn read_messages(socket: &Socket, inbox: &impl Inbox, conn: ConnId) -> Rea
     }
 }
 
-/// Passes a message, or the reason why it is none, to the inbox.
-async fn deliver(
+/// Forwards a received message or a decoding error to the inbox. Returns an error if reading must
+/// stop.
+async fn forward_to_inbox(
     received: Result<Message, SocketError>,
     inbox: &impl Inbox,
     conn: ConnId,
 ) -> Result<(), ReadEnd> {
-    let told = match received {
+    let delivered = match received {
         Err(SocketError::Io(error))
             if matches!(
                 error.kind(),
@@ -322,10 +358,11 @@ async fn deliver(
                 SocketError::Capacity(_) => DecodeError::TooLarge { len: MAX_FRAME_BYTES + 1 },
                 other => DecodeError::Malformed(other.to_string()),
             };
-            // If the broker is gone, so is this connection.
+            // The connection is about to close, so it does not matter if the broker has stopped.
             let _ = inbox.invalid(conn, error).await;
             return Err(ReadEnd::Unreadable);
         }
     };
-    told.map_err(|Gone| ReadEnd::Gone)
+
+    delivered.map_err(|Gone| ReadEnd::Gone)
 }

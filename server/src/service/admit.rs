@@ -1,4 +1,8 @@
-//! Decides whether a node has the right to join under its name, and stores it: first joins, rejoins, and renewal of certificates.
+//! Checks the credentials of a joining node and stores the join in the registry.
+//!
+//! This module handles first joins, rejoins and certificate renewals. By the time it is called, the
+//! broker has verified that the node holds the private key for its ID. The broker only sends
+//! `welcome` after the join has been committed.
 
 use std::sync::Arc;
 
@@ -20,30 +24,38 @@ use crate::types::token_fault::TokenFault;
 use crate::util::clock::UnixMs;
 use crate::util::random;
 
-/// How long a membership certificate is valid. Peers check it without asking the server, so a peer that missed a removal may accept the
-/// removed node for this long. The certificate of a present node is renewed.
+/// How long a membership certificate is valid. Online nodes renew their certificates.
+///
+/// Peers verify certificates without contacting the server, so a peer that has missed a revocation
+/// may accept the removed node for up to this long.
 pub(crate) const CERTIFICATE_LIFETIME_S: u64 = 24 * 60 * 60;
-/// How long a resume token is valid after the node's last join or renewal: as long as its membership certificate. Servers of
-/// earlier releases want one from a node that shows no other right; this one lets registered nodes in by their keys.
+/// How long a resume token is valid after the node's last join or renewal. This matches the
+/// lifetime of the certificate.
+///
+/// Older Meetpoint versions require a resume token from a node that has no other credential. This
+/// version admits registered nodes based on their key alone.
 pub(crate) const RESUME_LIFETIME_MS: i64 = CERTIFICATE_LIFETIME_S as i64 * 1000;
 
-/// The result of a stored join.
+/// The result of a successful join or renewal.
 #[derive(Debug)]
 pub(crate) struct Admission {
+    /// When the membership certificate expires.
     pub(crate) not_after_unix_s: u64,
+    /// The STUN credential, if the cluster is effectively PUBLIC.
     pub(crate) credential: Option<StunCredential>,
-    /// The node's new resume token. `None`: the one that it came with stays valid.
+    /// The node's new resume token, or `None` if its current token remains valid.
     pub(crate) session_token: Option<ResumeToken>,
-    /// The name that the operator or a pass has given the node.
+    /// The name that was assigned to the node by the operator or by its pass (JWT), if any.
     pub(crate) given_name: Option<NodeName>,
     pub(crate) attestation: Attestation,
 }
 
 impl Service {
-    /// Checks the node's right to join and stores the join in one transaction.
+    /// Checks the node's credentials and stores the join in a single transaction.
     ///
-    /// A registered node comes back by its key, which it has proven. Others need a pass, a cluster secret or a join token; a use of the
-    /// join token is counted for each new node only.
+    /// A registered node is admitted based on its key. Any other node needs a pass, a cluster
+    /// secret or a join token, unless the cluster is open. Only new nodes count toward the usage
+    /// limit of a join token.
     pub(crate) async fn admit(
         &self,
         now: UnixMs,
@@ -52,21 +64,26 @@ impl Service {
         if let Some(until_unix_s) = request.visitor_until_unix_s {
             return self.admit_visitor(now, &request, until_unix_s).await;
         }
+
         self.check_leaderless(&request).await?;
         let cluster = self.cluster(request.cluster.as_str())?;
         self.finish_forgetting(cluster.id, request.node).await?;
+
         if let Some(pass) = request.pass.take() {
             return self.admit_by_pass(now, cluster.id, request, &pass).await;
         }
+
         let request = Arc::new(request);
         let (admitted, session_token) =
             self.store_member(cluster.id, cluster.open_join, now, &request).await?;
         let admission =
             self.admission(now, &request.cluster, &request.presence, admitted.attestation).await?;
+
         Ok(Admission { session_token, given_name: admitted.given_name, ..admission })
     }
 
-    /// The terms of a certificate and a STUN credential from now on. Both end with the node's pass.
+    /// Computes the expiry time of a new certificate, and issues a STUN credential with the same
+    /// expiry time. Neither outlives the node's pass.
     pub(super) async fn admission(
         &self,
         now: UnixMs,
@@ -75,11 +92,12 @@ impl Service {
         attestation: Attestation,
     ) -> Result<Admission, ServiceError> {
         let not_after_unix_s = attestation.until_unix_s().min(now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S);
-        let credential = self.credential(now, cluster, presence, not_after_unix_s).await?;
+        let credential = self.issue_stun_credential(now, cluster, presence, not_after_unix_s).await?;
         Ok(Admission { not_after_unix_s, credential, session_token: None, given_name: None, attestation })
     }
 
-    /// Stores the join of a node that shows no pass. Also returns its new resume token, if it gets one.
+    /// Stores the join of a node that has no pass. Also returns the new resume token, if one was
+    /// issued.
     async fn store_member(
         &self,
         id: ClusterId,
@@ -88,30 +106,33 @@ impl Service {
         request: &Arc<AdmitRequest>,
     ) -> Result<(Admitted, Option<ResumeToken>), ServiceError> {
         if request.is_resumed {
-            // The check goes through the write queue, so that it sees every removal that was already
-            // acknowledged.
+            // The check goes through the write queue, so that it sees every removal that has
+            // already been acknowledged.
             let admitted = self.store_join(id, now, request, Right::Key, [0; 32]).await?;
             if request.ephemeral || admitted.attestation.pass.is_some() {
                 self.note_resumed(now, &request.cluster, request.node);
             }
             return Ok((admitted, None));
         }
-        // A node that comes straight back by its session needs no other right.
-        if let Some(token) = request.admission.as_ref().and_then(|claims| claims.resume) {
+
+        // A reconnecting node with a resume token needs no other credential.
+        if let Some(token) = request.admission.as_ref().and_then(|proofs| proofs.resume) {
             match self.store_join(id, now, request, Right::Key, resume_hash(&token)).await {
                 Ok(admitted) => return Ok((admitted, None)),
-                // Another right that the node has shown may still admit it.
+                // The node may still be admitted using one of its other credentials.
                 Err(ServiceError::TokenRequired) => {}
                 Err(error) => return Err(error),
             }
         }
+
         let token = ResumeToken::from_bytes(random::bytes()?);
-        let admitted = self.store_by_right(id, is_open, now, request, resume_hash(&token)).await?;
+        let admitted = self.verify_and_store(id, is_open, now, request, resume_hash(&token)).await?;
         Ok((admitted, Some(token)))
     }
 
-    /// Stores the join with the right that the node has proven. Without one, a registered node's key suffices.
-    async fn store_by_right(
+    /// Verifies the node's credentials and stores the join. If no credential is valid, a registered
+    /// node is still admitted based on its key.
+    async fn verify_and_store(
         &self,
         cluster: ClusterId,
         is_open: bool,
@@ -119,42 +140,48 @@ impl Service {
         request: &Arc<AdmitRequest>,
         resume_hash: [u8; 32],
     ) -> Outcome {
-        let refusal = match self.right(cluster, is_open, request).await {
+        let rejection = match self.verify_credentials(cluster, is_open, request).await {
             Ok(right) => return self.store_join(cluster, now, request, right, resume_hash).await,
-            Err(refusal) => refusal,
+            Err(rejection) => rejection,
         };
-        // Unknown nodes are refused here, so that they do not keep the writer busy.
+
+        // Reject unknown nodes using only a read, so that they cannot keep the writer busy.
         if !self.store.timed(nodes::is_known(self.store.reads(), cluster, &request.node)).await? {
-            return Err(refusal);
+            return Err(rejection);
         }
+
         match self.store_join(cluster, now, request, Right::Key, resume_hash).await {
-            Err(ServiceError::TokenRequired) => Err(refusal),
-            stored => stored,
+            // The key was not enough either, so report the original, more specific error.
+            Err(ServiceError::TokenRequired) => Err(rejection),
+            outcome => outcome,
         }
     }
 
-    /// Whether this server serves alone, because none leads.
+    /// Returns whether this server is running on its own because there is no leader.
     pub(crate) const fn is_leaderless(&self) -> bool {
         self.is_leaderless
     }
 
-    /// Whether this server shares its registry with others.
+    /// Returns whether the registry is replicated across several servers.
     pub(crate) const fn is_replicated(&self) -> bool {
         self.store.is_replicated()
     }
 
-    /// While no server leads, nodes that are registered can come back, and no new ones can join.
+    /// Rejects new nodes while there is no leader. Registered nodes can still rejoin.
     async fn check_leaderless(&self, request: &AdmitRequest) -> Result<(), ServiceError> {
         if !self.is_leaderless {
             return Ok(());
         }
+
         match self.node(request.cluster.as_str(), &request.node).await {
+            Ok(_) => Ok(()),
             Err(ServiceError::UnknownNode) => Err(StoreError::NoLeader.into()),
-            known => known.map(drop),
+            Err(error) => Err(error),
         }
     }
 
-    /// Admits a member of a foreign cluster. Nothing is stored.
+    /// Admits a member of a cluster for which this is a foreign server. The broker has already
+    /// verified the node's certificate, and nothing is stored.
     async fn admit_visitor(
         &self,
         now: UnixMs,
@@ -162,7 +189,9 @@ impl Service {
         until_unix_s: u64,
     ) -> Result<Admission, ServiceError> {
         let not_after_unix_s = until_unix_s.min(now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S);
-        let credential = self.credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
+        let credential =
+            self.issue_stun_credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
+
         Ok(Admission {
             not_after_unix_s: until_unix_s,
             credential,
@@ -172,7 +201,7 @@ impl Service {
         })
     }
 
-    /// Renews the membership certificate and the resume token of a member that is present.
+    /// Renews the membership certificate and the resume token of an online member.
     pub(crate) async fn renew(
         &self,
         now: UnixMs,
@@ -183,15 +212,17 @@ impl Service {
         let id = self.cluster(cluster.as_str())?.id;
         let attestation = self.attestation_in_force(now, id, &node).await?;
         let admission = self.admission(now, cluster, &presence, attestation).await?;
+
         let expires_ms = now.0.saturating_add(RESUME_LIFETIME_MS);
-        let work = self
+        let update = self
             .store
             .write(move |tx| Box::pin(async move { nodes::renew(tx, id, &node, expires_ms).await }));
-        if work.await? { Ok(admission) } else { Err(ServiceError::Removed) }
+        if update.await? { Ok(admission) } else { Err(ServiceError::Removed) }
     }
 
-    /// A STUN credential bound to the presence, in effectively PUBLIC clusters.
-    async fn credential(
+    /// Issues a STUN credential that is bound to the session. Returns `None` unless the cluster is
+    /// effectively PUBLIC.
+    async fn issue_stun_credential(
         &self,
         now: UnixMs,
         cluster: &ClusterName,
@@ -201,50 +232,57 @@ impl Service {
         if self.effective(cluster)? != EffectiveNetwork::Public {
             return Ok(None);
         }
+
         Ok(Some(self.mint_for_presence(now, presence, until_unix_s).await?))
     }
 
-    /// The right to join that a node has proven. A node that has proven nothing learns nothing about the state of the token or
-    /// secret that it names.
-    async fn right(
+    /// Verifies the node's credentials, and returns the one that entitles it to join.
+    ///
+    /// The state of a token or secret is not revealed to a node that fails to prove possession of
+    /// it.
+    async fn verify_credentials(
         &self,
         cluster: ClusterId,
         is_open: bool,
         request: &AdmitRequest,
     ) -> Result<Right, ServiceError> {
-        let Some(claims) = &request.admission else {
+        let Some(proofs) = &request.admission else {
             return if is_open { Ok(Right::Open) } else { Err(ServiceError::TokenRequired) };
         };
-        if self.holds_secret(cluster, claims).await? {
+        if self.holds_secret(cluster, proofs).await? {
             return Ok(Right::Secret);
         }
-        match &claims.token {
+
+        match &proofs.token {
             Some(proof) => {
                 let key = self.token_keys.get(&self.store, cluster, proof.token).await?;
                 let key = key.ok_or(ServiceError::BadToken(TokenFault::Unknown(proof.token)))?;
-                if claims.transcript.verify(Domain::Admission, &key, &proof.signature) {
+                if proofs.transcript.verify(Domain::Admission, &key, &proof.signature) {
                     Ok(Right::Token(proof.token))
                 } else {
                     Err(ServiceError::BadToken(TokenFault::WrongSignature))
                 }
             }
             None if is_open => Ok(Right::Open),
-            None if claims.secrets.is_empty() => Err(ServiceError::TokenRequired),
+            None if proofs.secrets.is_empty() => Err(ServiceError::TokenRequired),
             None => Err(ServiceError::BadSecret),
         }
     }
 
-    async fn holds_secret(&self, cluster: ClusterId, claims: &AdmissionProof) -> Result<bool, ServiceError> {
-        if claims.secrets.is_empty() {
+    /// Returns whether the node has proven that it knows one of the cluster's secrets.
+    async fn holds_secret(&self, cluster: ClusterId, proofs: &AdmissionProof) -> Result<bool, ServiceError> {
+        if proofs.secrets.is_empty() {
             return Ok(false);
         }
-        let known = self.store.timed(cluster_secrets::all(self.store.reads(), cluster)).await?;
-        Ok(claims.secrets.iter().any(|proof| {
-            let known = known.iter().find(|row| row.id == proof.secret);
-            known.is_some_and(|row| claims.transcript.verify_mac(&row.key, &proof.mac))
+
+        let secrets = self.store.timed(cluster_secrets::all(self.store.reads(), cluster)).await?;
+        Ok(proofs.secrets.iter().any(|proof| {
+            let secret = secrets.iter().find(|row| row.id == proof.secret);
+            secret.is_some_and(|row| proofs.transcript.verify_mac(&row.key, &proof.mac))
         }))
     }
 
+    /// Queues the join for the next write transaction, and waits for the outcome.
     async fn store_join(
         &self,
         cluster: ClusterId,
@@ -259,7 +297,8 @@ impl Service {
     }
 }
 
-/// The hash under which the registry stores a resume token. The token is random enough to need no salt.
+/// Returns the hash under which the registry stores a resume token. No salt is needed, because the
+/// token is long and random.
 pub(super) fn resume_hash(token: &ResumeToken) -> [u8; 32] {
     Sha256::new().chain_update(b"meetpoint/v1/session-token").chain_update(token.as_bytes()).finalize().into()
 }

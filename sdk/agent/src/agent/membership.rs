@@ -1,4 +1,8 @@
-//! The membership's effects: what the cluster allows, and the addresses by which the node can be reached.
+//! Updates the rest of the agent when the session, the cluster or the local network changes.
+//!
+//! After a join, the agent starts the activities that the cluster's effective network allows, such
+//! as NAT discovery and relaying. It also keeps the server informed of its candidates, which are
+//! the addresses at which peers may be able to reach the node.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -15,10 +19,12 @@ use crate::network::{Network, Reach};
 use crate::requests::Purpose;
 use crate::{nat, path};
 
-/// The node's own addresses, the relayed, and the mapped ones.
+/// The host, relayed and port-mapped candidates that were last sent to the server, in that order.
 pub(super) type ToldCandidates = [Vec<SocketAddr>; 3];
 
 impl Agent {
+    /// Handles the start of a session. The server has no state from earlier sessions, so the node
+    /// sends its reports, offers and pending requests again.
     pub(super) fn joined(&mut self, now: Instant, mut membership: Welcomed) {
         let Welcomed { kind, effective, again, .. } = membership;
         let revoked = std::mem::take(&mut membership.revoked);
@@ -26,34 +32,41 @@ impl Agent {
             self.set_has_rules(now, membership.has_rules);
         }
         self.env.event(Event::Joined { effective, kind, again });
+
         self.present.clear();
         self.reported_candidates = None;
         self.relay_list = RelayList::default();
-        let keeps_leases = membership.leases;
-        let former = self.membership.as_ref().map(|former| &former.certificate.name);
-        let is_renamed = former.is_some_and(|former| *former != membership.certificate.name);
+
+        let supports_leases = membership.leases;
+        let previous = self.membership.as_ref().map(|previous| &previous.certificate.name);
+        let is_renamed = previous.is_some_and(|previous| *previous != membership.certificate.name);
         self.settle_in(now, membership);
+
         self.restore_access(now);
         self.send_member_report();
         self.resend_offers(now);
-        self.leases.joined(&mut self.env, now, keeps_leases);
+        self.leases.joined(&mut self.env, now, supports_leases);
         for text in &revoked {
             self.peer_revoked(now, text);
         }
+
         // The peer may never have received a ticket that was issued to the previous connection.
         self.requests.detach(|request| matches!(request.purpose, Purpose::Repair(_) | Purpose::Roam(_)));
         for number in self.requests.unanswered() {
             self.send_request(now, number);
         }
         self.replace_relays(now);
+
         if is_renamed {
-            // Peers take names from certificates only, and get those with an introduction.
+            // Peers only learn a node's name from its certificate, which they receive in an
+            // introduction.
             for peer in self.reached_peers() {
                 self.ask_anew(now, peer);
             }
         }
     }
 
+    /// Handles the loss of the session, and stops the activities that depend on the server.
     pub(super) fn presence_ended(&mut self, now: Instant) {
         self.reset_power();
         self.nat.stop(&mut self.env);
@@ -61,45 +74,56 @@ impl Agent {
         self.rooms.set_server(&mut self.env, None);
         self.control.withdraw_pass();
         self.server_lost(now);
+
         if !self.requests.unanswered().is_empty() {
             self.control.skip_optional_wait(now);
         }
     }
 
-    /// Another server leads, and knows nothing that this node has said so far.
+    /// Handles a session that was resumed by a new leader. The leader knows nothing that the node
+    /// has sent so far, so this is treated as a disconnect followed by a join.
     pub(super) fn resumed(&mut self, now: Instant, resumption: Resumption) {
-        let Some(former) = self.membership.clone() else { return };
+        let Some(previous) = self.membership.clone() else { return };
         let Resumption { effective, now_unix_ms, stun, revoked, leaderless, has_rules, .. } = resumption;
+
         self.presence_ended(now);
-        if !self.may_become(&former, effective) {
-            return self.refuse_change(now, &former, effective);
+        if !self.is_acceptable_network(&previous, effective) {
+            return self.reject_network_change(now, &previous, effective);
         }
-        let stun = stun.filter(|_| effective == EffectiveNetwork::Public);
+
+        let stun = if effective == EffectiveNetwork::Public { stun } else { None };
         let clock = ServerClock { at: now, unix_ms: now_unix_ms };
         self.joined(
             now,
-            Welcomed { effective, clock, stun, revoked, leaderless, has_rules, again: true, ..former },
+            Welcomed { effective, clock, stun, revoked, leaderless, has_rules, again: true, ..previous },
         );
     }
 
-    /// Whether the cluster can have this effective network now. It changes only in a DYNAMIC cluster, and a correct server never tells
-    /// a private-only node that it is PUBLIC.
-    fn may_become(&self, membership: &Welcomed, effective: EffectiveNetwork) -> bool {
-        let is_private_only = self.env.is_private_only() && effective == EffectiveNetwork::Public;
-        let is_fixed = membership.kind != ClusterNetwork::Dynamic && membership.effective != effective;
-        !is_private_only && !is_fixed
+    /// Returns whether the node can accept `effective` as the cluster's effective network.
+    ///
+    /// Only a DYNAMIC cluster can change its effective network, and a correct server never reports
+    /// PUBLIC to a private-only node.
+    fn is_acceptable_network(&self, membership: &Welcomed, effective: EffectiveNetwork) -> bool {
+        let violates_private_only = self.env.is_private_only() && effective == EffectiveNetwork::Public;
+        let changes_fixed_network =
+            membership.kind != ClusterNetwork::Dynamic && membership.effective != effective;
+        !violates_private_only && !changes_fixed_network
     }
 
-    fn refuse_change(&mut self, now: Instant, membership: &Welcomed, effective: EffectiveNetwork) {
+    /// Stops the node because the server has reported an effective network that it cannot accept.
+    fn reject_network_change(&mut self, now: Instant, membership: &Welcomed, effective: EffectiveNetwork) {
         let detail =
             format!("the server reported that a {} cluster is effectively {effective}", membership.kind);
         let refusal = Refusal::new(Code::ClusterTypeMismatch).detail(detail);
         self.control(now, |control, env| control.quit(env, refusal));
     }
 
-    /// Starts the activities that the cluster's network allows, and stops the others.
+    /// Stores the membership, starts the activities that the cluster's effective network allows,
+    /// and stops all others.
     pub(super) fn settle_in(&mut self, now: Instant, mut membership: Welcomed) {
-        self.power.stun = membership.stun.take_if(|_| self.env.is_resting);
+        // A resting node sends no STUN requests, so it sets the credential aside for later.
+        self.power.stun = if self.env.is_resting { membership.stun.take() } else { None };
+
         self.sites = Sites::new(&membership, &self.network, &self.relay_list);
         self.network.set_reach(Reach {
             private_only: membership.effective == EffectiveNetwork::Private || self.env.is_private_only(),
@@ -108,7 +132,10 @@ impl Agent {
             alternates: self.sites.alternates(),
         });
         self.choose_relay();
-        self.relays.all_mut().for_each(|relays| relays.retry_if_hurried(now));
+        for relays in self.relays.all_mut() {
+            relays.retry_if_hurried(now);
+        }
+
         let servers = nat_servers(&membership, &self.sites);
         self.membership = Some(membership);
         self.end_introducers();
@@ -116,26 +143,27 @@ impl Agent {
             self.end_relays(now);
             self.feed_paths(now, || path::Input::Restrict);
         }
+
         self.nat.review_mapping(&mut self.env, &self.network);
         self.send_candidates();
         self.report_relays(now);
+
         if let Some(servers) = servers {
             self.nat.start_with(&mut self.env, &self.network, now, servers);
-            // Relays have to know that an answer is expected.
+            // The relay clients need to know that a STUN response is expected.
             self.drain_nat(now);
         }
-        if !self
-            .sites
-            .endpoints
-            .iter()
-            .any(|endpoint| self.network.has_uplink(endpoint.server.primary.is_ipv6()))
-        {
-            // No Binding can be sent, which counts as an unanswered one.
+
+        let endpoints = &self.sites.endpoints;
+        let can_reach_stun =
+            endpoints.iter().any(|endpoint| self.network.has_uplink(endpoint.server.primary.is_ipv6()));
+        if !can_reach_stun {
+            // Being unable to send a Binding request is treated like getting no response.
             self.relays.await_udp(now);
         }
     }
 
-    /// Handles a change of the cluster's effective network, or of its STUN servers and relays.
+    /// Handles a change to the cluster's effective network, STUN servers or relays.
     pub(super) fn cluster_changed(
         &mut self,
         now: Instant,
@@ -143,40 +171,49 @@ impl Agent {
         stun: Option<StunAccess>,
     ) {
         let Some(mut membership) = self.membership.clone() else { return };
-        // The earlier credential is void, and the discovery's results belong to another network.
+
+        // The previous credential is no longer valid, and the results of NAT discovery no longer
+        // apply.
         self.nat.stop(&mut self.env);
-        if !self.may_become(&membership, effective) {
-            return self.refuse_change(now, &membership, effective);
+        if !self.is_acceptable_network(&membership, effective) {
+            return self.reject_network_change(now, &membership, effective);
         }
+
         let changed = membership.effective != effective;
         membership.effective = effective;
-        membership.stun = stun.filter(|_| effective == EffectiveNetwork::Public);
-        let mut again = Vec::new();
+        membership.stun = if effective == EffectiveNetwork::Public { stun } else { None };
+
+        let mut requests_to_resend = Vec::new();
         if changed {
             self.env.event(Event::ClusterChanged { effective });
-            // Pending introductions name the old addresses. Only a new one can tell where the peer is reachable now.
-            again = self.requests.detach(|_| true);
+            // Pending introductions contain the old addresses, so they must be requested again.
+            requests_to_resend = self.requests.detach(|_| true);
         }
+
         let is_misplaced = match effective {
             EffectiveNetwork::Public => membership.local.is_loopback(),
             EffectiveNetwork::Private => addr::is_public(membership.observed),
         };
         self.control.set_misplaced(&mut self.env, now, is_misplaced);
+
         self.settle_in(now, membership);
-        for number in again {
+        for number in requests_to_resend {
             self.send_request(now, number);
         }
-        // A seed that was restarted has forgotten its allocations.
+
+        // If a seed has restarted, it has lost its allocations.
         self.relays.renew();
         self.relays.probe_allocations(now, &mut self.env);
         self.replace_relays(now);
     }
 
-    /// The membership goes on, with a fresh STUN credential: the mappings stay observed.
+    /// Handles a renewed certificate. The new STUN credential allows the node to keep refreshing
+    /// its observed addresses.
     pub(super) fn renewed(&mut self, now: Instant, renewal: Renewal) {
         let Some(membership) = &mut self.membership else { return };
         membership.clock = membership.clock.synced(now, renewal.certificate.not_before_unix_s);
         membership.certificate = renewal.certificate;
+
         if self.power.stun.is_some() && renewal.stun.is_some() {
             self.power.stun = renewal.stun;
         } else if membership.stun.is_some() && renewal.stun.is_some() {
@@ -188,54 +225,65 @@ impl Agent {
             self.choose_relay();
             self.relays.renew();
         }
+
         self.plan_pass(now);
     }
 
+    /// Handles a change to the machine's network interfaces.
     pub(super) fn set_network(&mut self, now: Instant, network: Network) {
         if network == self.network {
             return;
         }
         if network.is_reordered(&self.network) {
-            // Another interface has the default route now.
+            // The addresses are the same, but the default route has moved to another interface.
             self.network = network;
             return self.send_candidates();
         }
-        let (has_lost_some, has_gained_some) =
-            (self.network.has_more_than(&network), network.has_come_back(&self.network));
+
+        let has_lost_address = self.network.has_more_than(&network);
+        let has_gained_address = network.has_come_back(&self.network);
         self.network = network;
-        if has_gained_some {
+
+        if has_gained_address {
             self.review_paths_soon(now);
         }
-        if has_lost_some {
+        if has_lost_address {
             self.rendezvous.moved();
-            // Some pair may have led there.
+            // A candidate pair may have been using the lost address.
             self.feed_paths(now, || path::Input::Revalidate);
         }
+
         self.nat.forget(&mut self.env);
         self.nat.review_mapping(&mut self.env, &self.network);
         self.budget.sockets.network_changed();
         self.survey.reset(&mut self.env);
+
         self.send_candidates();
         self.nat.refresh(now);
         self.relays.probe(now, &mut self.env);
         self.feed_paths(now, || path::Input::NewNetwork);
         self.nat.start(&mut self.env, &self.network, now);
-        if has_gained_some {
+
+        if has_gained_address {
             self.control(now, |control, env| control.network_gained(env, now));
         }
     }
 
-    /// The machine's addresses or routes have changed: `source` is what it sends to the server from now.
+    /// Handles a change to the machine's addresses or routes. `source` is the local address that is
+    /// now used to reach the server.
     ///
-    /// A node that has moved opens its control connection anew, has its mapping observed, and asks for an introduction to
-    /// each peer that it has a path to, all at the same time: if the peer's NAT lets in nothing from the new address, only a
-    /// new introduction helps. Keys, paths and the application's connections stay.
+    /// If that address has changed, the node reconnects to the server, discovers its new NAT
+    /// mapping, and requests a new introduction to each connected peer, all concurrently. The
+    /// introductions are needed because a peer's NAT may drop all packets from the new address.
+    /// Keys, paths and the application's connections are preserved.
     pub(super) fn rerouted(&mut self, now: Instant, source: Option<IpAddr>) {
         let has_moved = source.is_some() && self.source != source;
         self.source = source.or(self.source);
+
         self.control(now, |control, env| control.rerouted(env, now, has_moved));
         self.nat.refresh(now);
         self.feed_paths(now, || path::Input::Revalidate);
+
         if has_moved {
             self.survey.reset(&mut self.env);
             for peer in self.reached_peers() {
@@ -244,7 +292,7 @@ impl Agent {
         }
     }
 
-    /// Handles a new mapping from the NAT.
+    /// Handles a NAT rebinding, which gives the node a new external address.
     pub(super) fn rebound(&mut self, now: Instant) {
         self.follow_with_relays(now);
         for peer in self.reached_peers() {
@@ -252,11 +300,15 @@ impl Agent {
         }
     }
 
-    /// The node's own addresses for its peers. A tunnel's private address counts only in a private cluster, or if it leads to the server: any
-    /// other tunnel may be carried by the very connection that would move into it.
+    /// Returns the local addresses to advertise to peers.
+    ///
+    /// The private address of a tunnel interface is only included if the node is restricted to the
+    /// private network, or if the tunnel leads to the server. Any other tunnel might itself run
+    /// over the peer connection, and moving that connection into the tunnel would create a loop.
     pub(super) fn host_candidates(&self) -> Vec<SocketAddr> {
         let is_needed =
             |ip: IpAddr| self.network.reach().is_some_and(|reach| reach.private_only || reach.local == ip);
+
         let mut hosts = self.network.candidates();
         hosts.retain(|host| {
             !self.tunnels.contains(&host.ip()) || addr::is_public(host.ip()) || is_needed(host.ip())
@@ -264,33 +316,40 @@ impl Agent {
         hosts
     }
 
-    /// Sends this node's candidates to the server, if they have changed.
+    /// Sends this node's candidates to the server if they have changed.
     pub(super) fn send_candidates(&mut self) {
-        let (true, Some(reach)) = (self.control.is_member(), self.network.reach()) else { return };
+        if !self.control.is_member() {
+            return;
+        }
+        let Some(reach) = self.network.reach() else { return };
+
         let mapped = if reach.private_only { Vec::new() } else { self.nat.mapped().to_vec() };
-        let told = [self.host_candidates(), self.relays.candidates(), mapped];
-        if self.reported_candidates.as_ref() != Some(&told) {
-            let [host, relay, mapped] = told.clone();
+        let candidates = [self.host_candidates(), self.relays.candidates(), mapped];
+        if self.reported_candidates.as_ref() != Some(&candidates) {
+            let [host, relay, mapped] = candidates.clone();
             self.env.send(ClientMessage::Candidates { host, relay, mapped });
-            self.reported_candidates = Some(told);
+            self.reported_candidates = Some(candidates);
         }
     }
 
-    /// Sends the server this node's report on the members of the cluster layer. The server forgets the report when the presence
-    /// ends.
+    /// Sends the server this node's view of the members in the cluster layer. The server discards
+    /// the report when the session ends.
     pub(super) fn send_member_report(&mut self) {
-        if let (true, Some(report)) = (self.reads_new_types(), &self.member_report) {
+        if self.reads_new_types()
+            && let Some(report) = &self.member_report
+        {
             self.env.send(ClientMessage::Members(report.clone()));
         }
     }
 
-    /// Whether the current server accepts message types that the first release does not have.
+    /// Returns whether the current server tolerates message types that were added after revision 0.
     pub(super) fn reads_new_types(&self) -> bool {
         let revision = self.membership.as_ref().map(|server| server.revision);
         self.control.is_member() && revision.is_some_and(|revision| revision >= IGNORES_NEW_TYPES)
     }
 }
 
+/// Returns the servers to use for NAT discovery, or `None` if the node has no STUN credential.
 fn nat_servers(membership: &Welcomed, sites: &Sites) -> Option<nat::Servers> {
     membership.stun.is_some().then(|| nat::Servers { list: sites.endpoints.clone(), hint: membership.hint })
 }

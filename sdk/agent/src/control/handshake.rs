@@ -1,4 +1,8 @@
-//! The join handshake from hello to welcome: the node's proofs, and its checks of the server's.
+//! The node's side of the join handshake.
+//!
+//! The node sends `hello`, receives `challenge`, and responds with `proof`, which contains its
+//! signatures over the transcript. The server then sends `welcome`, and the node verifies the
+//! signature and the membership certificate in it.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -16,33 +20,38 @@ use meetpoint_proto::{
 use super::{IDLE_TIMEOUT_RANGE, Welcomed, passes};
 use crate::env::{Env, ServerClock};
 
-/// A certificate that is valid for longer counts as valid for a year, because adding an unbounded duration to an `Instant` overflows.
+/// The upper limit on the lifetime of a certificate when timers are computed. Adding an unbounded
+/// duration to an `Instant` could overflow.
 pub(super) const MAX_CERTIFICATE_LIFETIME_S: u64 = 365 * 24 * 60 * 60;
 
+/// A handshake in progress.
 #[derive(Debug)]
 pub(super) struct Handshake {
     local: IpAddr,
     server: IpAddr,
     hello: Hello,
-    /// The secrets that hello names, in its order: the application may give others meanwhile.
+    /// The cluster secrets that were listed in `hello`, in the same order. They are copied because
+    /// the application may replace its secrets during the handshake.
     secrets: Vec<ClusterSecret>,
-    opened: Instant,
+    started_at: Instant,
     challenge: Option<Challenged>,
 }
 
+/// The state that is kept between receiving `challenge` and receiving `welcome`.
 #[derive(Debug)]
 struct Challenged {
-    /// The round trip to the server, and the time that it took to answer.
+    /// The round-trip time to the server, including its processing time.
     round_trip: Duration,
     transcript: Transcript,
     cluster_key: PublicKey,
-    /// The key that signs the welcome, if the server is not the cluster's home.
+    /// The key with which a foreign server signs `welcome`. This is `None` for the home server.
     server_key: Option<PublicKey>,
     revision: u16,
 }
 
 impl Handshake {
-    /// Sends hello, with the resume token of an earlier presence if there is one.
+    /// Starts the handshake by sending `hello`, with the resume token from an earlier session if
+    /// there is one.
     pub(super) fn open(
         env: &mut Env,
         now: Instant,
@@ -50,52 +59,57 @@ impl Handshake {
         server: IpAddr,
         resume: Option<ResumeToken>,
     ) -> Self {
-        let hello = hello(env, local, resume);
+        let hello = build_hello(env, local, resume);
         env.send(ClientMessage::Hello(Box::new(hello.clone())));
-        let secrets = secrets(env).to_vec();
-        Self { local, server, hello, secrets, opened: now, challenge: None }
+
+        let secrets = offered_secrets(env).to_vec();
+        Self { local, server, hello, secrets, started_at: now, challenge: None }
     }
 
-    /// Proves the node, to a server that shows the right cluster key.
-    pub(super) fn challenged(
+    /// Checks that the server has presented the expected cluster key, and sends the node's proof.
+    pub(super) fn handle_challenge(
         &mut self,
         env: &mut Env,
         now: Instant,
-        pinned: Option<PublicKey>,
+        pinned_key: Option<PublicKey>,
         challenge: &Challenge,
     ) -> Result<(), Refusal> {
         let Challenge { cluster_key, server_key, revision, .. } = *challenge;
         if self.challenge.is_some() {
             return Err(Refusal::new(Code::OutOfOrder));
         }
-        if pinned.is_some_and(|pinned| pinned != cluster_key) {
+        if pinned_key.is_some_and(|pinned_key| pinned_key != cluster_key) {
             let detail = "the server presented a different cluster key than before";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
         }
         if env.pass.is_some() && revision < TAKES_PERMITS {
             return Err(passes::unsupported());
         }
+
         let transcript = Transcript::new(&self.hello, challenge);
-        let round_trip = now.saturating_duration_since(self.opened);
+        let round_trip = now.saturating_duration_since(self.started_at);
         let proof = if server_key.is_some() {
-            if pinned.is_none() || self.hello.certificate.is_none() {
+            if pinned_key.is_none() || self.hello.certificate.is_none() {
                 let detail =
                     "the server is not the cluster's home server, and the node has no membership certificate";
                 return Err(Refusal::new(Code::BadSignature).detail(detail));
             }
-            // A visitor shows its certificate and its key, and no right to become a member.
+
+            // A foreign server only needs the certificate and the node's signature. It must not
+            // receive proofs of the join token or the cluster secrets.
             let node = transcript.sign(Domain::Node, &env.config.key);
             Proof { node, admission: None, secrets: Vec::new() }
         } else {
-            self.prove(env, &transcript)
+            self.build_proof(env, &transcript)
         };
+
         self.challenge = Some(Challenged { round_trip, transcript, cluster_key, server_key, revision });
         env.send(ClientMessage::Proof(proof));
         Ok(())
     }
 
-    /// The proofs for all credentials that the hello has announced.
-    fn prove(&self, env: &Env, transcript: &Transcript) -> Proof {
+    /// Builds a proof that covers every credential listed in `hello`.
+    fn build_proof(&self, env: &Env, transcript: &Transcript) -> Proof {
         let config = &env.config;
         let admission = config.token.as_ref();
         let mac = |secret: &ClusterSecret| transcript.mac(&secret.key(&config.cluster));
@@ -106,12 +120,13 @@ impl Handshake {
         }
     }
 
-    /// The server is not the cluster's home.
+    /// Returns whether the node is joining a foreign server rather than its home server.
     pub(super) fn is_visitor(&self) -> bool {
         self.challenge.as_ref().is_some_and(|challenged| challenged.server_key.is_some())
     }
 
-    pub(super) fn welcomed(
+    /// Verifies a `welcome` message, and returns its contents together with the idle timeout.
+    pub(super) fn verify_welcome(
         &self,
         env: &Env,
         now: Instant,
@@ -121,13 +136,16 @@ impl Handshake {
         else {
             return Err(Refusal::new(Code::OutOfOrder));
         };
+
         let signer = server_key.as_ref().unwrap_or(cluster_key);
         if !transcript.verify(Domain::Welcome, signer, &welcome.signature) {
             let detail = "the server's welcome message is not signed by the cluster key";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
         }
+
         let clock = ServerClock { at: now, unix_ms: welcome.now_unix_ms };
-        let certificate = own_certificate(env, cluster_key, &welcome.certificate, clock.unix_s(now))?;
+        let certificate = verify_own_certificate(env, cluster_key, &welcome.certificate, clock.unix_s(now))?;
+
         let config = &env.config;
         if config.expect.is_some_and(|expect| expect != welcome.kind) {
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(welcome.kind));
@@ -136,8 +154,9 @@ impl Handshake {
             let detail = "the server reported that a PRIVATE cluster is effectively PUBLIC";
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(detail));
         }
-        let is_public = welcome.effective == EffectiveNetwork::Public;
-        let idle = Duration::from_millis(u64::from(welcome.idle_timeout_ms));
+
+        let may_use_stun = welcome.effective == EffectiveNetwork::Public && !env.is_private_only();
+        let idle_timeout = Duration::from_millis(u64::from(welcome.idle_timeout_ms));
         let lifetime_s =
             certificate.not_after_unix_s.saturating_sub(clock.unix_s(now)).min(MAX_CERTIFICATE_LIFETIME_S);
         let membership = Welcomed {
@@ -150,7 +169,7 @@ impl Handshake {
             server: self.server,
             round_trip: Some(*round_trip),
             observed: welcome.observed.ip().to_canonical(),
-            stun: welcome.stun.filter(|_| is_public && !env.is_private_only()),
+            stun: if may_use_stun { welcome.stun } else { None },
             certificate: welcome.certificate,
             revoked: welcome.revoked,
             hint: welcome.hint,
@@ -160,17 +179,19 @@ impl Handshake {
             has_rules: welcome.has_rules,
             again: false,
         };
-        Ok((membership, idle.clamp(IDLE_TIMEOUT_RANGE.0, IDLE_TIMEOUT_RANGE.1)))
+
+        Ok((membership, idle_timeout.clamp(IDLE_TIMEOUT_RANGE.0, IDLE_TIMEOUT_RANGE.1)))
     }
 }
 
-fn secrets(env: &Env) -> &[ClusterSecret] {
+/// Returns the configured cluster secrets, up to the number that fits in `hello`.
+fn offered_secrets(env: &Env) -> &[ClusterSecret] {
     let secrets = &env.config.secrets;
     &secrets[..secrets.len().min(MAX_SECRETS)]
 }
 
-/// The certificate, if it is this node's.
-pub(super) fn own_certificate(
+/// Verifies a membership certificate, and checks that it was issued to this node.
+pub(super) fn verify_own_certificate(
     env: &Env,
     cluster_key: &PublicKey,
     text: &CertificateText,
@@ -178,6 +199,7 @@ pub(super) fn own_certificate(
 ) -> Result<Certificate, Refusal> {
     let certificate = Certificate::verify(text, cluster_key, now_unix_s)
         .map_err(|error| Refusal::new(Code::BadSignature).detail(error))?;
+
     let config = &env.config;
     let is_own = certificate.cluster == config.cluster
         && (certificate.name == config.name || config.renamable || env.pass.is_some())
@@ -194,13 +216,19 @@ fn first_half(nonce: &[u8; Nonce::LEN]) -> &[u8; InstanceId::LEN] {
     nonce.split_first_chunk().map_or(&[0; InstanceId::LEN], |(half, _)| half)
 }
 
-fn hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> Hello {
+/// Builds a `hello` message with a fresh nonce.
+fn build_hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> Hello {
     let random: [u8; Nonce::LEN] = env.random();
     let nonce = Nonce::from_bytes(random);
-    // The first nonce also names the process.
+
+    // The ID of this process is derived from its first nonce.
     let instance = *env.instance.get_or_insert_with(|| InstanceId::from_bytes(*first_half(&random)));
+
     let config = &env.config;
-    let membership = config.membership.as_ref().filter(|_| !env.needs_home());
+    // A node that only the home server may admit omits its certificate, so that foreign servers
+    // reject it.
+    let membership = if env.needs_home() { None } else { config.membership.as_ref() };
+
     Hello {
         protocol: PROTOCOL_VERSION,
         cluster: config.cluster.to_string(),
@@ -214,8 +242,8 @@ fn hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> Hello 
         expect: config.expect,
         ephemeral: config.ephemeral,
         version: config.version.clone(),
-        secrets: secrets(env).iter().map(|secret| secret.id(&config.cluster)).collect(),
-        resume: resume.filter(|_| env.pass.is_none()),
+        secrets: offered_secrets(env).iter().map(|secret| secret.id(&config.cluster)).collect(),
+        resume: if env.pass.is_some() { None } else { resume },
         certificate: membership.map(|membership| Box::new(membership.certificate.clone())),
         profile: config.profile.clone(),
         revision: REVISION,

@@ -1,4 +1,7 @@
-//! The node's presence at a server: signs of life, and the renewal of the membership.
+//! Maintains the node's session with a server after it has joined.
+//!
+//! This module sends keepalive pings, decides when a silent connection is considered lost, and
+//! renews the membership certificate before it expires.
 
 use std::time::{Duration, Instant};
 
@@ -6,133 +9,167 @@ use meetpoint_proto::PublicKey;
 use meetpoint_proto::wire::{CertificateText, ClientMessage, Renewal, ServerMessage};
 use rand_chacha::rand_core::Rng;
 
-use super::handshake::{MAX_CERTIFICATE_LIFETIME_S, own_certificate};
+use super::handshake::{MAX_CERTIFICATE_LIFETIME_S, verify_own_certificate};
 use super::recovery::Outstanding;
 use super::{Control, State, Step};
 use crate::api::Output;
 use crate::env::Env;
 
-/// A node asks for a sign of life after half of the allowed silence; a server that lives asks more often. TCP has the
-/// other half to repeat what was lost.
-const PINGS_PER_IDLE: u32 = 2;
-/// The fraction of a certificate's lifetime after which it is renewed. It is varied by [`RENEW_JITTER_FRACTION`], so that nodes that joined
-/// together do not ask together.
+/// The node pings the server after half of the idle timeout, which leaves the other half for TCP
+/// retransmissions. A healthy server sends its own pings more often than that.
+const PINGS_PER_IDLE_TIMEOUT: u32 = 2;
+/// The fraction of a certificate's lifetime after which the node requests a renewal.
 const RENEW_AFTER_FRACTION: f64 = 0.6;
+/// The maximum jitter that is added to [`RENEW_AFTER_FRACTION`], so that nodes that joined together
+/// do not all renew together.
 const RENEW_JITTER_FRACTION: f64 = 0.1;
-/// The fraction of the lifetime after which an unanswered renewal is repeated.
+/// The fraction of the lifetime after which a renewal request is repeated if there is no response.
 const RENEW_RETRY_FRACTION: f64 = 0.05;
-/// The fraction of the lifetime after which the node joins anew, if no renewal was answered.
+/// The fraction of the lifetime after which the node rejoins if renewal has not succeeded.
 const REJOIN_AFTER_FRACTION: f64 = 0.9;
-/// Shortest time between two requests for a new certificate of a node that suspects its clock.
+/// The minimum interval between renewal requests that are sent to check the clock.
 const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Shortest delay before a renewal, however short a membership the server gives.
+/// The minimum delay before a renewal, no matter how short the certificate's lifetime is.
 const MIN_RENEWAL_DELAY: Duration = Duration::from_secs(60);
-/// The time for an answer on a connection that a long silence or another network may have ended.
+/// How long the server has to respond when the connection may have been broken by a long silence or
+/// a network change.
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The state of an active session.
 #[derive(Debug)]
 pub(super) struct Presence {
+    /// When the session started.
     pub(super) since: Instant,
+    /// The schedule for renewing the certificate. This is `None` on a foreign server.
     pub(super) renewal: Option<RenewalPlan>,
-    /// When the node last asked for a certificate because clocks may be wrong.
-    pub(super) clock_checked: Option<Instant>,
-    /// The server serves alone, so the node's peers may be at the others.
+    /// When the node last requested a renewal to check the clock.
+    pub(super) last_clock_check: Option<Instant>,
+    /// Whether the server is running without a leader, in which case the node's peers may be
+    /// connected to other servers.
     pub(super) is_leaderless: bool,
-    /// The cluster has changed, and no longer admits nodes by the way that this one has come.
+    /// Whether the node must reconnect using a different address, because the cluster's effective
+    /// network has changed and the current address is no longer allowed.
     pub(super) is_misplaced: bool,
-    /// When another server is tried next.
+    /// When to probe another server next.
     pub(super) trial_at: Option<Instant>,
+    /// When the last message from the server was received.
     pub(super) heard: Instant,
-    pub(super) requested: Instant,
+    /// When the last ping was sent.
+    pub(super) last_ping: Instant,
     pub(super) outstanding: Box<Outstanding>,
-    /// Since when the connection has to show that it works.
+    /// When the connection came under suspicion. Any later message from the server clears the
+    /// suspicion.
     pub(super) doubted: Option<Instant>,
-    /// The ping interval, while the node is dormant.
+    /// The ping interval if the node is dormant.
     pub(super) dormant_interval: Option<Duration>,
-    pub(super) idle: Duration,
-    pub(super) pings: u64,
+    pub(super) idle_timeout: Duration,
+    /// The sequence number of the last ping.
+    pub(super) ping_seq: u64,
 }
 
-/// When to ask for a fresh certificate. A visitor asks for none: only its home server makes them.
+/// The schedule for renewing the membership certificate. Only the home server issues certificates,
+/// so a session with a foreign server has no schedule.
 #[derive(Debug)]
 pub(super) struct RenewalPlan {
-    pub(super) ask_at: Instant,
-    pub(super) retry: Duration,
+    /// When to send the next renewal request.
+    pub(super) renew_at: Instant,
+    /// How long to wait for a response before repeating the request.
+    pub(super) retry_interval: Duration,
+    /// When to give up on renewing and rejoin instead.
     pub(super) rejoin_at: Instant,
 }
 
 impl Control {
-    /// Asks for a new certificate at once, which also tells the server's time: this machine has slept, its clock was set, or
-    /// a peer's certificate is from another time. Only the cluster's home server answers.
+    /// Requests a new certificate immediately in order to learn the server's current time.
+    ///
+    /// This is called when the machine wakes from sleep, when its clock is changed, or when the
+    /// validity period of a peer's certificate suggests that a clock is wrong. It does nothing
+    /// unless the node is connected to its home server.
     pub(crate) fn check_clock(&mut self, env: &mut Env, now: Instant) {
         if let State::Member(presence) = &mut self.state
             && presence.renewal.is_some()
-            && presence.clock_checked.is_none_or(|at| at + MIN_CLOCK_CHECK_INTERVAL <= now)
+            && presence.last_clock_check.is_none_or(|at| at + MIN_CLOCK_CHECK_INTERVAL <= now)
         {
-            presence.clock_checked = Some(now);
+            presence.last_clock_check = Some(now);
             env.send(ClientMessage::Renew);
         }
     }
 
-    /// Takes a renewed certificate, if it is valid.
-    pub(super) fn renewed(&mut self, env: &mut Env, now: Instant, renewal: Renewal) -> Step {
-        let (State::Member(presence), Some(cluster_key)) = (&mut self.state, self.pinned) else {
+    /// Verifies a renewed certificate and schedules the next renewal. An invalid certificate is
+    /// ignored.
+    pub(super) fn handle_renewal(&mut self, env: &mut Env, now: Instant, renewal: Renewal) -> Step {
+        let (State::Member(presence), Some(cluster_key)) = (&mut self.state, self.pinned_key) else {
             return Step::Quiet;
         };
-        // A certificate begins when it is made: that is the server's time now.
-        let made_s = renewal.certificate.not_before_unix_s;
-        let Ok(certificate) = own_certificate(env, &cluster_key, &renewal.certificate, made_s) else {
+
+        // A certificate is valid from the moment it is issued, so this is the server's current
+        // time.
+        let issued_at_s = renewal.certificate.not_before_unix_s;
+        let Ok(certificate) = verify_own_certificate(env, &cluster_key, &renewal.certificate, issued_at_s)
+        else {
             env.counters.control_refused += 1;
             return Step::Quiet;
         };
-        let lifetime_s = certificate.not_after_unix_s.saturating_sub(made_s).min(MAX_CERTIFICATE_LIFETIME_S);
+
+        let lifetime_s =
+            certificate.not_after_unix_s.saturating_sub(issued_at_s).min(MAX_CERTIFICATE_LIFETIME_S);
         presence.renewal = Some(RenewalPlan::new(env, now, Duration::from_secs(lifetime_s)));
         publish_membership(env, cluster_key, &renewal.certificate);
+
         Step::Renewed(Box::new(renewal))
     }
 }
 
 impl Presence {
-    /// Records a message from the server.
-    pub(super) fn hear(&mut self, now: Instant) {
+    /// Records that a message was received from the server.
+    pub(super) fn record_activity(&mut self, now: Instant) {
         self.heard = now;
         self.outstanding.postpone(now);
     }
 
-    fn open_doubt(&self) -> Option<Instant> {
+    /// Returns when the connection came under suspicion, unless the server has sent a message
+    /// since.
+    fn unresolved_doubt(&self) -> Option<Instant> {
         self.doubted.filter(|at| self.heard < *at)
     }
 
+    /// Marks the connection as suspect, so that it is considered lost unless the server sends a
+    /// message within [`DOUBT_TIMEOUT`].
     pub(super) fn doubt(&mut self, now: Instant) {
-        self.doubted = self.open_doubt().or(Some(now));
+        self.doubted = self.unresolved_doubt().or(Some(now));
     }
 
-    /// When the connection counts as lost, unless the server is heard.
+    /// Returns when the connection is considered lost if no further message arrives.
     pub(super) fn lost_at(&self) -> Instant {
-        let usual = self.heard + self.dormant_interval.unwrap_or_default() + self.idle;
-        self.open_doubt().map_or(usual, |at| at + DOUBT_TIMEOUT)
+        let idle_deadline = self.heard + self.dormant_interval.unwrap_or_default() + self.idle_timeout;
+        self.unresolved_doubt().map_or(idle_deadline, |at| at + DOUBT_TIMEOUT)
     }
 
+    /// Sends a ping to the server.
     pub(super) fn ping(&mut self, env: &mut Env, now: Instant) {
         if self.dormant_interval.is_some() {
             self.doubt(now);
         }
-        self.pings += 1;
-        self.requested = now;
+
+        self.ping_seq += 1;
+        self.last_ping = now;
         self.outstanding.pinged(now);
-        env.send(ClientMessage::Ping { seq: self.pings });
+        env.send(ClientMessage::Ping { seq: self.ping_seq });
     }
 
+    /// Returns when the next ping is due, either as a keepalive or because a response is overdue.
     pub(super) fn next_ping(&self) -> Instant {
         let keepalive = match self.dormant_interval {
-            Some(interval) => self.requested + interval,
-            None => self.heard.max(self.requested) + self.idle / PINGS_PER_IDLE,
+            Some(interval) => self.last_ping + interval,
+            None => self.heard.max(self.last_ping) + self.idle_timeout / PINGS_PER_IDLE_TIMEOUT,
         };
 
         self.outstanding.ping_at().map_or(keepalive, |at| at.min(keepalive))
     }
 
-    pub(super) fn message(&mut self, env: &mut Env, message: ServerMessage) -> Step {
+    /// Handles pings and pongs, discards messages that are not expected here, and forwards all
+    /// others to the rest of the agent.
+    pub(super) fn handle_message(&mut self, env: &mut Env, message: ServerMessage) -> Step {
         match message {
             ServerMessage::Ping { seq } => {
                 env.send(ClientMessage::Pong { seq });
@@ -158,28 +195,35 @@ impl Presence {
 }
 
 impl RenewalPlan {
+    /// Creates the schedule for a certificate that is valid for `lifetime`.
     pub(super) fn new(env: &mut Env, now: Instant, lifetime: Duration) -> Self {
         if env.pass.is_some() {
-            // The next pass renews the certificate. Without one, the node joins anew: its pass may outlast the certificate.
-            let end = now + lifetime.max(MIN_RENEWAL_DELAY);
-            return Self { ask_at: end, retry: MIN_RENEWAL_DELAY, rejoin_at: end };
+            // The certificate is renewed whenever the node presents a new pass. If that has not
+            // happened by the time the certificate expires, the node rejoins, because its current
+            // pass may still be valid.
+            let expires_at = now + lifetime.max(MIN_RENEWAL_DELAY);
+            return Self { renew_at: expires_at, retry_interval: MIN_RENEWAL_DELAY, rejoin_at: expires_at };
         }
+
         Self {
-            ask_at: now + renewal_delay(env, lifetime).max(MIN_RENEWAL_DELAY),
-            retry: lifetime.mul_f64(RENEW_RETRY_FRACTION).max(MIN_RENEWAL_DELAY),
+            renew_at: now + renewal_delay(env, lifetime).max(MIN_RENEWAL_DELAY),
+            retry_interval: lifetime.mul_f64(RENEW_RETRY_FRACTION).max(MIN_RENEWAL_DELAY),
             rejoin_at: now + lifetime.mul_f64(REJOIN_AFTER_FRACTION).max(MIN_RENEWAL_DELAY),
         }
     }
 }
 
+/// Returns the randomized delay after which a credential with this lifetime should be renewed.
 pub(super) fn renewal_delay(env: &mut Env, lifetime: Duration) -> Duration {
     let jitter = RENEW_JITTER_FRACTION * f64::from(env.rng.next_u32()) / f64::from(u32::MAX);
     lifetime.mul_f64(RENEW_AFTER_FRACTION + jitter)
 }
 
+/// Stores a new membership certificate and reports it to the driver.
 pub(super) fn publish_membership(env: &mut Env, cluster_key: PublicKey, certificate: &CertificateText) {
     let membership = meetpoint_proto::MembershipCertificate { cluster_key, certificate: certificate.clone() };
-    // The node shows it to servers that are not the cluster's home.
+
+    // The node needs the certificate to join foreign servers.
     env.config.membership = Some(membership.clone());
     env.push(Output::Membership(Box::new(membership)));
 }

@@ -1,4 +1,6 @@
-//! Classifies refusals: the node tries again, tries another server, or ends.
+//! Decides how the node reacts when a server rejects it.
+//!
+//! Depending on the error code, the node retries later, tries another server or stops permanently.
 
 use std::time::Instant;
 
@@ -9,8 +11,10 @@ use super::{Control, Step, passes};
 use crate::api::Ended;
 use crate::env::Env;
 
-/// Refusals after which trying again can't help, whatever message brings them. All others (a
-/// server that is full, restarting, out of disk, or newer than this node) are retried.
+/// The errors that retrying cannot fix, regardless of which message carries them.
+///
+/// All other errors are retried. Examples are a server that is full, restarting or out of disk
+/// space, and an unknown code from a newer server.
 const FINAL_REFUSALS: &[Code] = &[
     Code::BadMessage,
     Code::FrameTooLarge,
@@ -42,44 +46,54 @@ const FINAL_REFUSALS: &[Code] = &[
     Code::ClusterTypeMismatch,
 ];
 
-/// Final refusals that concern only the server that says so, if the node knows others: it does not serve this cluster,
-/// or only its members and the node has no certificate yet, or it is of another version.
-const LOCAL_REFUSALS: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion];
-/// Final refusals that concern only the address by which the node has come, if it knows others.
+/// The permanent errors that are specific to one server, so another server may still accept the
+/// node.
+///
+/// The server may not serve this cluster, may require a certificate that the node does not have
+/// yet, or may use a different protocol version.
+const SERVER_REFUSALS: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion];
+/// The permanent errors that are specific to the address that the node connected from. The node may
+/// still be accepted if it reaches the cluster through another server address.
 const ADDRESS_REFUSALS: &[Code] = &[Code::LoopbackInPublicCluster, Code::PublicNodeInPrivateCluster];
 
 impl Control {
-    /// The server broke the protocol or could not prove itself: not a verdict on this node.
-    pub(super) fn distrust(&mut self, env: &mut Env, now: Instant, refusal: Refusal) -> Step {
+    /// Disconnects from a server that has violated the protocol or failed to authenticate. The node
+    /// itself is not at fault, so it tries again.
+    pub(super) fn reject_server(&mut self, env: &mut Env, now: Instant, refusal: Refusal) -> Step {
         env.counters.control_refused += 1;
-        self.lose(env, now, Some(refusal))
+        self.handle_disconnect(env, now, Some(refusal))
     }
 
-    pub(super) fn refused(&mut self, env: &mut Env, now: Instant, refusal: Refusal) -> Step {
+    /// Handles a rejection from the server.
+    pub(super) fn handle_refusal(&mut self, env: &mut Env, now: Instant, refusal: Refusal) -> Step {
+        // A server that ignores the pass and requires a token is too old to support passes.
         if env.pass.is_some() && refusal.code == Code::TokenRequired {
-            return self.refused(env, now, passes::unsupported());
+            return self.handle_refusal(env, now, passes::unsupported());
         }
         if env.pass.is_some() && self.needs_other_pass(&refusal) {
             self.withdraw_pass();
             self.fetch_pass(env);
-            return self.lose(env, now, Some(refusal));
+            return self.handle_disconnect(env, now, Some(refusal));
         }
+
         if refusal.code == Code::SessionRevoked {
             self.servers.forget_session();
         }
-        let is_foreign = LOCAL_REFUSALS.contains(&refusal.code);
+
+        let is_foreign = SERVER_REFUSALS.contains(&refusal.code);
         if (is_foreign || ADDRESS_REFUSALS.contains(&refusal.code)) && self.servers.others() > 0 {
             self.servers.note_unfit(is_foreign);
-            return self.lose(env, now, Some(refusal));
+            return self.handle_disconnect(env, now, Some(refusal));
         }
+
         if FINAL_REFUSALS.contains(&refusal.code) {
-            return self.end(env, Ended::Rejected(refusal));
+            return self.terminate(env, Ended::Rejected(refusal));
         }
-        self.lose(env, now, Some(refusal))
+        self.handle_disconnect(env, now, Some(refusal))
     }
 
-    /// Ends the node, because it can't be a member of the cluster after the cluster's change.
+    /// Stops the node because it can no longer be a member after a change to the cluster.
     pub(crate) fn quit(&mut self, env: &mut Env, refusal: Refusal) -> Step {
-        self.end(env, Ended::Rejected(refusal))
+        self.terminate(env, Ended::Rejected(refusal))
     }
 }

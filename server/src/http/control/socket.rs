@@ -1,7 +1,8 @@
-//! The WebSocket of a control connection, without buffers while it is idle.
+//! A server-side WebSocket that holds no buffers while it is idle.
 //!
-//! The buffers of tungstenite never shrink. So its protocol state lives only from the first frame of a message to the last one, and it
-//! gets one complete frame at a time.
+//! The server keeps a control connection open for every online node, and most of them are idle. The
+//! buffers in tungstenite never shrink, so this module only keeps tungstenite's protocol state from
+//! the first frame of a message to the last, and feeds it one complete frame at a time.
 
 use std::future::poll_fn;
 use std::io::{self, Cursor, Read, Write};
@@ -28,14 +29,15 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 use super::NoUpgrade;
 use crate::http::control::buffer::Buffer;
 
-/// The initial size of tungstenite's buffer; most messages have a few hundred bytes.
-const MESSAGE_BYTES: usize = 512;
-/// The unsent bytes at which a batch of messages is complete: one TLS record.
+/// The initial size of tungstenite's read buffer. Most messages are a few hundred bytes long.
+const READ_BUFFER_BYTES: usize = 512;
+/// The number of buffered bytes at which a batch of messages is full. This is the maximum size of a
+/// TLS record.
 const BATCH_BYTES: usize = 16 * 1024;
 
-/// A valid request for a WebSocket.
+/// An extractor for a valid WebSocket upgrade request.
 pub(crate) struct Upgrade {
-    /// The same request, for an ordinary WebSocket of axum.
+    /// The same request as an axum extractor, for handlers that need a regular, buffered WebSocket.
     pub(super) buffered: WebSocketUpgrade,
     pending: OnUpgrade,
     accept_key: String,
@@ -48,43 +50,50 @@ impl<S: Send + Sync> FromRequestParts<S> for Upgrade {
         let pending = parts.extensions.get::<OnUpgrade>().cloned();
         let buffered = WebSocketUpgrade::from_request_parts(parts, state).await;
         let buffered = buffered.map_err(|error| NoUpgrade(error.body_text()))?;
+
         let (Some(pending), Some(key)) = (pending, parts.headers.get(SEC_WEBSOCKET_KEY)) else {
             return Err(NoUpgrade("the control channel requires HTTP/1.1".to_owned()));
         };
+
         Ok(Self { buffered, pending, accept_key: derive_accept_key(key.as_bytes()) })
     }
 }
 
 impl Upgrade {
-    /// Returns the response with these further headers, and the upgrade that follows it.
+    /// Accepts the request. Returns the response, with `headers` added, and a future that resolves
+    /// to the upgraded connection.
     pub(super) fn accept(self, headers: HeaderMap) -> (Response, OnUpgrade) {
-        let own = [
+        let upgrade_headers = [
             (CONNECTION, "upgrade"),
             (UPGRADE, "websocket"),
             (SEC_WEBSOCKET_ACCEPT, self.accept_key.as_str()),
         ];
-        let response = (StatusCode::SWITCHING_PROTOCOLS, own, headers, ()).into_response();
+        let response = (StatusCode::SWITCHING_PROTOCOLS, upgrade_headers, headers, ()).into_response();
         (response, self.pending)
     }
 }
 
-/// The server's end of a WebSocket. Its reader and its writer have to run in the same task, because both may wait to write.
+/// The server side of a WebSocket.
+///
+/// The reader and the writer must run in the same task. The reader also writes when it responds to
+/// a ping, and the stream only wakes one task when it becomes writable.
 pub(super) struct Socket<S = TokioIo<Upgraded>>(Mutex<State<S>>);
 
 struct State<S> {
     stream: S,
     received: Buffer,
     unsent: Buffer,
-    /// The protocol state between the fragments of a message.
+    /// The protocol state of tungstenite while a fragmented message is incomplete.
     fragments: Option<Box<WebSocketContext>>,
-    /// A pong has not been flushed yet.
-    owes_pong: bool,
+    /// Whether a pong is waiting to be flushed.
+    has_pending_pong: bool,
 }
 
 impl Socket {
-    /// Waits until the response has been sent. `None` if the client has left.
+    /// Waits for the upgrade to complete. Returns `None` if the client has disconnected.
     pub(super) async fn open(upgrade: OnUpgrade) -> Option<Self> {
-        Some(Self::new(TokioIo::new(upgrade.await.ok()?)))
+        let stream = upgrade.await.ok()?;
+        Some(Self::new(TokioIo::new(stream)))
     }
 }
 
@@ -95,36 +104,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
             received: Buffer::default(),
             unsent: Buffer::default(),
             fragments: None,
-            owes_pong: false,
+            has_pending_pong: false,
         }))
     }
 
-    /// Receives the next message, and answers pings. Cancel safe.
+    /// Receives the next message, and responds to pings automatically.
+    ///
+    /// This method is cancel safe.
     pub(super) async fn receive(&self) -> Result<Message, Error> {
         poll_fn(|cx| self.0.lock().poll_receive(cx)).await
     }
 
-    /// Adds a message to the next flush. False if that batch is full now.
+    /// Buffers a text message for the next flush. Returns `false` if the batch is now full.
     pub(super) fn push(&self, text: &str) -> bool {
         let mut state = self.0.lock();
         state.push(OpCode::Data(Data::Text), text.as_bytes());
         state.unsent.bytes.len() < BATCH_BYTES
     }
 
-    /// Adds the close frame to the next flush.
+    /// Buffers a close frame for the next flush.
     pub(super) fn push_close(&self) {
         self.0.lock().push(OpCode::Control(Control::Close), &u16::from(CloseCode::Normal).to_be_bytes());
     }
 
+    /// Writes all buffered frames to the stream.
     pub(super) async fn flush(&self) -> io::Result<()> {
         poll_fn(|cx| self.0.lock().poll_flush(cx)).await
     }
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
+    /// Appends a frame to the send buffer.
     fn push(&mut self, opcode: OpCode, payload: &[u8]) {
         let header = FrameHeader { opcode, ..FrameHeader::default() };
-        // Writing to a vector does not fail.
+        // Writing to a `Vec` cannot fail.
         let _ = header.format(payload.len() as u64, &mut self.unsent.bytes);
         self.unsent.bytes.extend_from_slice(payload);
     }
@@ -133,17 +146,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
         self.unsent.poll_flush(cx, &mut self.stream)
     }
 
+    /// Reads from the stream until a complete message or control frame is available.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Message, Error>> {
-        // A client that does not read its pongs is not read either, so they don't pile up.
-        if self.owes_pong {
+        // Stop reading until the last pong has been written. Otherwise, a client that sends pings
+        // without reading the pongs could grow the send buffer without limit.
+        if self.has_pending_pong {
             ready!(self.poll_flush(cx))?;
-            self.owes_pong = false;
+            self.has_pending_pong = false;
         }
+
         loop {
             let Some((header, len)) = first_frame(&self.received.bytes)? else {
                 ready!(self.received.poll_receive(cx, &mut self.stream))?;
                 continue;
             };
+
             match self.decode(&header, len) {
                 Err(Error::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {}
                 decoded => return Poll::Ready(decoded),
@@ -151,42 +168,49 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
         }
     }
 
-    /// Consumes the first frame, of `len` bytes. Fails with `WouldBlock` if its message has more fragments.
+    /// Decodes and consumes the first frame, which is `len` bytes long. Fails with `WouldBlock` if
+    /// the message has more fragments.
     fn decode(&mut self, header: &FrameHeader, len: usize) -> Result<Message, Error> {
+        // Control frames may arrive between the fragments of a message.
         let is_incomplete = match header.opcode {
             OpCode::Data(_) => !header.is_final,
             OpCode::Control(_) => self.fragments.is_some(),
         };
         let mut context = self.fragments.take().unwrap_or_else(|| {
             let config = WebSocketConfig::default()
-                .read_buffer_size(MESSAGE_BYTES)
+                .read_buffer_size(READ_BUFFER_BYTES)
                 .max_message_size(Some(MAX_FRAME_BYTES));
             Box::new(WebSocketContext::new(Role::Server, Some(config)))
         });
+
         let decoded = context.read(&mut OneFrame(&self.received.bytes[..len]));
         self.received.consume(len);
         self.fragments = is_incomplete.then_some(context);
+
         if let Ok(Message::Ping(payload)) = &decoded {
             self.push(OpCode::Control(Control::Pong), payload);
-            self.owes_pong = true;
+            self.has_pending_pong = true;
         }
         decoded
     }
 }
 
-/// The header and the total length of the first frame, once it is complete.
+/// Returns the header and total length of the first frame, or `None` if the frame is incomplete.
 fn first_frame(bytes: &[u8]) -> Result<Option<(FrameHeader, usize)>, Error> {
     let mut cursor = Cursor::new(bytes);
     let Some((header, size)) = FrameHeader::parse(&mut cursor)? else { return Ok(None) };
+
     let size = usize::try_from(size).unwrap_or(usize::MAX);
     if size > MAX_FRAME_BYTES {
         return Err(CapacityError::MessageTooLong { size, max_size: MAX_FRAME_BYTES }.into());
     }
+
     let len = cursor.position() as usize + size;
     Ok((len <= bytes.len()).then_some((header, len)))
 }
 
-/// A frame as a stream for tungstenite. Writes are discarded, because [`State`] answers pings itself.
+/// Presents a single frame to tungstenite as a stream. Writes are discarded, because [`State`]
+/// responds to pings itself.
 struct OneFrame<'a>(&'a [u8]);
 
 impl Read for OneFrame<'_> {
