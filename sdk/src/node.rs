@@ -586,10 +586,11 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// - [`ConnectError::Refused`] if the peer is offline ([`Code::PeerOffline`]), if it does not
-    ///   exist or is hidden by access rules ([`Code::UnknownPeer`]), if no path to it was found
-    ///   ([`Code::NoPath`]), or if access rules forbid the protocol ([`Code::AccessDenied`]). The
-    ///   server can also reject the request with other codes.
+    /// - [`ConnectError::Refused`] if the peer is offline or does not exist
+    ///   ([`Code::PeerOffline`]), if no path to it was found ([`Code::NoPath`]), or if access rules
+    ///   forbid the protocol ([`Code::AccessDenied`]). In a cluster with access rules, a peer that
+    ///   is offline or off limits is usually reported as [`Code::UnknownPeer`], so as not to reveal
+    ///   whether it exists. The server can also reject the request with other codes.
     /// - [`ConnectError::Handshake`] if a path was found, but the QUIC handshake failed.
     /// - [`ConnectError::NodeEnded`] if this node has shut down.
     ///
