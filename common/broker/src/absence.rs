@@ -1,7 +1,11 @@
-//! Carries a node's standing from one presence to the next.
+//! Preserves a node's access control state between sessions.
 //!
-//! Connections between nodes outlast a lost control connection, and a node that says goodbye may still deliver its last bytes. So an
-//! absent node keeps its permits for a grace period. It is remembered beyond that for watchers that were away themselves.
+//! Peer-to-peer connections survive the loss of a control connection, and a node that leaves
+//! gracefully may still be delivering its remaining data. An offline node therefore keeps its
+//! permits for a grace period.
+//!
+//! The broker remembers the node even after the grace period, so that it can update peers that were
+//! offline themselves in the meantime.
 
 use std::time::{Duration, Instant};
 

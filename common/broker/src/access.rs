@@ -1,4 +1,4 @@
-//! Applies changes of rules and attributes.
+//! Applies changes to access rules and node attributes.
 
 use std::sync::Arc;
 use std::time::Instant;

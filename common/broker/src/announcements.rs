@@ -1,7 +1,12 @@
-//! Nodes that are present by repeated announcements, without a control connection: storage nodes that speak only HTTP.
+//! Tracks nodes that stay online by sending periodic announcements instead of holding a control
+//! connection.
 //!
-//! Such a node is no member: nothing is sent to it, and it is not introduced. A node with a control connection can announce itself
-//! too. Then its presence is that of the connection, and only its description of itself is kept here.
+//! This is intended for storage nodes that only use HTTP. The broker does not treat such a node as
+//! a member: it never sends messages to it or introduces it to peers.
+//!
+//! A node with a control connection can send announcements too. In that case, the connection
+//! determines whether the node is online, and this module only stores the information in the
+//! announcement.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! The broker's inputs, outputs, events and views.
+//! The public types of the broker: inputs, outputs, events and views of its state.
 
 mod event;
 mod holder;

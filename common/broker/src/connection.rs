@@ -1,4 +1,7 @@
-//! Control connections: the messages allowed in each phase, and closing.
+//! The lifecycle of a control connection.
+//!
+//! This module checks which messages are allowed in each phase of a connection, and cleans up when
+//! the connection closes.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

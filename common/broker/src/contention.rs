@@ -1,14 +1,17 @@
-//! Two processes with one key, or two nodes with one name.
+//! Resolves conflicts between two processes that use the same key, or two nodes that use the same
+//! name.
 //!
-//! A second process with the key of a member is mostly the same machine after a restart. But if a disk was copied, it is another
-//! machine, and both would replace each other for ever. So the member is asked for a sign of life. While it answers it stays, and
-//! the second process is refused. If it does not answer, its machine has crashed or has lost its network, and the second process
-//! gets in.
+//! When a second process joins with the key of a connected member, it is usually the same machine
+//! after a restart. However, it can also be a different machine with a cloned disk, in which case
+//! the two would keep replacing each other forever. The broker therefore pings the existing member
+//! first. If the member responds, it stays and the second process is rejected. If it does not
+//! respond, its machine has crashed or lost connectivity, and the second process is admitted.
 //!
-//! A process that only comes back replaces its own older connection at once. It is known by its instance number, or by its resume
-//! token if it is of an earlier release.
+//! A process that is merely reconnecting replaces its previous connection immediately. It is
+//! recognized by its instance ID or, if it runs an older Meetpoint version, by its resume token.
 //!
-//! An ephemeral member has its name for as long as it answers, too, because its key ends with its process.
+//! The same check applies to the name of an ephemeral member. Because its key does not outlive its
+//! process, such a member keeps its name only for as long as it responds.
 
 use std::time::{Duration, Instant};
 

@@ -1,8 +1,12 @@
-//! The directory: the present members that all members are told about.
+//! The peer directory, which is the list of online members that is sent to every member.
 //!
-//! The directory has a limited size ([`Limits::announced_peers`](crate::Limits::announced_peers)); other members are found by name
-//! or id. Its changes go to a limited number of subscribers; further members get them later ([`lagging`]).
-//! So a join costs a bounded number of messages, however large the cluster is. A message for many members is encoded once.
+//! The size of the directory is limited by
+//! [`Limits::announced_peers`](crate::Limits::announced_peers). Members that are not listed can
+//! still be looked up by name or ID.
+//!
+//! Changes are pushed immediately to a limited number of subscribers, and the remaining members
+//! receive them later (see [`lagging`]). The number of messages per join is therefore bounded,
+//! regardless of the size of the cluster. A message that goes to many members is encoded only once.
 
 mod lagging;
 

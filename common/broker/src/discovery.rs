@@ -1,7 +1,11 @@
-//! Classifies a member by STUN: waits for its observed address, sends dial-backs, and derives the class.
+//! Classifies a member using STUN.
 //!
-//! A proof belongs to an address and not to a node. Each dial-back's nonce is kept with the address to which it was sent. If
-//! the address changes, the class falls back at once, and the new address has to be proven.
+//! The broker waits until the member's address has been observed, requests dial-backs to test
+//! whether it is reachable, and derives the class from the results.
+//!
+//! A proof of reachability applies to an address, not to a node, so the nonce of each dial-back is
+//! stored together with its destination. If the address changes, the class is downgraded
+//! immediately, and reachability must be proven again for the new address.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -1,7 +1,8 @@
-//! Dormant members, which keep only their control connection.
+//! Handling of dormant members, which are asleep and maintain only their control connection.
 //!
-//! A dormant member keeps its class. It gets no introductions, dial-backs or changes of the directory, and is no witness. Dormancy
-//! suspends no deadline of the admission: a member that has something to prove is woken.
+//! A dormant member keeps its class. It receives no introductions, dial-backs or directory updates,
+//! and is not used as a witness for dial-backs. Admission deadlines keep running during dormancy,
+//! so the broker wakes a member that still has to complete its classification.
 
 use std::time::Instant;
 

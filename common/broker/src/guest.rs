@@ -1,4 +1,7 @@
-//! Members that have not joined: the guests of a peer introducer, while no server can be reached.
+//! Admission of the guests of a peer introducer.
+//!
+//! While no server is reachable, guests become members of the introducer's broker without going
+//! through the join handshake.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -1,8 +1,11 @@
-//! The behavior of NATs, as nodes have reported it, as a hint for the next node behind the same one.
+//! A cache of reported NAT behavior, used as a hint for other nodes behind the same NAT.
 //!
-//! The welcome of a node contains the report of the last node of its cluster at the same address, so that it measures the likeliest
-//! behavior first. A hint is no evidence: carriers put many customers with different routers behind one address, and a node may
-//! lie. No class and no ticket depends on a hint. A wrong one costs a node a round trip.
+//! A node's `welcome` message includes the behavior that was last reported from the same address in
+//! the same cluster. The node can then test for the most likely behavior first.
+//!
+//! Hints are not reliable, because carriers put many customers with different routers behind one
+//! address, and because a node may lie. They therefore never affect a class or a ticket. An
+//! incorrect hint only costs the node one extra round trip.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

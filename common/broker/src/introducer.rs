@@ -1,12 +1,15 @@
-//! A peer introducer: a publicly reachable node that introduces its peers while no server can be reached.
+//! The peer introducer, which lets a publicly reachable node introduce its peers to each other
+//! while no server is reachable.
 //!
-//! The introducer uses a [`Broker`] whose members are its guests: peers whose connections prove their keys, and whose
-//! certificates prove their membership. The broker keeps presences, names and waiting requests, and limits the tickets.
-//! Nobody trusts an introducer ([`meetpoint_proto::meet`]), so it tells two guests about each other and not where to
-//! send, and passes on the halves that they sign for each other.
+//! The introducer wraps a [`Broker`] and adds its guests to it as members. A guest is a peer that
+//! has proven ownership of its key by connecting, and has presented a valid membership certificate.
+//! The broker tracks sessions, names and pending requests, and limits the number of tickets.
 //!
-//! The agent decides whether this node may introduce. The signatures of the halves are not checked here, since only the two
-//! guests have to trust them.
+//! Guests do not trust the introducer (see [`meetpoint_proto::meet`]), so it cannot tell them where
+//! to send packets. It only notifies two guests of each other, and forwards the ticket halves that
+//! they sign. It does not verify these signatures, since only the two guests rely on them.
+//!
+//! The node's agent (`meetpoint-agent`) decides whether the node may act as an introducer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

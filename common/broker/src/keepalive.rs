@@ -1,6 +1,8 @@
-//! The keep-alive of one control connection: when to ping, when to give up, and the round trip.
+//! Keepalive logic for a single control connection.
 //!
-//! The broker runs it for its own connections, and a holding server for those that it holds.
+//! This module decides when to send a ping and when to close the connection, and measures the
+//! round-trip time. The broker uses it for its own connections. A server that terminates
+//! connections on behalf of the broker runs the same logic for them.
 
 use std::time::{Duration, Instant};
 

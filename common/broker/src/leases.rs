@@ -1,11 +1,15 @@
-//! Grants, renews and releases leases, and ends those that have expired. A lease is a name that at most one node holds at a time.
+//! Grants, renews, releases and expires leases.
 //!
-//! The registry says which node holds a lease, and this machine for how long: it has the registry free a lease whose holder has not
-//! renewed it within its TTL, and gives it to the next node only when the registry says that it is free. No wall clock takes part.
-//! A server that starts gives each lease in the registry its whole TTL again, so a lease may last longer than its holder expects,
-//! and never shorter.
+//! A lease is a name that at most one node can hold at a time. It belongs to the node, not to a
+//! connection, so it survives a disconnect.
 //!
-//! A lease belongs to the node and not to its connection, so it outlives that.
+//! The registry records which node holds a lease, and the broker tracks when it expires. If the
+//! holder does not renew the lease within its TTL, the broker asks the registry to release it. The
+//! lease is only granted to the next node after the registry has confirmed that it is free.
+//!
+//! Expiry does not depend on the wall clock. When a server starts, it restarts the full TTL of
+//! every lease in the registry. A lease can therefore last longer than its holder expects, but
+//! never expires early.
 
 use std::time::{Duration, Instant};
 

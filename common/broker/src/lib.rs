@@ -1,27 +1,41 @@
-//! The decisions of a rendezvous server, without any IO.
+//! The sans-I/O state machine at the core of a rendezvous server.
 //!
-//! The broker knows which nodes are present and at which address each of them was observed, and introduces two of them by a
-//! ticket. Its model:
+//! The broker tracks which nodes are online and the addresses at which they were observed, and
+//! introduces nodes to each other by issuing tickets.
 //!
-//! * A **connection** goes through the phases Greeting, Challenged, Admitting and Member. One that takes too long is closed.
-//!   Each join asks the registry once ([`Output::Admit`]), and the node is welcomed after the registry has stored it.
-//! * A **presence** is a node's stay on one connection. If the node connects again, the newer connection counts. A second process
-//!   with the same key gets in only if the first one no longer answers.
-//! * A connection that another server holds may be **resumed** by the next leader's broker, without a new join.
-//! * **Observed, not claimed**: public candidates are addresses from which the STUN server has authenticated a Binding of that very
-//!   presence. A node's own claim counts only for addresses in its own network, and only peers at the same site, or in an
-//!   effectively PRIVATE cluster, get them.
-//! * A node without a control connection is present as long as it **announces** itself. It is no member, and is not introduced.
-//! * A **member that no longer passes the rules**, because its cluster or its own network has changed, stays connected and has
-//!   a minute to pass them again.
-//! * A **lease** is a name that at most one node of a cluster holds. The registry says which one, and the broker for how long.
-//! * A **permit** says what two nodes may do at each other. Under rules, a node that a member may not reach looks like none at all.
-//! * A **ticket** is the only way to have two nodes send to each other. It is minted once, for two present members, and
-//!   expires.
+//! # Concepts
 //!
-//! The broker has no sockets, no storage and no clock (time is an argument), and does not limit rates by address: the
-//! shell does, since it knows the proxies. It is a crate of its own because a publicly reachable node uses it too, to
-//! introduce its peers while no server can be reached ([`Introducer`]).
+//! * A **connection** goes through the phases `Greeting`, `Challenged`, `Admitting` and `Member`,
+//!   and is closed if the handshake takes too long. Each join makes one request to the registry
+//!   ([`Output::Admit`]), and the node is welcomed only after the registry has stored it.
+//! * A **session** (called a presence in the code) is the period that a node spends on one
+//!   connection. If the node reconnects, the new connection replaces the old one. A second process
+//!   with the same key is only admitted if the first one no longer responds.
+//! * If a connection terminates at another server, the broker of the next leader can **resume** it
+//!   without a new join.
+//! * Public candidates must be **observed**: the STUN server must have authenticated a Binding
+//!   request from that address for the same session. Self-reported addresses are only accepted if
+//!   they belong to the node's local network. They are shared only with peers at the same site, or
+//!   within an effectively PRIVATE cluster.
+//! * A node without a control connection counts as online for as long as it sends
+//!   **announcements**. It is not a member of the broker, and is never introduced.
+//! * A member that no longer satisfies the admission rules, because its cluster or its network has
+//!   changed, is put on **probation**. It stays connected, and has one minute to satisfy them
+//!   again.
+//! * A **lease** is a name that at most one node in a cluster can hold. The registry records the
+//!   holder, and the broker tracks the expiry.
+//! * A **permit** specifies which actions two nodes may perform on each other. If access rules
+//!   prevent a member from reaching a node, that node appears not to exist.
+//! * A **ticket** is the only way to make two nodes send packets to each other. It is issued once,
+//!   for two online members, and has a limited lifetime.
+//!
+//! # Scope
+//!
+//! The broker has no sockets or storage, and takes the current time as an argument. Rate limiting
+//! by address is left to the I/O layer, which knows about proxies.
+//!
+//! The broker is a separate crate because publicly reachable nodes use it too, to introduce their
+//! peers while no server is reachable (see [`Introducer`]).
 
 mod absence;
 mod access;

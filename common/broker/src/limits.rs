@@ -1,4 +1,4 @@
-//! The broker's limits and intervals. The shell can set each of them.
+//! Configurable limits, timeouts and intervals of the broker.
 
 use std::time::Duration;
 

@@ -1,7 +1,9 @@
-//! The directory under rules, where each member has a listing of its own.
+//! Per-member views of the peer directory, for clusters that have access rules.
 //!
-//! A listing has those nodes of the directory and of the member's owner that it may reach outside of rooms. Both sets are bounded, so
-//! no change looks at all pairs.
+//! A member's view is called its *listing*. It is drawn from two sets: the nodes in the directory,
+//! and the nodes that have the same owner as the member. A node is listed only if the rules allow
+//! the member to reach it without sharing a room. Both sets are bounded in size, so a change never
+//! requires evaluating every pair of nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! The periodic traffic of members: pings and repeated Bindings.
+//! Handles the periodic traffic from members: pings and repeated STUN Binding requests.
 //!
-//! A holding server takes both over after the member's first pong. The member then costs the broker nothing while it is idle. If that
-//! server fails, its link ends, and with it the presences.
+//! If another server terminates a member's connection, that server takes over both after the
+//! member's first pong. An idle member then causes no work for the broker. If that server fails,
+//! its link to the broker closes, which ends the sessions of all its members.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

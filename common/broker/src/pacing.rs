@@ -1,4 +1,7 @@
-//! Paces permits and room updates. One change can cause thousands for a member, and the shell closes a connection whose queue is full.
+//! Paces the delivery of permits and room updates to a member.
+//!
+//! A single change can generate thousands of messages for one member. Without pacing, they would
+//! fill the connection's send queue, and the I/O layer would close the connection.
 
 use std::sync::Arc;
 use std::time::Instant;

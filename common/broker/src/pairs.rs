@@ -1,7 +1,8 @@
-//! The last introductions of each pair of nodes and how they ended, to explain why two nodes have no direct path.
+//! A history of the recent introductions between each pair of nodes, and their outcomes.
 //!
-//! Nothing is decided by this table, and all of it is the nodes' own reports. It is kept in memory, with a limited size, for an
-//! hour.
+//! The history is used to explain why two nodes have no direct path. It is based on the nodes' own
+//! reports, and does not affect any decision. It is kept in memory, is bounded in size, and covers
+//! the last hour.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Renews and ends passes, and locks out owners.
+//! Renewal and expiry of passes (JWTs), and lockout of node owners.
 
 use std::time::Instant;
 

@@ -1,7 +1,10 @@
-//! The paths between present members, as they last reported them, for the operator's graph of a cluster.
+//! Tracks the paths that online members report, for the cluster graph that is shown to operators.
 //!
-//! Nothing is decided by these reports. A member reports once for each ticket, and when it gives up the path. If the path changes
-//! between, the server does not learn that until the two are introduced again. A report is forgotten when either presence ends.
+//! A member sends a report once per ticket, and again when it abandons the path. If the path
+//! changes in between, the server does not find out until the two nodes are introduced again. A
+//! report is discarded when the session of either node ends.
+//!
+//! The reports are purely informational, and do not affect any decision.
 
 use std::ops::Bound;
 use std::time::{Duration, Instant};

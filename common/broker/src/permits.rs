@@ -1,4 +1,7 @@
-//! Keeps permits up to date. A member watches the peers to which it has paths, and a change evaluates only those pairs.
+//! Keeps the permits of members up to date.
+//!
+//! Each member *watches* the peers to which it has a path. When something changes, only the watched
+//! pairs are reevaluated.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Instant;

@@ -1,7 +1,11 @@
-//! Nodes that were refused and have not joined since. Without this they look to the operator like nodes that are switched off.
+//! Tracks nodes that were rejected and have not joined since.
 //!
-//! Many refusals come before the node has proven its key. So whoever knows a node's id can have it listed here while the node is
-//! away. Nothing is decided by it.
+//! Without this list, an operator could not distinguish a rejected node from one that is powered
+//! off.
+//!
+//! Many rejections happen before the node has proven ownership of its key, so anyone who knows the
+//! ID of an offline node can cause it to be listed here. The list is therefore purely
+//! informational, and does not affect any decision.
 
 use std::net::IpAddr;
 use std::ops::Bound;

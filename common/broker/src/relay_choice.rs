@@ -1,7 +1,11 @@
-//! Chooses the relays of each relayed pair: the one with the least sum of both nodes' round trips, and the next one as a standby.
+//! Selects the relays for each pair of relayed nodes.
 //!
-//! A pair counts once both nodes have reported it, so no node learns anything about a stranger. The reports carry the latest
-//! choice, which therefore outlasts a change of the leader.
+//! The primary relay is the one that minimizes the sum of the two nodes' round-trip times, and the
+//! second-best relay serves as a standby.
+//!
+//! A pair is only considered after both nodes have reported it, so a node cannot learn anything
+//! about an unrelated node. The reports include the current selection, which allows it to survive a
+//! leader change.
 
 use std::net::IpAddr;
 use std::time::Instant;

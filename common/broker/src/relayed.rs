@@ -1,7 +1,8 @@
-//! The relayed addresses of members, and the peers that are told about them.
+//! Tracks the relayed addresses of members, and forwards them to their peers.
 //!
-//! Only addresses of the relay that the node was told of count. Peers with a running ticket get them at once, in a message of their own
-//! (`candidates`), so no introduction has to wait for an allocation.
+//! An address is only accepted if it belongs to a relay that the server has advertised to the node.
+//! Peers with an active ticket receive new addresses immediately in a separate `candidates`
+//! message, so an introduction never has to wait for an allocation.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

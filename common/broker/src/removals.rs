@@ -1,8 +1,13 @@
-//! Chooses the members that are told of a removal in a cluster without rules.
+//! Notifies members when a node is removed from a cluster that has no access rules.
 //!
-//! * The directory's subscribers, and the members that this broker has introduced to the removed node, are told at once.
-//! * Other members with any peer are told in steps. They may have a path from before a failover, or be introduced by that peer later.
-//! * A member without peers can meet nobody without a server. It is told before its first introduction.
+//! The timing depends on the member:
+//!
+//! * Subscribers to the peer directory are notified immediately, as are members that this broker
+//!   has introduced to the removed node.
+//! * Other members that have at least one peer are notified in batches. They may have a path to the
+//!   removed node from before a failover, or one of their peers may introduce them to it later.
+//! * A member without peers cannot connect to anyone without a server, so it is not notified until
+//!   just before its first introduction.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,10 @@
-//! The reports of the cluster layer's members on each other, merged for the operator.
+//! Merges the health reports that members of the cluster layer send about each other.
 //!
-//! Nothing is decided by them. A report is forgotten with the presence of its member. Members also name nodes that are no longer
-//! here, by id, so the names of those that were lost last are remembered.
+//! The result is shown to the operator, and does not affect any decision. A report is discarded
+//! when its sender's session ends.
+//!
+//! Reports identify nodes only by ID, and may refer to nodes that are no longer connected. The
+//! broker therefore remembers the names of the most recently lost members.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,11 +1,17 @@
-//! Connections that outlast a broker, because a server that does not lead holds them.
+//! Resumes sessions on a new broker after a leader change.
 //!
-//! That server keeps the member's [`PresenceRecord`], and gives it to the next leader's broker. The record stands for the join: the
-//! connection has proven the node's key before, and servers trust each other. The registry is still asked, because the earlier broker may
-//! have ended between a removal and the closing of the connection. The node then says again all that it says after a welcome.
+//! A connection that terminates at a follower can outlive the leader's broker. The follower stores
+//! the member's [`PresenceRecord`], and hands it to the broker of the next leader. The record
+//! replaces the join handshake, because the node has already proven ownership of its key on this
+//! connection, and the servers trust each other.
 //!
-//! A resumption is never refused, and replaces no presence. If anything is against it the connection is just closed, and the node's next
-//! join is judged with all the rights that it shows.
+//! The broker still checks the registry, since the previous broker may have stopped after the node
+//! was removed but before its connection was closed. Once the session is resumed, the node resends
+//! everything that it normally sends after `welcome`.
+//!
+//! A resumption never results in an error message, and never replaces an existing session. If any
+//! check fails, the connection is simply closed. The node then joins again, and is evaluated with
+//! its full credentials.
 
 use std::time::Instant;
 

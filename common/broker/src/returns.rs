@@ -1,12 +1,15 @@
-//! Connect requests for peers that are on their way back.
+//! Holds connect requests for peers that are expected to reconnect soon.
 //!
-//! After a restart or a change of the leader, nodes come back one by one, and the first ones ask for peers that are not back yet. So for
-//! [`Limits::return_timeout`](crate::Limits::return_timeout) a request for a registered node waits, unless this broker has seen that node leave.
+//! After a restart or a leader change, nodes reconnect one by one, and the first to arrive may
+//! request peers that are not back yet. During the initial
+//! [`Limits::return_timeout`](crate::Limits::return_timeout), a request for a registered node
+//! therefore waits instead of failing, unless this broker has seen the node leave. Requests also
+//! wait for a node that was disconnected because a seed, server or proxy failed.
 //!
-//! Requests also wait for a node that was cut off by the failure of a seed, server or proxy.
-//!
-//! The nodes of a lost leader all join at once, and the awaited ones are among them. So the challenges of the others are deferred while awaited
-//! nodes keep coming, and are then sent a few at a time.
+//! When a leader fails, all of its nodes rejoin at the same time, including those that requests are
+//! waiting for. To give these nodes priority, the broker defers the challenges of the other nodes
+//! for as long as awaited nodes keep arriving. It then sends the deferred challenges in small
+//! batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

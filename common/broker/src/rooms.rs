@@ -1,4 +1,6 @@
-//! Rooms: presence by a name. They are kept only in memory, and a node enters its rooms again with each presence.
+//! Rooms, which are named groups of nodes that are notified when others enter or leave.
+//!
+//! Rooms are kept only in memory, so a node enters its rooms again at the start of each session.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

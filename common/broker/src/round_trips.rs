@@ -1,4 +1,6 @@
-//! Moving averages of the round trips that nodes report, for operators and for clients that measure nothing themselves.
+//! Moving averages of the round-trip times that nodes measure to each relay.
+//!
+//! The averages are provided to operators, and to clients that do not take their own measurements.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Counts members by source address.
+//! Counts the connected members per source IPv4 address or IPv6 /64 prefix.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};

@@ -1,4 +1,4 @@
-//! The broker's state: connections, members, clusters and tickets.
+//! The internal state of the broker: connections, members, clusters and tickets.
 
 mod access;
 mod announced;

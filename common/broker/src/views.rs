@@ -1,4 +1,4 @@
-//! Answers the shell's questions about present members.
+//! Read-only queries about online members, for use by the I/O layer.
 
 use std::iter::repeat_n;
 use std::net::IpAddr;

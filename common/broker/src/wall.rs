@@ -1,10 +1,14 @@
-//! Tracks the wall clock, and renews all certificates when it is set.
+//! Detects jumps in the wall clock, and renews all certificates when one occurs.
 //!
-//! Certificates, STUN credentials and resume tokens end by the server's wall clock, and a node judges its peers' certificates
-//! by the time that the server has told it. If the clock is set while nodes are present (a board without a battery gets the
-//! time a minute after its start, or a machine has slept), those that joined before would refuse the certificates of those that
-//! join after, and the reverse. So all members get a new certificate then, which also tells the new time. A member that can't
-//! take the time from it has to join anew: a node of revision 0, and one whose certificate another server has made.
+//! Certificates, STUN credentials and resume tokens expire according to the server's wall clock,
+//! and a node validates its peers' certificates against the time that it received from the server.
+//! The clock can jump while nodes are online, for example when a machine wakes from sleep, or when
+//! a board without a battery-backed clock synchronizes a minute after booting. Nodes that joined
+//! before the jump and nodes that joined after it would then reject each other's certificates.
+//!
+//! To prevent this, the broker issues a new certificate to every member, which also gives it the
+//! new time. A member that cannot get the time this way has to rejoin. This applies to nodes with
+//! protocol revision 0, and to nodes with a certificate issued by another server.
 
 use std::time::Instant;
 

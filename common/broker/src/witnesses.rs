@@ -1,8 +1,12 @@
-//! Chooses who sends a dial-back.
+//! Selects the sender of a dial-back.
 //!
-//! A dial-back proves something only if it comes from an address to which the node has never sent. A server's second address is one.
-//! Otherwise witnesses send it: the other seeds, or else publicly reachable members. The node may have sent to any of these, so only
-//! nodes that then ignore the dial-back get one.
+//! A dial-back only proves reachability if it comes from an address that the node has never
+//! contacted. If the server has a second address, the dial-back is sent from there. Otherwise, it
+//! is sent by *witnesses*: the other seeds or, if none of them has a suitable address, publicly
+//! reachable members.
+//!
+//! The node may already have contacted a witness, in which case it must ignore the dial-back.
+//! Witnesses are therefore only used for nodes with a protocol revision that implements this check.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;

@@ -1,4 +1,6 @@
-//! Formats dates and durations for people. JSON output has milliseconds since 1970 instead.
+//! Human-readable formatting of dates and durations.
+//!
+//! JSON output uses Unix timestamps in milliseconds instead.
 
 use time::UtcDateTime;
 

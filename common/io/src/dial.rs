@@ -1,8 +1,8 @@
-//! The dialer for outbound TCP connections of servers, commands and nodes.
+//! The dialer that servers, nodes and CLI commands use for outbound TCP connections.
 //!
-//! A [`Dial`] resolves the host, translates its addresses if the machine is behind NAT64, races
-//! them, and tunnels through a proxy if one is configured. It reaches the network only through a
-//! [`Gate`], which lets the SDK apply its egress filter to every step.
+//! A [`Dial`] resolves the host, translates its addresses if the machine is behind NAT64, and races
+//! connection attempts to them. If a proxy is configured, it tunnels through the proxy. All network
+//! access goes through a [`Gate`], which lets the SDK apply its egress filter to every step.
 
 mod gate;
 mod race;

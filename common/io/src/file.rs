@@ -1,6 +1,8 @@
-//! Atomic file writes: after a crash or a power failure, a file has either its old or its new content.
+//! Atomic file writes.
 //!
-//! The content goes to a temporary file beside the target. A commit syncs that file, gives it the target's name, and syncs the folder.
+//! After a crash or a power failure, a file contains either its old or its new contents. The data
+//! is first written to a temporary file in the same directory. Committing the write syncs that
+//! file, moves it to the target path, and then syncs the directory.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read, Write};

@@ -1,7 +1,8 @@
-//! A small HTTP/1 client (RFC 9112): one request at a time over a stream that the caller has opened.
+//! A minimal HTTP/1 client (RFC 9112).
 //!
-//! The client has no timeouts, redirects, connection pool or streamed request bodies. It keeps the SDK small: a full client was
-//! measured at 65 crates.
+//! The client sends one request at a time over a stream provided by the caller. It does not support
+//! timeouts, redirects, connection pooling or streaming request bodies. It exists to keep the SDK
+//! small, since a full-featured client was found to pull in 65 crates.
 
 mod decoder;
 mod request;

@@ -1,8 +1,11 @@
-//! Input and output that Meetpoint's SDK, server and command line share: atomic and private files, a small HTTP/1 client, TLS with a
-//! custom check of the server's certificate, tunnels through proxies, and connections between local processes.
+//! I/O utilities shared by the Meetpoint SDK, server and CLI.
 //!
-//! Only [`dial`] opens a socket to another machine. Elsewhere callers pass in a stream, because all
-//! traffic of a node has to pass the SDK's egress filter. This crate is not part of the SDK's API.
+//! This crate provides atomic writes and private files, a minimal HTTP/1 client, TLS with custom
+//! certificate verification, proxy tunnels, and connections between local processes. It is not part
+//! of the SDK's public API.
+//!
+//! Only [`dial`] opens connections to other machines. The other modules take a stream from the
+//! caller, because all of a node's traffic must go through the SDK's egress filter.
 
 #[cfg(feature = "text")]
 pub mod date;

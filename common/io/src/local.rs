@@ -1,7 +1,8 @@
-//! Connections between the processes of one user on one machine, found by the path of a file.
+//! Connections between local processes of the same user, addressed by a file path.
 //!
-//! On Unix the file is a socket with mode 0600. On Windows it is a private file with a loopback port and two secrets: named pipes can't be
-//! closed in one direction, which streams to other machines need.
+//! On Unix, the file is a Unix domain socket with mode 0600. On Windows, it is a private file that
+//! contains a loopback port number and two secrets. Named pipes are not used because they do not
+//! support half-close, which is needed to forward streams to other machines.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
-//! IPv4 for a machine that has only IPv6 and NAT64.
+//! IPv4 connectivity for machines on IPv6-only networks with NAT64.
 //!
-//! Sockets translate addresses as a CLAT does (RFC 6877), so the rest of the program sees one more
-//! NAT. A machine with a default route for IPv4, such as one with its own CLAT, translates nothing.
+//! Addresses are translated at the socket level, in the same way as in a CLAT (RFC 6877). To the
+//! rest of the code, this looks like one additional NAT. No translation takes place if the machine
+//! has a default IPv4 route, for example because it already runs a CLAT.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

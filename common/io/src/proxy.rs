@@ -1,4 +1,7 @@
-//! Outgoing proxies: which one the environment names for a host, by the rules of curl, and a tunnel through it.
+//! Support for outbound connections through a proxy.
+//!
+//! This module selects the proxy for a host from environment variables, following the same rules as
+//! curl, and opens a tunnel through it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

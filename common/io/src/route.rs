@@ -1,4 +1,6 @@
-//! Queries the routing table. Nothing is sent: connecting a UDP socket only selects a route.
+//! Routing table lookups.
+//!
+//! A lookup connects a UDP socket, which selects a route without sending any packets.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 

@@ -1,4 +1,4 @@
-//! Parses sizes and rates in bytes, as users write them in flags.
+//! Parsing of byte sizes and rates in command-line flags, such as `500k` or `20G`.
 
 use std::num::NonZeroU64;
 

@@ -1,4 +1,7 @@
-//! Supervises the tasks of a server, and shuts them down in two stages.
+//! Supervision and shutdown of a server's tasks.
+//!
+//! Shutdown has two stages. The tasks are first asked to stop, and any that remain are then
+//! aborted.
 
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Reads hand-edited text files that flags name.
+//! Reading of user-edited text files, such as token files passed on the command line.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;

@@ -1,6 +1,8 @@
-//! A TLS client whose caller decides which server certificates are acceptable, and the validity of a certificate.
+//! TLS client configuration with custom certificate verification, and helpers for inspecting
+//! certificates.
 //!
-//! Whatever the caller accepts, the server still has to prove in the handshake that it holds the certificate's key.
+//! The caller decides which server certificates to accept. Regardless of that decision, the server
+//! must still prove during the handshake that it holds the certificate's private key.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,7 +1,10 @@
-//! Who may do what in a cluster: attested [`Attributes`], the operator's [`Rules`], and the [`Permit`] for a pair of nodes.
+//! Access control within a cluster.
 //!
-//! Only servers evaluate rules. A node gets a permit for each peer and enforces that, because a copy of the rules would tell it the names
-//! and owners of strangers.
+//! The server attests the [`Attributes`] of each node, and evaluates the operator's [`Rules`] to
+//! produce a [`Permit`] for a pair of nodes.
+//!
+//! Only servers evaluate rules. A node receives and enforces one permit per peer, because a copy of
+//! the rules would reveal the names and owners of unrelated nodes.
 
 mod action;
 mod attributes;

@@ -1,7 +1,8 @@
-//! Classifies addresses by the IANA special-purpose registries.
+//! Classification of IP addresses according to the IANA special-purpose address registries.
 //!
-//! Addresses are canonicalised first ([`canonical`]): address rules are usually bypassed by another notation of the same
-//! address, such as an IPv4 address inside an IPv6 one.
+//! Addresses are normalized with [`canonical`] before they are classified. Otherwise, an address
+//! rule could be bypassed by writing the same address in a different notation, such as an IPv4
+//! address embedded in an IPv6 address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

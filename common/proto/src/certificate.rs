@@ -1,11 +1,16 @@
-//! Membership certificates, by which a cluster's key signs that a node is a member under a name, and revocations, by which
-//! it signs that a node no longer is one.
+//! Membership certificates and their revocations.
 //!
-//! Peers check certificates in every introduction. So a server without the cluster's key can't pass off a stranger as a
-//! member, and a foreign server can admit a member without asking the home server.
+//! Both are signed with the cluster key. A certificate states that a node is a member under a given
+//! name, and a revocation states that the node is no longer a member.
 //!
-//! A revocation covers the certificates that end by its `until`. One that ends later was made after the removal, so the
-//! cluster has taken the node back, and nobody has to be told that the revocation is lifted.
+//! Peers verify each other's certificates in every introduction. As a result, a server without the
+//! cluster key cannot pass off an outsider as a member, and a foreign server can admit a member
+//! without contacting the home server.
+//!
+//! A revocation applies to all certificates that expire no later than its `until` time. A
+//! certificate with a later expiry must have been issued after the removal, which means that the
+//! cluster has readmitted the node. There is therefore no need to notify anyone when a revocation
+//! is lifted.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,9 +1,13 @@
-//! The directory: which node has which block, and how hot each block is.
+//! Types for the block directory, which tracks where blocks are stored and how heavily they are
+//! used.
 //!
-//! A *block* is anything that an application gives an id: a file, a chunk, a model. Its *holders* are the nodes that have it. Nodes
-//! report in [`Batch`]es, signed by [`Signed`] where the connection does not prove who they are. A node that was away finds the
-//! missing reports by [`sync`], and a program that keeps a copy of the directory gets the changes by [`copy`]. A node describes
-//! itself in an [`Announcement`].
+//! A *block* is any piece of data that an application assigns an ID to, such as a file, a chunk or
+//! a model. The nodes that store a block are its *holders*.
+//!
+//! Nodes report changes in [`Batch`]es, and describe themselves in an [`Announcement`]. If the
+//! connection does not authenticate the node, the report is wrapped in [`Signed`]. A node that has
+//! been offline uses [`sync`] to find out which reports the server is missing. An application that
+//! keeps a local copy of the directory uses [`copy`] to fetch the changes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,37 +31,41 @@ pub mod sync;
 pub use announcement::{Announcement, AnnouncementError, JoinRequest, MAX_ADDRESSES, NodeMetrics, Voucher};
 pub use hash::{BlockHash, BlockHashError, block_key};
 
-/// Longest id of a block, in bytes.
+/// The maximum length of a block ID, in bytes.
 pub const MAX_BLOCK_ID_LEN: usize = 256;
 /// Most updates in a batch.
 pub const MAX_UPDATES: usize = 1_000;
-/// Largest size of a block's free fields as JSON, in bytes.
+/// The maximum size of a block's custom fields when encoded as JSON, in bytes.
 pub const MAX_FIELDS_LEN: usize = 8 << 10;
 /// The allowed difference between the signer's clock and the verifier's.
 pub const MAX_SKEW_MS: u64 = 5 * 60 * 1_000;
 
-/// The id that an application gives a block: text without control characters.
+/// The application-defined identifier of a block.
+///
+/// A block ID is a string of 1 to [`MAX_BLOCK_ID_LEN`] bytes that contains no control characters.
+/// Create one with [`str::parse`], or convert a `String` with [`TryFrom`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct BlockId(String);
 
-/// Why a text is no id of a block.
+/// An error returned when a string is not a valid [`BlockId`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BlockIdError {
-    /// Empty, or longer than [`MAX_BLOCK_ID_LEN`].
+    /// The string is empty, or is longer than [`MAX_BLOCK_ID_LEN`] bytes.
     #[error("invalid block ID: must be 1 to {MAX_BLOCK_ID_LEN} bytes long, got {len}")]
     Length {
-        /// The text's length in bytes.
+        /// The length of the string, in bytes.
         len: usize,
     },
-    /// The text has control characters, which could change how other text is displayed.
+    /// The string contains control characters. These are not allowed because they could affect how
+    /// the surrounding text is displayed.
     #[error("invalid block ID: must not contain control characters")]
     Control,
 }
 
 impl BlockId {
-    /// The text.
+    /// Returns the ID as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -98,50 +106,59 @@ impl fmt::Display for BlockId {
     }
 }
 
-/// The metadata of a block. Times are milliseconds since 1970.
+/// The metadata that the directory stores for a block.
+///
+/// All fields are optional. Timestamps are in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Metadata {
-    /// The size in bytes.
+    /// The size of the block, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub size: Option<u64>,
-    /// The checksum of the content: `sha256:` and 64 hexadecimal digits.
+    /// The checksum of the block's contents, written as `sha256:` followed by 64 hexadecimal
+    /// digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checksum: Option<String>,
-    /// When the block was made.
+    /// The time at which the block was created.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub created: Option<u64>,
-    /// When the directory forgets the block.
+    /// The time at which the block expires and is removed from the directory.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub expires: Option<u64>,
-    /// The block's owner, in the application's terms.
+    /// The owner of the block. The meaning of this field is defined by the application.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The number of nodes that should have the block. If absent, the cluster's default applies.
+    /// The number of nodes that should store the block. If this is `None`, the cluster's default is
+    /// used.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub redundancy: Option<u32>,
-    /// The application's own fields: [`MAX_FIELDS_LEN`] bytes at most.
+    /// Custom fields defined by the application. Their JSON encoding must not exceed
+    /// [`MAX_FIELDS_LEN`] bytes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fields: BTreeMap<String, serde_json::Value>,
 }
 
-/// Why the times of a block are refused.
+/// An error returned when a timestamp in a block's [`Metadata`] is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BlockTimeError {
-    /// The directory would forget the block at once.
+    /// The expiry time has already passed, so the block would be removed immediately.
     #[error("expires: {0} is in the past; expected a Unix timestamp in milliseconds")]
     Expired(u64),
-    /// The creation time seems to be in seconds: as milliseconds it is a day of early 1970.
+    /// The creation time appears to be in seconds instead of milliseconds. Interpreted as
+    /// milliseconds, it would be a date in early 1970.
     #[error("created: {0}")]
     Created(InSeconds),
 }
 
 impl Metadata {
-    /// Checks the times of metadata that is reported at `now_ms`.
+    /// Validates the timestamps, given the current time `now_ms` in milliseconds since the Unix
+    /// epoch.
     ///
     /// # Errors
-    /// [`BlockTimeError`] names the member.
+    ///
+    /// Returns [`BlockTimeError::Expired`] if `expires` is not in the future, and
+    /// [`BlockTimeError::Created`] if `created` appears to be in seconds.
     pub fn check_times(&self, now_ms: u64) -> Result<(), BlockTimeError> {
         if let Some(expires) = self.expires.filter(|expires| *expires <= now_ms) {
             return Err(BlockTimeError::Expired(expires));

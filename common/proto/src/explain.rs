@@ -1,7 +1,11 @@
-//! Explains in a sentence why two nodes are connected as they are.
+//! Human-readable explanations of how two nodes are connected, and why.
 //!
-//! One function makes the text from the evidence, so that server, node and command line say the same. It decides nothing.
-//! [`prospect`] tells what the NATs allow, from what both nodes found out about theirs; these are claims of the nodes.
+//! A single function builds the explanation from the available evidence, so the server, the nodes
+//! and the CLI all use the same wording. The result is purely informational and does not affect any
+//! decision.
+//!
+//! [`prospect`] predicts what kind of connection the two NATs allow. It relies on the NAT behavior
+//! that the nodes report, which is not verified.
 
 use std::fmt::Write;
 

@@ -1,7 +1,8 @@
-//! Fixed-size identifiers and their text.
+//! Fixed-size identifiers and their text encoding.
 //!
-//! All of them read and print as lower-case base32 without padding (RFC 4648): case does not matter, and no character has a
-//! meaning in a shell, a URL or a DNS name.
+//! All identifiers are formatted as lowercase base32 without padding (RFC 4648), and parsing is
+//! case-insensitive. The encoding uses no characters that have a special meaning in a shell, a URL
+//! or a DNS name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,17 +21,17 @@ pub(crate) static BASE32: LazyLock<Encoding> = LazyLock::new(|| {
     spec.encoding().expect("the specification is valid")
 });
 
-/// Why a text is not an identifier.
+/// An error returned when parsing an identifier fails.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ParseIdError {
-    /// Not base32 of the expected number of bytes.
+    /// The string is not valid base32, or has the wrong length.
     #[error("expected {expected} lowercase base32 characters (a-z, 2-7)")]
     Malformed {
-        /// Length of a correct text, in characters.
+        /// The expected length, in characters.
         expected: usize,
     },
-    /// The right shape, but not a point of the curve.
+    /// The identifier is well-formed, but is not a valid point on the Ed25519 curve.
     #[error("not a valid Ed25519 public key")]
     NotAKey,
 }
@@ -42,16 +43,16 @@ macro_rules! byte_id {
         pub struct $name([u8; $len]);
 
         impl $name {
-            /// Length in bytes.
+            /// The length of the value in bytes.
             pub const LEN: usize = $len;
 
-            /// From raw bytes.
+            /// Creates a value from its raw bytes, without validating them.
             #[must_use]
             pub const fn from_bytes(bytes: [u8; $len]) -> Self {
                 Self(bytes)
             }
 
-            /// The raw bytes.
+            /// Returns a reference to the raw bytes.
             #[must_use]
             pub const fn as_bytes(&self) -> &[u8; $len] {
                 &self.0
@@ -102,7 +103,9 @@ macro_rules! byte_id {
 }
 
 byte_id!(
-    /// A node: its Ed25519 public key.
+    /// The unique identifier of a node, which is its Ed25519 public key.
+    ///
+    /// A node ID is formatted as 52 lowercase base32 characters. Parsing is case-insensitive.
     NodeId, 32, true
 );
 byte_id!(
@@ -147,7 +150,11 @@ byte_id!(
     ResumeToken, 32, false
 );
 byte_id!(
-    /// SHA-256 over the SubjectPublicKeyInfo of a server's TLS certificate.
+    /// The SHA-256 fingerprint of the public key in a server's TLS certificate.
+    ///
+    /// The hash covers the certificate's `SubjectPublicKeyInfo`, so the fingerprint stays the same
+    /// if the certificate is renewed with the same key. It is formatted as 52 lowercase base32
+    /// characters.
     Fingerprint, 32, true
 );
 byte_id!(
@@ -164,10 +171,11 @@ byte_id!(
 );
 
 impl NodeId {
-    /// The verifying key behind the id.
+    /// Returns the Ed25519 public key that verifies this node's signatures.
     ///
     /// # Errors
-    /// [`ParseIdError::NotAKey`] if the bytes are not a point of the curve.
+    ///
+    /// Returns [`ParseIdError::NotAKey`] if the ID is not a valid point on the curve.
     pub fn key(&self) -> Result<ed25519_dalek::VerifyingKey, ParseIdError> {
         verifying_key(&self.0)
     }

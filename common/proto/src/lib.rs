@@ -1,25 +1,33 @@
-//! The types, rules and messages that Meetpoint servers and nodes share.
+//! Types, rules and protocol messages shared by Meetpoint servers and nodes.
 //!
-//! Everything here is pure: no clock, no socket, no randomness of its own. Both sides decide by the same tables ([`rules`])
-//! and use the same messages ([`wire`]), so a disagreement between them is a bug of this one crate, and its tests find it.
+//! This crate performs no I/O, stores nothing, and never reads a clock or a random source. It only
+//! contains logic that both sides need. Servers and nodes use the same decision tables ([`rules`])
+//! and messages ([`wire`]), so any disagreement between them is a bug in this crate and can be
+//! caught by its tests.
 //!
-//! * [`id`], [`name`]: validated newtypes. Input from outside is used only as one of them.
-//! * [`addr`][]: classes of addresses (IANA special-purpose registries).
-//! * [`network`], [`reachability`], [`rules`]: cluster network types, node classes and the rules of admission.
-//! * [`seed`][]: `name@host:port`; [`srv`][]: the order of a domain's servers.
-//! * [`token`], [`secret`], [`join`], [`certificate`]: how a node proves who it is and that it may join.
-//! * [`access`][]: owners, tags, access rules and permits.
-//! * [`vouch`][]: the messages that a seed signs.
-//! * [`meet`][]: how a peer introducer introduces two nodes while no server can be reached.
-//! * [`wire`][]: the control channel's messages.
-//! * [`directory`][]: which node has which block. [`logs`][]: logs and kept messages.
-//! * [`explain`][]: why two nodes are connected as they are, in a sentence.
-//! * [`text`][]: text as people type and save it; [`shown`][]: secrets hidden in messages; [`number`][]: numbers as other languages
-//!   write them; [`shell`][]: words of printed command lines.
-//! * [`timers`][]: deadlines in order, for the pure machines; [`rate`][]: rate limiters.
-//! * [`code`][]: the stable reason codes, each with a hint for people.
-//!
-//! The crate has no IO, no storage, and no decision that only one side takes.
+//! * [`id`] and [`name`] define validated newtypes. External input is always parsed into one of
+//!   these types before it is used.
+//! * [`addr`] classifies IP addresses according to the IANA special-purpose registries.
+//! * [`network`], [`reachability`] and [`rules`] define cluster network types, node classes and the
+//!   admission rules.
+//! * [`seed`] parses seed addresses (`name@host:port`), and [`srv`] orders the servers that a
+//!   domain lists in its SRV records.
+//! * [`token`], [`secret`], [`join`] and [`certificate`] let a node prove its identity and its
+//!   permission to join.
+//! * [`access`] defines owners, tags, access rules and permits.
+//! * [`vouch`] defines the messages that a seed signs.
+//! * [`meet`] defines the protocol that a peer uses to introduce two nodes while no server is
+//!   reachable.
+//! * [`wire`] defines the messages of the control channel.
+//! * [`directory`] defines the types of the block directory, and [`logs`] defines the types for
+//!   logs and kept messages.
+//! * [`explain`] describes how two nodes are connected, and why.
+//! * [`text`] normalizes text entered by users, and [`number`] parses numbers produced by clients
+//!   in other languages.
+//! * [`shown`] redacts secrets in messages, and [`shell`] quotes arguments in printed commands.
+//! * [`timers`] provides a timer queue for the sans-I/O state machines, and [`rate`] provides rate
+//!   limiters.
+//! * [`code`] defines the stable error codes and their human-readable hints.
 
 pub mod access;
 pub mod addr;

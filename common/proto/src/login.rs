@@ -1,7 +1,11 @@
-//! The request by which a machine exchanges an invitation, or a join token that needs approval, for a join token of its own.
+//! The login request, which a machine sends to obtain its own join token.
 //!
-//! The machine makes its token itself and sends only the public key, so no secret travels and the request can be repeated. Both tokens
-//! sign it: the one that is shown proves the right, and the new one that the key is the machine's.
+//! In exchange, the machine presents an invitation or a join token that requires approval. It
+//! generates the new token locally and sends only the public key, so no secret is transmitted and
+//! the request is safe to retry.
+//!
+//! The request is signed with both tokens. The first signature proves that the machine is
+//! authorized, and the second proves that it owns the new key.
 
 use ed25519_dalek::Signer as _;
 

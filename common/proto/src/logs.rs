@@ -1,9 +1,11 @@
-//! The requests and responses for logs and kept messages, between a node and its server.
+//! The protocol that nodes use to access logs and kept messages on their server.
 //!
-//! A *log* is a numbered sequence of entries on the servers' disks. A *mailbox* is a log of the messages of one name that are kept for one
-//! member. A node uses both through one *session*, a WebSocket at [`session_path`] that carries [`frames`].
+//! A *log* is a numbered sequence of entries that the servers store on disk. A *mailbox* is a log
+//! that holds the kept messages for one member and one message name. A node accesses both through a
+//! single *session*, which is a WebSocket connection to [`session_path`] that carries [`frames`].
 //!
-//! These types travel, and [`Change`] is also stored, in postcard's format. So fields never change, and new variants go at the end.
+//! These types are sent in postcard format, and [`Change`] is also stored in that format. To stay
+//! compatible, never change existing fields, and only add new variants at the end of an enum.
 
 mod change;
 pub mod frames;
@@ -17,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use change::{Append, Change, GroupSettings, Keep, Outcome, Settings, Start, check_name};
 pub use refusal::{Limit, Refusal};
 
-/// The longest payload of an entry or a kept message, in bytes.
+/// The maximum payload size of a log entry or a kept message, in bytes (1 MiB).
 pub const MAX_PAYLOAD_LEN: usize = 1 << 20;
 /// The longest key, id, name of a message, and reason of a failure, in bytes.
 pub const MAX_TEXT_LEN: usize = 255;
@@ -248,62 +250,66 @@ pub struct Job {
     pub failures: u32,
 }
 
-/// The former name of [`DeadLetter`].
+/// A deprecated alias for [`DeadLetter`].
 #[deprecated = "renamed to `DeadLetter`"]
 pub type Aside = DeadLetter;
 
-/// An entry on which a group has failed too often.
+/// A log entry that a group has set aside because processing it failed too many times.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
-    /// The entry's number.
+    /// The number of the entry in the log.
     pub number: u64,
-    /// How often the group has failed on it.
+    /// The number of times that the group failed to process the entry.
     pub failures: u32,
-    /// The reason of the last failure.
+    /// The reason that was given for the most recent failure.
     pub reason: String,
 }
 
-/// The state of a log.
+/// A snapshot of the state of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogInfo {
-    /// The name, as its creator wrote it.
+    /// The name of the log, as it was spelled when the log was created.
     pub name: String,
-    /// When the log was created, in milliseconds since 1970.
+    /// The time at which the log was created, in milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// The settings.
+    /// The settings of the log, such as its retention limits.
     pub settings: Settings,
-    /// The lowest number that the log still has.
+    /// The number of the oldest entry that is still in the log, or `None` if the log is empty.
     pub first: Option<u64>,
-    /// The highest number that was given; 0 before the first entry.
+    /// The highest entry number assigned so far, or 0 if nothing has been appended yet.
     pub last: u64,
-    /// The entries that the log still has.
+    /// The number of entries currently in the log.
     pub entries: u64,
-    /// Their size, with [`ENTRY_OVERHEAD`] for each.
+    /// The total size of the entries, in bytes, including [`ENTRY_OVERHEAD`] for each entry.
     pub bytes: u64,
-    /// The groups, by name.
+    /// The groups that read the log, sorted by name.
     pub groups: Vec<GroupInfo>,
-    /// `None` if a majority has confirmed this state. Otherwise the time for which the server has heard of no change.
+    /// Indicates whether this snapshot may be stale.
+    ///
+    /// This is `None` if a majority of the servers confirmed the state. Otherwise, it is the time
+    /// since the responding server last received an update, in milliseconds.
     pub age_ms: Option<u64>,
 }
 
-/// The state of a group.
+/// A snapshot of the state of a group of readers that share the entries of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
-    /// The name, as its creator wrote it.
+    /// The name of the group, as it was spelled when the group was created.
     pub name: String,
-    /// The settings.
+    /// The settings of the group, such as its retry policy.
     pub settings: GroupSettings,
-    /// The entries that are neither done nor dead letters.
+    /// The number of entries that the group has yet to complete, excluding dead letters.
     pub behind: u64,
-    /// The number of dead letters.
+    /// The number of [dead letters](DeadLetter) in the group.
     pub aside: u64,
-    /// The entries that retention has removed before the group had finished with them.
+    /// The number of entries that were removed by the log's retention limits before the group
+    /// completed them.
     pub missed: u64,
-    /// The connected readers.
+    /// The number of connected readers.
     pub readers: u32,
-    /// The entries that readers are working on.
+    /// The number of entries that readers are currently processing.
     pub held: u32,
-    /// For how long the oldest of those has been held, in milliseconds.
+    /// The longest time that any of those entries has been in progress, in milliseconds.
     pub held_longest_ms: u64,
 }
 

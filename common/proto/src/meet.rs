@@ -1,33 +1,45 @@
-//! How a publicly reachable node introduces two of its peers while no server can be reached.
+//! The protocol that lets a publicly reachable node introduce two of its peers while no server is
+//! reachable.
 //!
-//! # The dialogue
+//! # Message flow
 //!
-//! A node that can reach no server opens a QUIC connection with a protocol of its own ([`ALPN`]) to a peer to which it has
-//! a direct path, on that path, and one stream in it. The peer, here the **introducer**, knows by TLS the key of its
-//! **guest**. Messages are JSON, each behind its length in four bytes, big endian.
+//! A node that cannot reach any server picks a peer to which it already has a direct path. It opens
+//! a QUIC connection over that path with a dedicated protocol name ([`ALPN`]), and uses a single
+//! stream. The peer is called the **introducer**, and the node is its **guest**. The TLS handshake
+//! authenticates the guest's key. Each message is JSON, prefixed with its length as a four-byte
+//! big-endian integer.
+//!
+//! In this example, C introduces A and B:
 //!
 //! ```text
-//! A -> C   hello        A's membership certificate
-//! B -> C   hello        B's
-//! A -> C   connect      "B"
-//! C -> A   meeting      ticket, B's certificate, where C sees A
-//! C -> B   meeting      ticket, A's certificate, where C sees B
-//! A -> C -> B   half    A's part of the ticket, signed by A
-//! B -> C -> A   half    B's part, signed by B
+//! A -> C        hello     A's membership certificate
+//! B -> C        hello     B's membership certificate
+//! A -> C        connect   "B"
+//! C -> A        meeting   ticket, B's certificate, A's address as observed by C
+//! C -> B        meeting   ticket, A's certificate, B's address as observed by C
+//! A -> C -> B   half      A's half of the ticket, signed by A
+//! B -> C -> A   half      B's half of the ticket, signed by B
 //! ```
 //!
-//! A node that has sent its own half and got the other one punches, as with a server's ticket.
+//! Once a node has sent its own half and received its peer's, it starts hole punching, just as it
+//! would with a ticket from a server.
 //!
-//! # Who trusts whom
+//! # Trust model
 //!
-//! **Nobody trusts the introducer.** Each node signs its own [`Half`]: with whom it wants to connect, at which addresses,
-//! until when, under which ticket and by whose introduction. So an introducer can't invent an introduction, change an
-//! address or repeat an old one, and nothing is sent unless one of the two has asked ([`Half::asks`]). The keys of the
-//! checks come from an X25519 agreement of the two, so the introducer can't make or answer a check. Of the address at which
-//! it observes a node, the node believes the port and not the IP.
+//! **The guests do not trust the introducer.** Each node signs its own [`Half`], which specifies
+//! the intended peer, the node's addresses, the expiry time, the ticket and the introducer. The
+//! introducer therefore cannot forge an introduction, alter an address or replay an old
+//! introduction. No packets are sent unless one of the two nodes requested the connection
+//! ([`Half::asks`]).
 //!
-//! **The introducer trusts no guest.** It checks certificates, passes on a half only if every address in it has the IP at
-//! which it sees that guest, and limits how often each of them asks.
+//! The keys for the connectivity checks are derived from an X25519 key agreement between the two
+//! nodes, so the introducer can neither forge a check nor respond to one. When the introducer
+//! reports the address at which it observes a node, the node uses the port but does not trust the
+//! IP address.
+//!
+//! **The introducer does not trust its guests.** It verifies their certificates and rate-limits
+//! their requests. It only forwards a half if all addresses in it match the IP address at which it
+//! observes that guest.
 
 use std::net::SocketAddr;
 

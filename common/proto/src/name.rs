@@ -1,9 +1,15 @@
-//! Names that people choose, validated where they come in.
+//! User-chosen names, validated when they enter the system.
 //!
-//! Names of nodes, seeds, offers and clusters are compared by [`is_same_name`]: OpenSSH, browsers and resolvers write host names in
-//! small letters, and may add a final dot, and people write names as they come to mind. Each name is stored and shown as its owner writes
-//! it. A cluster's name is also part of what nodes sign and derive keys from, so a node that has written it otherwise takes the registered
-//! one. Names of leases are compared as they are written: programs make them, also from ids in which case counts.
+//! Names of nodes, seeds, offers and clusters are compared with [`is_same_name`], which ignores
+//! case and a trailing dot. This is necessary because OpenSSH, browsers and resolvers convert host
+//! names to lowercase and may append a dot, and because users do not capitalize names consistently.
+//! Names are still stored and displayed with their original spelling.
+//!
+//! The cluster name is also an input to signatures and key derivation. A node that was configured
+//! with a different spelling therefore switches to the registered one.
+//!
+//! Lease names are compared exactly, because applications generate them and may include
+//! case-sensitive IDs.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,5 @@
-//! The enums for cluster types, declared network types, node classes, and NAT behavior (RFC 4787).
+//! Types that describe cluster networks, declared network types, node classes and NAT behavior
+//! (RFC 4787).
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,11 +7,11 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// A word that is none of those allowed.
+/// An error returned when a string does not match any variant of an enum.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("expected one of {allowed}")]
 pub struct ParseWordError {
-    /// The allowed words, separated by `|`.
+    /// The accepted values, separated by `|`.
     pub allowed: &'static str,
 }
 
@@ -23,10 +24,11 @@ macro_rules! words {
         }
 
         impl $name {
-            /// Every value, in order.
+            /// All variants, in declaration order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
-            /// The word used on the wire, in flags and in documents.
+            /// Returns the string form that is used in messages, command-line flags and
+            /// documentation.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text),+ }
@@ -54,53 +56,69 @@ macro_rules! words {
 }
 
 words!(
-    /// A cluster's type, fixed when it is created.
+    /// The network type of a cluster, which is set when the cluster is created and cannot be
+    /// changed.
+    ///
+    /// Together with the cluster's seeds, it determines the [`EffectiveNetwork`].
     ClusterNetwork {
-        /// Always effectively PRIVATE.
+        /// The cluster is always restricted to a private network.
         Private = "PRIVATE",
-        /// Only public nodes.
+        /// The cluster only admits nodes that have a public address.
         Public = "PUBLIC",
-        /// Effectively PUBLIC while it has a public, reachable seed.
+        /// The cluster is effectively PUBLIC if it has a publicly reachable seed, and effectively
+        /// PRIVATE otherwise.
         Dynamic = "DYNAMIC",
     } allowed "PRIVATE|PUBLIC|DYNAMIC"
 );
 words!(
-    /// A cluster's effective network, which follows from its type and its seeds.
+    /// The network that a cluster currently operates on.
+    ///
+    /// It is derived from the cluster's [`ClusterNetwork`] type and its seeds.
     EffectiveNetwork {
-        /// Nothing leaves the private network.
+        /// All traffic stays within the private network.
         Private = "PRIVATE",
-        /// Nodes meet over the public network.
+        /// Nodes can connect to each other over the public internet.
         Public = "PUBLIC",
     } allowed "PRIVATE|PUBLIC"
 );
 words!(
-    /// The network type that a node or seed declares.
+    /// The network type that a user declares for a node or a seed.
     NetworkType {
-        /// Not reachable from the public network.
+        /// The node or seed is not reachable from the public internet.
         Private = "PRIVATE",
-        /// Reachable from the public network.
+        /// The node or seed is reachable from the public internet.
         Public = "PUBLIC",
     } allowed "PRIVATE|PUBLIC"
 );
 words!(
-    /// The class that the server has determined for a node.
+    /// The server's classification of a node's network.
+    ///
+    /// Most applications only need the simpler [`Reachability`](crate::Reachability).
     NetworkClass {
-        /// The node reaches the server over a loopback address.
+        /// The node connects to the server from a loopback address.
         Loopback = "Loopback",
-        /// The node has a private address. Its NAT's behavior decides which peers it can meet.
+        /// The node has a private address or is behind a NAT. Which peers it can connect to
+        /// directly depends on the behavior of the NAT.
         Private = "Private",
-        /// No STUN answer reached the node.
+        /// The node did not receive any STUN responses.
         Unreachable = "Unreachable",
-        /// A public address, reachability not proven.
+        /// The node has a public address, but its reachability has not been verified. It may be
+        /// behind a firewall.
         PublicUndefined = "PublicUndefined",
-        /// Anybody who knows the node's mapped address can reach it.
+        /// Anyone who knows the node's public address can reach it.
         PublicReachable = "PublicReachable",
-        /// PublicReachable, and a peer has met it unsolicited, as both say. Grants nothing beyond PublicReachable.
+        /// The node is publicly reachable, and has accepted an unsolicited connection from a peer.
+        ///
+        /// Both nodes must confirm the connection. This class grants no more permissions than
+        /// [`PublicReachable`](Self::PublicReachable).
         PublicOpen = "PublicOpen",
     } allowed "Loopback|Private|Unreachable|PublicUndefined|PublicReachable|PublicOpen"
 );
 impl NetworkClass {
-    /// Whether anybody who knows the node's address can reach it.
+    /// Returns `true` if anyone who knows the node's address can reach it.
+    ///
+    /// This is the case for [`PublicReachable`](Self::PublicReachable) and
+    /// [`PublicOpen`](Self::PublicOpen).
     #[must_use]
     pub const fn is_public_and_reachable(self) -> bool {
         matches!(self, Self::PublicReachable | Self::PublicOpen)
@@ -108,13 +126,14 @@ impl NetworkClass {
 }
 
 words!(
-    /// The evidence for a class.
+    /// The evidence that a [`NetworkClass`] is based on.
     Evidence {
-        /// The user said so and no fact contradicts it.
+        /// The user declared the class, and nothing contradicts it.
         Declared = "declared",
-        /// The server saw it (a source address, an observed mapping).
+        /// The server derived the class from a source address or NAT mapping that it observed.
         Observed = "observed",
-        /// A nonce arrived from an address and port the node had never sent to.
+        /// The node received a test packet (a dial-back) from an address and port that it had never
+        /// contacted.
         Proven = "proven",
     } allowed "declared|observed|proven"
 );
@@ -143,68 +162,75 @@ words!(
     } allowed "unverified|up|down|refused"
 );
 words!(
-    /// RFC 4787, section 4.1: how a NAT chooses the external address.
+    /// How a NAT maps an internal address and port to an external one (RFC 4787, section 4.1).
     Mapping {
-        /// No NAT in between.
+        /// There is no NAT.
         None = "none",
-        /// One mapping for all destinations.
+        /// The NAT uses the same mapping for all destinations.
         EndpointIndependent = "endpoint-independent",
-        /// One for each destination address.
+        /// The NAT uses a separate mapping for each destination IP address.
         AddressDependent = "address-dependent",
-        /// One for each destination address and port ("symmetric").
+        /// The NAT uses a separate mapping for each destination IP address and port. This is also
+        /// known as a symmetric NAT.
         AddressAndPortDependent = "address-and-port-dependent",
     } allowed "none|endpoint-independent|address-dependent|address-and-port-dependent"
 );
 words!(
-    /// RFC 4787, section 5: whose packets a NAT lets in.
+    /// Which inbound packets a NAT accepts on a mapped port (RFC 4787, section 5).
     Filtering {
-        /// Packets from anybody.
+        /// The NAT accepts packets from any source.
         EndpointIndependent = "endpoint-independent",
-        /// Packets from addresses that were sent to.
+        /// The NAT only accepts packets from IP addresses that the node has sent to.
         AddressDependent = "address-dependent",
-        /// Packets from addresses and ports that were sent to.
+        /// The NAT only accepts packets from an IP address and port that the node has sent to.
         AddressAndPortDependent = "address-and-port-dependent",
     } allowed "endpoint-independent|address-dependent|address-and-port-dependent"
 );
 
-/// How a NAT chooses external ports, told from several mappings in a row.
+/// How a NAT allocates external ports, as inferred from several consecutive mappings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Allocator {
-    /// The node's own port.
+    /// The NAT preserves the node's local port.
     Preserving,
-    /// One after the other.
+    /// The NAT allocates ports in sequence.
     Sequential {
-        /// The step from one port to the next; never 0.
+        /// The increment between consecutive ports. This is never 0.
         delta: u16,
-        /// The newest port that was seen.
+        /// The most recently observed port.
         newest: u16,
     },
-    /// Any port of a small range, as carriers give a subscriber.
+    /// The NAT allocates ports from a small range, such as the block that a carrier assigns to a
+    /// subscriber.
     Block {
-        /// The lowest port that was seen.
+        /// The lowest observed port.
         first: u16,
-        /// The highest port that was seen.
+        /// The highest observed port.
         last: u16,
     },
-    /// Any port.
+    /// The NAT allocates ports at random.
     Random,
 }
 
-/// The number of NATs between a node and the internet, derived from the addresses of the routers on the way to the server. It is
-/// the routers' claim: for explanations, never as proof towards anybody else.
+/// An estimate of the number of NATs between a node and the internet.
+///
+/// The estimate is derived from the addresses of the routers on the path to the server. These
+/// addresses cannot be verified, so it should only be used for diagnostics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NatDepth {
-    /// The upper bound on the number of NATs, and on the distance of any of them in hops. Never 0.
+    /// An upper bound on the number of NATs, and on the number of hops to the farthest one. This is
+    /// never 0.
     pub at_most: u8,
-    /// Whether the router at that distance answers from the node's external address, so that no NAT lies beyond it. Otherwise the
-    /// bound follows from the position of the first router with a public address; the routers before it need not translate just
-    /// because their addresses are private.
+    /// Whether the router at hop [`at_most`](Self::at_most) responded from the node's external
+    /// address, which shows that there is no NAT beyond it.
+    ///
+    /// If this is `false`, the bound is based on the position of the first router that has a public
+    /// address. The routers before it have private addresses, but do not necessarily perform NAT.
     pub proven: bool,
 }
 
 impl fmt::Display for NatDepth {
-    /// The number and its reason, for people.
+    /// Formats the estimate and its basis as human-readable text.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.at_most, self.proven) {
             (1, true) => f.write_str("one NAT (the first router responds from the public address)"),
@@ -222,41 +248,60 @@ impl fmt::Display for NatDepth {
     }
 }
 
-/// The behavior of a node's NAT, as the node has discovered it (RFC 5780). It is the node's own claim: used to order attempts and
-/// to explain, never as proof.
+/// The behavior of the NAT in front of a node, as measured by the node itself (RFC 5780).
+///
+/// The measurements are self-reported and are not verified. Meetpoint uses them to prioritize
+/// connection attempts and for diagnostics, but never as proof of reachability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NatBehavior {
-    /// The mapping behavior. `None`: unknown, because the server has a single address.
+    /// The mapping behavior, or `None` if it is unknown because the server has only one address.
     pub mapping: Option<Mapping>,
-    /// The filtering behavior. `None`: unknown, because the server has a single address.
+    /// The filtering behavior, or `None` if it is unknown because the server has only one address.
     pub filtering: Option<Filtering>,
-    /// The port allocation. `None`: there is no NAT, or it maps each of the node's ports to one external port, or the allocation is
-    /// unknown.
+    /// How the NAT allocates external ports.
+    ///
+    /// This is `None` if there is no NAT, if the NAT maps each local port to a single external port
+    /// without preserving it, or if the allocation strategy is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocator: Option<Allocator>,
-    /// Nodes behind the NAT reach each other by their external addresses (RFC 4787, section 6). `None`: unknown.
+    /// Whether the NAT supports hairpinning, or `None` if this is unknown.
+    ///
+    /// Hairpinning lets nodes behind the same NAT reach each other at their external addresses
+    /// (RFC 4787, section 6).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hairpin: Option<bool>,
-    /// A packet that comes in before the node has sent to its sender moves the node's mapping towards that sender. `None`: unknown.
+    /// Whether an early inbound packet changes the node's mapping, or `None` if this is unknown.
+    ///
+    /// If this is `true` and a packet from a peer arrives before the node has sent anything to that
+    /// peer, the NAT uses a different mapping for the node's traffic to that peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub early_inbound: Option<bool>,
-    /// A port of the NAT's block serves several destinations at once; if not, the block is soon used up. `None`: there is no block,
-    /// or this is unknown.
+    /// Whether the NAT can use a port from its port block for several destinations at the same
+    /// time. If it cannot, the block is quickly exhausted.
+    ///
+    /// This is `None` if the NAT does not allocate ports from a block, or if the behavior is
+    /// unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_reuse: Option<bool>,
-    /// The longest silence, in seconds, after which the NAT was seen to remember a mapping. `None`: not measured, which takes
-    /// minutes.
+    /// The longest idle period that a mapping was observed to survive, in seconds.
+    ///
+    /// This is `None` if the lifetime has not been measured. The measurement takes several minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifetime_s: Option<u32>,
-    /// There is another NAT behind the first: the nearest router's own external address is not one of the internet's. `None`:
-    /// unknown, since that router does not say where it is.
+    /// Whether there is a second NAT beyond the nearest router.
+    ///
+    /// This is `true` if that router's external address is not public, and `None` if the router
+    /// does not report its external address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub double_nat: Option<bool>,
-    /// The number of NATs, as far as the routers on the way tell. `None`: unknown, since one of them does not answer, or none of
-    /// the first few is on the internet.
+    /// The estimated number of NATs between the node and the internet.
+    ///
+    /// This is `None` if a router on the path does not respond, or if none of the first few routers
+    /// has a public address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<NatDepth>,
-    /// Whether the server is reachable, but not over UDP. All other properties are then unknown.
+    /// Whether UDP is blocked even though the server is otherwise reachable. If this is `true`, all
+    /// other properties are unknown.
     #[serde(default, skip_serializing_if = "is_false")]
     pub udp_blocked: bool,
 }

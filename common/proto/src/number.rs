@@ -1,7 +1,7 @@
-//! Numbers as other languages write them.
+//! Parsing and validation of numbers sent by clients written in other languages.
 //!
-//! [`required`] and [`whole`] are for fields, by `#[serde(deserialize_with)]`. They take whole numbers as JSON Schema has them:
-//! `3.0` is one.
+//! Use [`required`] and [`whole`] on fields with `#[serde(deserialize_with)]`. They follow the JSON
+//! Schema definition of an integer, so they also accept `3.0`.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};

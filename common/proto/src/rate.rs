@@ -1,7 +1,8 @@
-//! Rate limiters: a token bucket, and a counter with a fixed window.
+//! Token bucket and fixed-window rate limiters.
 //!
-//! Both take the time as an argument, and limit one stream of events. A limit for each key needs a bounded table of them, which is the
-//! caller's, because only the caller knows which entry to evict.
+//! Both take the current time as an argument, and limit a single stream of events. Limiting per key
+//! requires a bounded table of limiters. That table is left to the caller, because only the caller
+//! knows which entry to evict.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,8 @@
-//! How peers outside a node's private network reach it.
+//! The reachability of a node from outside its private network.
 //!
-//! The reachability follows from a classification, so it is not sent to nodes: both sides derive it here. The cluster's effective network
-//! is no input, because an effectively PRIVATE cluster observes no addresses.
+//! Reachability is derived from the node's classification. The server and the node each compute it
+//! with this module, so it is never sent to the node. The computation does not need the cluster's
+//! effective network, because no addresses are observed in an effectively PRIVATE cluster.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -9,23 +10,30 @@ use std::net::SocketAddr;
 use crate::addr::{self, AddressClass};
 use crate::network::NetworkClass;
 
-/// How peers outside a node's private network reach it.
+/// Describes how peers outside a node's private network can reach the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reachability {
-    /// No public address of the node is known.
+    /// The node has no known public address.
     PrivateOnly,
-    /// The node is behind a NAT or a firewall, and STUN has observed it at this public address. Whether a certain peer gets a direct path
-    /// depends on both NATs.
+    /// The node is behind a NAT or a firewall, and was observed at this public address using STUN.
+    ///
+    /// Whether a given peer can establish a direct path depends on the NATs on both sides.
     HolePunching(SocketAddr),
-    /// The node's network passes no UDP, so all its paths are relayed.
+    /// The node's network blocks UDP, so all of its traffic goes through a relay.
     RelayOnly,
-    /// Anybody can reach the node. The address is `None` if the node has declared that and was not observed.
+    /// The node is publicly reachable.
+    ///
+    /// The address is `None` if the node was declared public and no address has been observed for
+    /// it.
     Public(Option<SocketAddr>),
 }
 
 impl Reachability {
-    /// The reachability of a node with this class and these observed addresses, of which the first public one counts.
+    /// Derives the reachability of a node from its class and its observed addresses.
+    ///
+    /// The first public address in `observed` is used. If `relayed` is `true`, the result is always
+    /// [`RelayOnly`](Self::RelayOnly).
     #[must_use]
     pub fn of(class: NetworkClass, relayed: bool, observed: impl IntoIterator<Item = SocketAddr>) -> Self {
         let mut observed = observed.into_iter().peekable();
@@ -41,7 +49,8 @@ impl Reachability {
         }
     }
 
-    /// The stable keyword of REST and events.
+    /// Returns the stable name that is used in the REST API and in events, such as
+    /// `"hole_punching"`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -52,7 +61,7 @@ impl Reachability {
         }
     }
 
-    /// The node's public address, if one is known.
+    /// Returns the node's public address, or `None` if it is not known.
     #[must_use]
     pub const fn public_address(self) -> Option<SocketAddr> {
         match self {
@@ -64,7 +73,7 @@ impl Reachability {
 }
 
 impl fmt::Display for Reachability {
-    /// The words for people, without the address.
+    /// Formats the reachability as human-readable text, without the address.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.as_str().replace('_', " "))
     }

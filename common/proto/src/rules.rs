@@ -1,17 +1,19 @@
-//! Which nodes may join and which class they get: the rules, as tables.
+//! Decision tables that determine which nodes may join a cluster and how they are classified.
 //!
-//! Each table is a list of rows, read from the top; the first row that matches decides. Server, node and simulator decide
-//! by these rows alone, and `docs/reference/rules.md` is printed from them. A row's name is stable: events, tests and documents
-//! contain it.
+//! Each table is evaluated from top to bottom, and the first matching row wins. The server, the
+//! nodes and the simulator base their decisions solely on these tables, and
+//! `docs/reference/rules.md` is generated from them. Row names must remain stable, because they
+//! appear in events, tests and documentation.
 //!
-//! * [`CLUSTER`]: a cluster's effective network, by its type and its seeds.
-//! * [`SEED`]: a seed's class, by the user's declaration and by its address.
-//! * [`ADDRESS`]: the address from which a node's class comes.
-//! * [`ADMISSION`]: which nodes are admitted, and with which class.
-//! * [`DISCOVERY`]: the class that follows from the STUN discovery.
-//! * [`EVIDENCE`]: the NAT behavior that follows from a node's mapped addresses.
+//! * [`CLUSTER`] derives a cluster's effective network from its type and its seeds.
+//! * [`SEED`] derives a seed's class from its declared network type and its address.
+//! * [`ADDRESS`] selects the address that is used to classify a node.
+//! * [`ADMISSION`] decides whether a node is admitted, and with which class.
+//! * [`DISCOVERY`] derives a node's class from the result of STUN discovery.
+//! * [`EVIDENCE`] derives the NAT behavior from a node's mapped addresses.
 //!
-//! How the facts are found is not decided here, and neither is time measured: the broker counts [`PROBATION_MS`].
+//! This module does not collect the inputs to the tables or keep track of time. For example, the
+//! broker is responsible for enforcing [`PROBATION_MS`].
 
 mod address;
 mod admission;

@@ -1,14 +1,17 @@
-//! Cluster secrets: a right to join that all nodes of a cluster share.
+//! Cluster secrets, the join credentials that all nodes of a cluster share.
 //!
-//! A node proves that it has the secret by HMAC-SHA256 over the join's transcript, under a key derived from the secret and
-//! the cluster's name. HMAC, because it needs nothing but what all nodes can share. The server has to store the key, and
-//! whoever reads it there can join this cluster (a join token is stored as a public key instead). The secret itself is
-//! never sent and can't be computed from the key.
+//! A node proves that it knows the secret by computing an HMAC-SHA256 over the join transcript,
+//! using a key derived from the secret and the cluster name. HMAC is used because it requires
+//! nothing but a shared value. The drawback is that the server has to store the derived key, and
+//! anyone who can read it there can join this cluster. (For a join token, the server stores only a
+//! public key.) The secret itself is never transmitted, and cannot be recovered from the key.
 //!
-//! Servers and nodes have several secrets at once, and a node proves all of its own. So a secret is replaced without an
-//! interruption: add the new one, hand it out, remove the old one.
+//! Servers and nodes can hold several secrets at the same time, and a node sends a proof for each
+//! of its secrets. This allows a secret to be rotated without downtime: add the new secret,
+//! distribute it, and then remove the old one.
 //!
-//! [`channel`][] is the other use of a secret: both sides of a TLS channel prove it to each other before anything else is sent.
+//! A secret can also authenticate a TLS connection. With [`channel`], both sides prove to each
+//! other that they know the secret before they send anything else.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! A seed's address, `name@host:port`.
+//! Parsing and formatting of seed addresses of the form `name@host:port`.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
@@ -15,67 +15,81 @@ pub const HOME_OFFLINE: &str = "home_offline";
 /// Longest host name (RFC 1035, section 2.3.4).
 const MAX_HOST_LEN: usize = 253;
 
-/// A seed's address: its name, and the host and port of its control (HTTP) endpoint.
+/// The name and address of a seed, which is an endpoint at which nodes reach the server.
+///
+/// The string form is `name@host:port`, where the host and port refer to the seed's HTTP control
+/// endpoint. An IPv6 address must be enclosed in brackets.
+///
+/// # Examples
+///
+/// ```
+/// use meetpoint_proto::SeedAddr;
+///
+/// let seed: SeedAddr = "eu@seed.example.com:8080".parse().unwrap();
+///
+/// assert_eq!(seed.name.as_str(), "eu");
+/// assert_eq!(seed.port, 8080);
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeedAddr {
-    /// Unique in the cluster.
+    /// The name of the seed, which is unique within its cluster.
     pub name: SeedName,
-    /// An IP address or a DNS name.
+    /// The IP address or DNS name of the seed.
     pub host: Host,
-    /// Never 0.
+    /// The TCP port of the seed's control endpoint. Port 0 is not valid.
     pub port: u16,
 }
 
-/// An IP address or a DNS name.
+/// The host part of a [`SeedAddr`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Host {
-    /// A literal address.
+    /// An IP address.
     Ip(IpAddr),
-    /// A name to be resolved; lower case.
+    /// A DNS name, in lowercase.
     Dns(String),
 }
 
-/// Which part of `name@host:port` is missing or wrong.
+/// An error returned when parsing a [`SeedAddr`] fails.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ParseSeedError {
-    /// No `name@`.
+    /// The `name@` prefix is missing.
     #[error("missing seed name; use NAME@{rest}")]
     MissingName {
-        /// The text that was given.
+        /// The input without the name.
         rest: String,
     },
-    /// `name:host:port`: a colon where `@` belongs.
+    /// The name is followed by `:` instead of `@`, as in `name:host:port`.
     #[error("missing '@' between the name and the host; use {fixed}")]
     MissingAt {
-        /// The likely meaning.
+        /// The suggested correction.
         fixed: String,
     },
-    /// No `:port`.
+    /// The `:port` suffix is missing.
     #[error("missing port; use {given}:PORT")]
     MissingPort {
-        /// The text that was given.
+        /// The input that was parsed.
         given: String,
     },
-    /// Nothing between `@` and `:`.
+    /// The host is empty.
     #[error("missing host; use NAME@HOST:PORT")]
     MissingHost,
-    /// Not a port.
+    /// The port is not a number from 1 to 65535.
     #[error("invalid port '{given}': expected a number from 1 to 65535")]
     BadPort {
-        /// The port that was given.
+        /// The invalid port.
         given: String,
     },
-    /// Not a host.
+    /// The host is not a valid IP address or DNS name.
     #[error(
         "invalid host '{given}': expected an IP address or DNS name (put IPv6 addresses in brackets, as in \
          NAME@[2001:db8::1]:8080)"
     )]
     BadHost {
-        /// The host that was given.
+        /// The invalid host.
         given: String,
     },
-    /// Not a name.
+    /// The seed name is invalid.
     #[error("invalid seed name: {0}")]
     BadName(NameError),
 }

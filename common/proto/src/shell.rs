@@ -1,4 +1,4 @@
-//! Quotes the words of command lines that are printed for a shell.
+//! Shell quoting for the arguments of commands that are printed for the user to run.
 
 use std::path::Path;
 

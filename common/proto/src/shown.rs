@@ -1,6 +1,8 @@
-//! Hides secrets in texts that go into messages.
+//! Redaction of secrets in error and log messages.
 //!
-//! People put a secret where the name of its file belongs, and passwords into URLs. Messages are kept in logs, which others read.
+//! Users sometimes pass a secret where the path of a secret file is expected, or include a password
+//! in a URL. These values must not be echoed, because messages end up in logs that other people can
+//! read.
 
 use std::borrow::Cow;
 use std::path::Path;

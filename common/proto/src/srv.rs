@@ -1,4 +1,4 @@
-//! The order in which the targets of SRV records are tried (RFC 2782).
+//! Ordering of DNS SRV targets by priority and weight (RFC 2782).
 
 /// Scales weights, so that a target of weight 0 is drawn hardly ever beside others, but not never.
 const WEIGHT_SCALE: u64 = 256;

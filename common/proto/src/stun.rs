@@ -1,4 +1,6 @@
-//! The STUN constants that server and nodes share. The codec is the crate `meetpoint-stun`.
+//! STUN constants shared by servers and nodes.
+//!
+//! The STUN codec itself is in the `meetpoint-stun` crate.
 
 /// The realm of the server's credentials (RFC 8489, section 14.9).
 pub const REALM: &str = "meetpoint";

@@ -1,8 +1,9 @@
-//! Text that people type or save: tokens, secrets, certificates, configuration.
+//! Normalization of user-supplied text, such as tokens, secrets, certificates and configuration.
 //!
-//! Editors and shells change such text: PowerShell writes UTF-16 or a byte order mark, `echo` adds a line feed, and `$(cat FILE)`
-//! keeps the carriage return of a Windows file. All code that reads text from people uses these functions, so that all of it
-//! accepts the same.
+//! Editors and shells often alter such text. PowerShell writes UTF-16 or adds a byte order mark,
+//! `echo` appends a newline, and `$(cat FILE)` keeps the carriage return of a Windows line ending.
+//! All code that reads user-supplied text uses these functions, so the same input is accepted
+//! everywhere.
 
 use std::borrow::Cow;
 

@@ -1,8 +1,9 @@
-//! Join tokens: the right to become a member.
+//! Join tokens, the credentials that allow a node to become a member of a cluster.
 //!
-//! A token's secret is the seed of an Ed25519 key. The node signs the join's transcript with it, and the server stores only the
-//! public key. So the secret is never sent, and nobody can join with the content of the server's database. (For an HMAC under the
-//! token the server would have to store the key that admits.)
+//! The secret part of a token is the seed of an Ed25519 key. The node signs the join transcript
+//! with this key, and the server stores only the public key. As a result, the secret is never
+//! transmitted, and the contents of the server's database are not enough to join. With an HMAC, in
+//! contrast, the server would have to store a key that grants access.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,6 +1,8 @@
-//! The context of a trace as messages carry it: the value of `traceparent` (W3C Trace Context, section 3.2).
+//! Propagation of trace context in messages, using the `traceparent` format (W3C Trace Context,
+//! section 3.2).
 //!
-//! Only sampled traces are propagated. An invalid value is ignored, and its message is still accepted.
+//! Only sampled traces are propagated. An invalid value is ignored, and the message that carries it
+//! is still accepted.
 
 use opentelemetry::Context;
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt as _, TraceFlags, TraceId, TraceState};

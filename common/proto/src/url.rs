@@ -1,4 +1,4 @@
-//! Names and ids in the URLs of the server's REST interface.
+//! Percent-encoding of names and IDs for use in REST API URLs.
 
 use std::fmt::Write;
 

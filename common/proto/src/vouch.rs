@@ -1,11 +1,14 @@
-//! The messages that a seed signs: that it answers at an address, that it wants to be a seed of a cluster, and that it is one end of
-//! a link to the cluster's home server.
+//! Signed messages that authenticate a seed.
 //!
-//! A seed proves itself by a signature and not by its TLS certificate. So it needs neither a name nor a certificate
-//! authority, and can be verified behind a proxy that ends TLS.
+//! A seed signs messages to prove that it is reachable at an address, to register with a cluster,
+//! and to authenticate its link to the cluster's home server.
 //!
-//! A seed's key is the same in all clusters. Each message that it signs has a domain of its own, so that no signature can be
-//! used for another purpose.
+//! Because a seed is identified by its signature and not by its TLS certificate, it needs neither a
+//! domain name nor a certificate authority. It can also be verified behind a proxy that terminates
+//! TLS.
+//!
+//! A seed uses the same key in all clusters. Each type of message has its own domain separator, so
+//! a signature cannot be reused for a different purpose.
 
 use ed25519_dalek::{Signer, SigningKey};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,13 @@
-//! The control channel's messages: JSON, one message a WebSocket text frame, or by [`polling`].
+//! The messages of the control channel between a node and its server.
 //!
-//! The dialogue: node `hello`, server `challenge`, node `proof`, server `welcome`; then either
-//! side speaks as it needs. Wire types hold raw words; the machines turn them into domain types.
+//! Each message is encoded as JSON, and is sent either in one WebSocket text frame or via HTTP long
+//! [`polling`].
+//!
+//! A connection starts with a handshake: the node sends `hello`, the server responds with
+//! `challenge`, the node sends `proof`, and the server responds with `welcome`. After that, either
+//! side can send messages at any time.
+//!
+//! The wire types contain unvalidated strings, which the state machines convert to domain types.
 
 mod digest;
 mod handshake;
@@ -442,29 +448,32 @@ pub enum ServerMessage {
     Unknown,
 }
 
-/// The reason for a refusal, and the remedy.
+/// An error response from the server, with an error code and a suggested fix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// The stable reason code.
+    /// The stable, machine-readable error code.
     pub code: Code,
-    /// The remedy, for people.
+    /// A human-readable message that explains the error and suggests a fix.
     pub hint: String,
-    /// The particulars.
+    /// Additional details about this particular error, if there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// The time to wait before the next attempt, in milliseconds.
+    /// How long to wait before retrying, in milliseconds, if the server specified a delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
 }
 
 impl Refusal {
-    /// Creates a refusal with the code's default hint.
+    /// Creates an error with the given code and its default [hint](Code::hint).
     #[must_use]
     pub fn new(code: Code) -> Self {
         Self { code, hint: code.hint().to_owned(), detail: None, retry_after_ms: None }
     }
 
-    /// Adds the particulars. Control characters are replaced: the text is shown to people.
+    /// Sets the error details.
+    ///
+    /// Because the text is shown to users, it is truncated to 256 characters, and control
+    /// characters are replaced with U+FFFD.
     #[must_use]
     pub fn detail(mut self, detail: impl std::fmt::Display) -> Self {
         let clean = |c: char| if c.is_control() { '\u{FFFD}' } else { c };
@@ -472,7 +481,7 @@ impl Refusal {
         self
     }
 
-    /// Adds the time to wait.
+    /// Sets how long the client should wait before retrying, in milliseconds.
     #[must_use]
     pub fn retry_after_ms(mut self, ms: u64) -> Self {
         self.retry_after_ms = Some(ms);
@@ -564,16 +573,19 @@ impl std::fmt::Debug for StunAccess {
     }
 }
 
-/// A STUN server's addresses (RFC 5780, section 4.1). An unspecified IP (`0.0.0.0`, `::`) stands for
-/// the address by which the node reached the control channel.
+/// The addresses of a STUN server.
+///
+/// The alternate address and port are used for NAT behavior discovery (RFC 5780, section 4.1). An
+/// unspecified IP address (`0.0.0.0` or `::`) means that the node should use the address of the
+/// server that its control channel is connected to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StunServer {
-    /// Address and port to use.
+    /// The primary IP address and port.
     pub primary: SocketAddr,
-    /// A second address, if there is one.
+    /// The alternate IP address, if the server has one.
     #[serde(default)]
     pub alternate: Option<IpAddr>,
-    /// A second port on each address.
+    /// The alternate port, if the server has one. It is available on each of the IP addresses.
     #[serde(default)]
     pub alternate_port: Option<u16>,
 }

@@ -1,10 +1,14 @@
-//! Looks up the servers that a domain names by SRV records, `_meetpoint._tcp.DOMAIN` (RFC 2782).
+//! Discovery of Meetpoint servers using the DNS SRV records at `_meetpoint._tcp.DOMAIN` (RFC 2782).
 //!
-//! Nodes and servers share this crate, so that both read the same records in the same way. The order of the targets is
-//! [`meetpoint_proto::srv`]'s. A crate of its own, because the resolver needs tokio and sockets, which `meetpoint-proto` must not
-//! have, and brings some 50 crates, which only programs that look up names should need.
+//! Nodes and servers share this crate, so they interpret the records in the same way. The targets
+//! are ordered by [`meetpoint_proto::srv`].
 //!
-//! Deliberately absent: trust. DNS proves nothing, so whoever connects to a target has to verify it by other means.
+//! This is a separate crate for two reasons. The resolver requires Tokio and sockets, which
+//! `meetpoint-proto` must not depend on. It also pulls in about 50 crates, which only applications
+//! that use DNS discovery should have to build.
+//!
+//! DNS responses are not authenticated, so callers must verify the identity of a target by other
+//! means when they connect to it.
 
 use std::net::IpAddr;
 

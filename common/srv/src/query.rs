@@ -1,4 +1,7 @@
-//! Asks the name servers for SRV records directly. The library's resolver discards SRV records that come behind an alias (CNAME).
+//! SRV queries that are sent directly to the name servers.
+//!
+//! The high-level resolver of the DNS library is bypassed because it discards SRV records that are
+//! reached through an alias (CNAME).
 
 use std::sync::Arc;
 

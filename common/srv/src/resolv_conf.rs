@@ -1,4 +1,7 @@
-//! The default of resolv.conf(5): if the file is missing or names no name server, the one on this machine is asked.
+//! Fallback to the name server on the local machine.
+//!
+//! As specified in resolv.conf(5), the local name server is used if `/etc/resolv.conf` is missing
+//! or does not list any name servers.
 
 use hickory_resolver::config::{ResolverConfig, ResolverOpts};
 use hickory_resolver::net::NetError;

@@ -1,4 +1,4 @@
-//! A small name server on the loopback interface, for tests of what looks up names.
+//! A minimal DNS server on the loopback interface, for testing code that performs lookups.
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a test that can't go on ends")]
 
 use std::net::Ipv4Addr;

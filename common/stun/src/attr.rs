@@ -1,7 +1,8 @@
-//! Attribute numbers (IANA "STUN Attributes"), each with the section that defines it.
+//! STUN attribute types from the IANA "STUN Attributes" registry.
 //!
-//! Numbers below `0x8000` are comprehension-required: a request that carries one this server
-//! does not know is answered with 420 (RFC 8489, section 14).
+//! Each constant refers to the RFC section that defines it. Types below `0x8000` are
+//! comprehension-required: if a request contains one that the server does not understand, the
+//! server responds with error 420 (RFC 8489, section 14).
 
 /// RFC 8489, section 14.1. Sent next to XOR-MAPPED-ADDRESS because RFC 5780, section 6.1 demands both.
 pub const MAPPED_ADDRESS: u16 = 0x0001;

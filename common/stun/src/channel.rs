@@ -1,4 +1,7 @@
-//! ChannelData, TURN's four-byte alternative to the indications (RFC 8656, section 12).
+//! TURN `ChannelData` messages (RFC 8656, section 12).
+//!
+//! They have a four-byte header, which makes them a compact alternative to Send and Data
+//! indications.
 
 /// The length of a ChannelData header (RFC 8656, section 12.4).
 pub const CHANNEL_HEADER_LEN: usize = 4;

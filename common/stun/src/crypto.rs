@@ -1,8 +1,8 @@
-//! The three checks over a message's bytes: HMAC-SHA1, HMAC-SHA256 and CRC-32.
+//! Message integrity (HMAC-SHA1 and HMAC-SHA256) and fingerprints (CRC-32) for STUN messages.
 //!
-//! All of them cover the header with its length field set as if the attribute that carries the
-//! check were the last one (RFC 8489, sections 14.5 to 14.7), so the functions take the bytes
-//! before that attribute and correct the length themselves.
+//! All three are computed as if the attribute that carries the result were the last one in the
+//! message, which affects the length field in the header (RFC 8489, sections 14.5 to 14.7). The
+//! functions therefore take the bytes that precede the attribute, and adjust the length themselves.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;

@@ -1,4 +1,4 @@
-//! Address families, and addresses in attributes, plain or XORed.
+//! Address families, and decoding of plain and XOR-encoded address attributes.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,8 +1,10 @@
-//! Finds the boundaries of messages in a stream (RFC 8489, section 6.2.2; RFC 8656, section 12.5).
+//! Framing of STUN and TURN messages on a byte stream (RFC 8489, section 6.2.2, and RFC 8656,
+//! section 12.5).
 //!
-//! Over TCP and TLS, STUN messages and ChannelData follow one another without anything between
-//! them: the length is in the first bytes of each. A frame is one of them, ChannelData with its
-//! padding. After anything else the next frame can't be found, so the stream has to be closed.
+//! Over TCP and TLS, messages are sent back to back without delimiters, and the length of each one
+//! is read from its header. A frame is either a STUN message or a `ChannelData` message including
+//! its padding. If the stream contains anything else, the start of the next frame cannot be
+//! determined, so the connection must be closed.
 
 use thiserror::Error;
 

@@ -1,19 +1,26 @@
-//! The STUN codec that the server and the nodes share (RFC 8489; the numbers of RFC 8656 and RFC 5780 too).
+//! The STUN codec shared by Meetpoint servers and nodes.
 //!
-//! * [`message`] reads a message from borrowed bytes;
-//! * [`Writer`] writes one into a [`Payload`], attribute by attribute;
-//! * [`IntegrityKey`] checks and protects, [`long_term_key`] makes such a key of a password;
-//! * [`frame`] tells where a message or ChannelData ends in a stream;
-//! * [`attr`] has the attributes' numbers.
+//! It implements RFC 8489, and also defines the constants of RFC 8656 (TURN) and RFC 5780 (NAT
+//! behavior discovery).
 //!
-//! The codec is made for a server on a public address: reading copies and allocates nothing, nothing is logged, and what RFC 8489
-//! says to ignore is ignored. Functions that run for each packet are marked for inlining, since other crates call them.
+//! * [`message`] parses a message from a borrowed byte slice.
+//! * [`Writer`] builds a message in a [`Payload`], one attribute at a time.
+//! * [`IntegrityKey`] computes and verifies message integrity, and [`long_term_key`] derives such a
+//!   key from a password.
+//! * [`frame`] finds the boundaries of STUN and `ChannelData` messages in a stream.
+//! * [`attr`] defines the attribute types.
 //!
-//! The codec is our own because it parses a Binding in 38 ns instead of 316 ns with `stun-types`, and checks SHA-1 integrity in
-//! about half the time (`cargo bench -p meetpoint-turn`). The fuzz targets compare it with `stun-types` and `stun`
-//! (`tests/fuzz/src/codecs.rs`), which are in no product.
+//! The codec is designed for servers that are exposed to the internet. Parsing never copies,
+//! allocates or logs, and ignores everything that RFC 8489 requires it to ignore. Functions that
+//! run for every packet are marked `#[inline]`, because they are called from other crates.
 //!
-//! The crate is pure and has no state. Its users decide on a message's meaning, its permitted senders, and the answer.
+//! Meetpoint has its own codec for performance reasons. It parses a Binding message in 38 ns,
+//! compared with 316 ns for `stun-types`, and verifies SHA-1 integrity in about half the time
+//! (`cargo bench -p meetpoint-turn`). The fuzz targets in `tests/fuzz/src/codecs.rs` compare its
+//! results with those of `stun-types` and `stun`. Neither crate is a production dependency.
+//!
+//! The crate is stateless and performs no I/O. It is up to the caller to interpret a message,
+//! authorize its sender and respond to it.
 
 pub mod attr;
 mod channel;

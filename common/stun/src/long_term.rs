@@ -1,4 +1,4 @@
-//! Long-term credentials (RFC 8489, sections 9.2 and 18.5): from a password to a key.
+//! Key derivation for STUN long-term credentials (RFC 8489, sections 9.2 and 18.5).
 
 use md5::{Digest, Md5};
 use sha2::Sha256;

@@ -1,12 +1,18 @@
-//! Reads a STUN message from borrowed bytes (RFC 8489, section 5). Nothing is copied, nothing is
-//! allocated, and nothing is logged: a stranger must not be able to write our log.
+//! A zero-copy parser for STUN messages (RFC 8489, section 5).
 //!
-//! [`Message::parse`] checks everything that concerns the whole datagram (header, lengths, FINGERPRINT), and notes where the
-//! protected part ends. The caller interprets the attributes that it asks for.
+//! [`Message::parse`] validates the datagram as a whole (the header, the lengths and FINGERPRINT),
+//! and records where the integrity-protected part ends. The caller then looks up and interprets the
+//! attributes that it needs. Parsing never allocates.
 //!
-//! A server on a public address also needs what the available crates do not have: the datagram must end where its header says,
-//! attributes behind MESSAGE-INTEGRITY are not returned, a failed parse writes no log, and a key schedule is computed once and
-//! used for the request and its answer without a lock.
+//! A server that is exposed to the internet also needs some guarantees that existing crates do not
+//! provide:
+//!
+//! * The length of the datagram must match the length in its header.
+//! * Attributes that follow MESSAGE-INTEGRITY are not returned.
+//! * Nothing is logged, even if parsing fails, so untrusted senders cannot write to the server's
+//!   log.
+//! * The HMAC key schedule is computed once, and is used for both the request and its response
+//!   without locking.
 
 use thiserror::Error;
 

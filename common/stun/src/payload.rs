@@ -1,4 +1,4 @@
-//! The bytes of one datagram to send.
+//! A buffer for an outgoing datagram that stores small messages inline.
 
 use std::fmt;
 use std::ops::Deref;

@@ -1,4 +1,4 @@
-//! Writes a STUN message into a [`Payload`], attribute by attribute.
+//! Serialization of STUN messages into a [`Payload`], one attribute at a time.
 
 use std::net::{IpAddr, SocketAddr};
 

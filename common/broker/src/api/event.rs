@@ -1,4 +1,4 @@
-//! Events, for the log, the registry and the event stream.
+//! Events that the broker emits for the log, the registry and the event stream.
 
 use std::net::SocketAddr;
 use std::time::Duration;

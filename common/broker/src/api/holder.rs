@@ -1,4 +1,7 @@
-//! The periodic work that the broker leaves to the server that holds a connection.
+//! Messages for delegating periodic work to the server that terminates a node's control connection.
+//!
+//! That server is called the *holding server*. It can handle pings and filter out repeated STUN
+//! observations on behalf of the broker.
 
 use std::net::SocketAddr;
 use std::time::Duration;

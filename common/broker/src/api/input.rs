@@ -1,4 +1,5 @@
-//! The broker's inputs: messages of nodes, answers of the registry, and events of the shell.
+//! Inputs to the broker: messages from nodes, responses from the registry, and events from the I/O
+//! layer.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Changes of leases, which the broker asks of the registry, and their results.
+//! The lease operations that the broker requests from the registry, and their results.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The broker's outputs: the actions that the shell has to carry out.
+//! Outputs of the broker, which are actions for the I/O layer to perform.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The addresses of a cluster's seeds, as the shell has found them.
+//! The addresses of a cluster's seeds, as determined by the I/O layer.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;

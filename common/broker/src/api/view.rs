@@ -1,4 +1,4 @@
-//! Views of the broker's state, for operators.
+//! Read-only views of the broker's state, for display to operators.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

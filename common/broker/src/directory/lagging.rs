@@ -1,7 +1,9 @@
-//! Brings the directory up to date at the members that are no subscribers.
+//! Delayed updates of the peer directory for members that are not subscribed to it.
 //!
-//! Such a member gets the difference when it is heard, because its radio is awake then. Keep-alives thus spread the work over time. A
-//! holding server is asked to report the next keep-alive of a member that lags.
+//! The broker sends such a member the accumulated changes when it next receives a message from it,
+//! because the device's radio is already awake at that point. Keepalives therefore spread the work
+//! out over time. If the connection of an out-of-date member terminates at another server, the
+//! broker asks that server to report the member's next keepalive.
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
-//! The state behind access decisions: the standing of present and absent nodes, and who watches whom.
+//! The state that is used for access control decisions.
+//!
+//! It includes the attributes, passes and rooms of both online and offline nodes, and records which
+//! members watch the permits for which peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The state of a node that is present by its announcements.
+//! The state of a node that stays online by sending periodic announcements.
 
 use std::net::IpAddr;
 use std::sync::Arc;

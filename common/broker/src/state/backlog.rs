@@ -1,4 +1,4 @@
-//! The permits and room updates that wait for a member.
+//! The queue of permits and room updates that are waiting to be sent to a member.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

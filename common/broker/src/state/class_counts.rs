@@ -1,4 +1,5 @@
-//! The number of members of each class, so that metrics need not visit the members.
+//! Member counts per network class, which let metrics be collected without iterating over all
+//! members.
 
 use meetpoint_proto::rules::Found;
 

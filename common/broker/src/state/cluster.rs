@@ -1,4 +1,4 @@
-//! A cluster, with its present members and its removed nodes.
+//! The state of a cluster, including its online members and its removed nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Versions of the directory, for the members that are no subscribers.
+//! Snapshots of the peer directory, used to compute updates for members that are not subscribed to
+//! it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

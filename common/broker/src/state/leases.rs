@@ -1,4 +1,4 @@
-//! The leases of a cluster: the holder of each, until when, and the nodes that wait for it.
+//! The lease table of a cluster, which tracks the holder, expiry time and wait queue of each lease.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;

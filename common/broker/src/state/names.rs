@@ -1,7 +1,8 @@
-//! The index of a cluster's members by name.
+//! An index of a cluster's members by name.
 //!
-//! Names that differ only in case are one, and the registry gives each to one node. A registry of an earlier release may have two
-//! nodes with such names. Both stay members, and each is found by the name as it is written.
+//! Names are case-insensitive, and the registry assigns each name to only one node. However, a
+//! registry created by an older Meetpoint version may contain two nodes with names that differ only
+//! in case. Both remain members, and each can be looked up by its exact spelling.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The table of a member's paths to its peers, as the two ends have reported them.
+//! The table of paths between a member and its peers, as reported by the nodes at both ends.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! A present member, and what is known about it.
+//! The per-session state of an online member.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};

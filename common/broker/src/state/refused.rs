@@ -1,4 +1,4 @@
-//! The table of a cluster's refused nodes.
+//! A bounded table of the nodes that were rejected from a cluster.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

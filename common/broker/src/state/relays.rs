@@ -1,4 +1,4 @@
-//! A member's part in the choice of relays.
+//! The per-member state for relay selection.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

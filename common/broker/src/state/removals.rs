@@ -1,4 +1,5 @@
-//! The removals that members beyond a cluster's subscribers have yet to be told of.
+//! Pending notifications of node removals, for members that are not subscribed to the peer
+//! directory.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Instant;

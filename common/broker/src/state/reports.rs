@@ -1,4 +1,7 @@
-//! A member's report on the other members, and the names of lost members, which reports give only by id.
+//! Storage for the health reports that members send about each other.
+//!
+//! Reports identify nodes only by ID, so this module also stores the names of recently lost
+//! members.
 
 use std::collections::{BTreeMap, VecDeque};
 

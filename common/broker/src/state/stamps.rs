@@ -1,8 +1,11 @@
-//! Replay protection for a node's signed messages: each is accepted once, and none after a newer one.
+//! Replay protection for a node's signed messages.
 //!
-//! Clocks may be wrong, and be corrected. A message's signing time is capped at its arrival time, so a node whose clock was ahead
-//! is accepted again as soon as the clock is right. A replay could exploit that, so the time stamps of accepted messages are
-//! remembered.
+//! Each message is accepted only once, and is rejected if a newer one has already been accepted.
+//!
+//! A node's clock may be wrong and later be corrected. To allow for this, the signing time of a
+//! message is capped at its arrival time, so a node with a clock that was running ahead is accepted
+//! again as soon as the clock is fixed. Because the cap alone would let such a message be replayed,
+//! the timestamps of accepted messages are also remembered.
 
 use crate::api::Stamp;
 

@@ -1,4 +1,5 @@
-//! The interface between the dialer and the network, and its unrestricted implementation.
+//! The trait through which the dialer accesses the network, and an implementation that allows all
+//! traffic.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

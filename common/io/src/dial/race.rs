@@ -1,5 +1,7 @@
-//! Connects by TCP to whichever address of a host answers first: the essence of Happy Eyeballs
-//! (RFC 8305), so that a broken IPv6 costs a quarter of a second and not a timeout.
+//! Races TCP connection attempts to the addresses of a host, and returns the first that succeeds.
+//!
+//! This is a simplified version of Happy Eyeballs (RFC 8305). If IPv6 is broken, the connection is
+//! delayed by only 250 ms instead of a full timeout.
 
 use std::collections::VecDeque;
 use std::io;

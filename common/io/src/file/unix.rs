@@ -1,4 +1,4 @@
-//! Private files on Unix: modes 0600 and 0700.
+//! Private files (mode 0600) and directories (mode 0700) on Unix.
 
 use std::fs::{DirBuilder, File, Metadata};
 use std::io;

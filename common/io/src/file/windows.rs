@@ -1,6 +1,11 @@
-//! Private files on Windows: an access list with only the user and the system, which inherits nothing from the folder.
+//! Private files and directories on Windows.
 //!
-//! A service runs as the system. Its files are for the owner of their folder, as those of root are on Unix.
+//! The access control list (ACL) of a private file grants access only to the current user and the
+//! SYSTEM account, and inherits nothing from the parent directory.
+//!
+//! A Windows service runs as SYSTEM. In that case, access is granted to the owner of the parent
+//! directory instead of the current user. This matches how files created by root are handled on
+//! Unix.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};

@@ -1,6 +1,8 @@
-//! The incremental parser of a response. It does no I/O, and consumes the body as it arrives.
+//! An incremental, sans-I/O parser for HTTP/1 responses.
 //!
-//! The body ends where the headers say, whatever the HTTP version: some routers answer HTTP/1.0 in chunks, and others never close.
+//! The body is consumed as it arrives. Its end is determined from the headers regardless of the
+//! HTTP version, because some routers use chunked encoding in HTTP/1.0 responses, and others never
+//! close the connection.
 
 use bytes::{Buf, Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};

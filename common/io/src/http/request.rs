@@ -1,4 +1,4 @@
-//! The request builder.
+//! A builder for HTTP/1 requests.
 
 use std::fmt;
 

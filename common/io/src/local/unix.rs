@@ -1,4 +1,4 @@
-//! Local connections on Unix: socket files.
+//! Local connections on Unix, implemented with Unix domain sockets.
 
 use std::fs::{self, Permissions};
 use std::io;

@@ -1,7 +1,8 @@
-//! Local connections on Windows: TCP on loopback, where each side begins by sending its secret.
+//! Local connections on Windows, implemented with TCP over loopback.
 //!
-//! Every user of the machine can connect to such a port, or bind it after its listener has died. Only those who can read the file know
-//! the secrets.
+//! Any user on the machine can connect to a loopback port, or bind it after the listener has
+//! exited. Each side therefore authenticates itself by sending a secret first. The secrets are
+//! stored in a file, so only users who can read that file know them.
 
 use std::fmt;
 use std::fs::File;

@@ -1,4 +1,6 @@
-//! The handshakes of HTTP CONNECT (RFC 9110, section 9.3.6) and SOCKS5 (RFC 1928, RFC 1929). The proxy resolves names.
+//! Proxy handshakes for HTTP CONNECT (RFC 9110, section 9.3.6) and SOCKS5 (RFC 1928 and RFC 1929).
+//!
+//! Host names are resolved by the proxy.
 
 use std::io;
 use std::net::IpAddr;

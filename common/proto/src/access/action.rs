@@ -1,45 +1,55 @@
-//! Actions, and the patterns that allow them: `kind` or `kind:name`, where a final `*` stands for any rest.
+//! The actions that access rules can allow, and the patterns that match them.
+//!
+//! A pattern has the form `kind` or `kind:name`. A trailing `*` matches any suffix.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The names of [`Action::Cluster`].
+/// The operation names that are valid in [`Action::Cluster`].
 pub const CLUSTER_OPERATIONS: [&str; 6] =
     ["membership", "messages", "services", "sessions", "transactions", "admin"];
 const MAX_ACTION_BYTES: usize = 128;
 
-/// Something that a rule can allow, at a peer or at the server.
+/// An action that an access rule can allow.
+///
+/// An action is performed either on a peer or on the server (see [`is_at_peer`](Self::is_at_peer)).
+/// In access rules, it is written as `kind` or `kind:NAME`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action<'a> {
-    /// `connect`: a connection to a peer without a named protocol.
+    /// Connecting to a peer without a named protocol (`connect`).
     Connect,
-    /// `protocol:NAME`: a connection to a peer with this protocol.
+    /// Connecting to a peer with the given protocol (`protocol:NAME`).
     Protocol(&'a str),
-    /// `offer:NAME`: the use of a peer's offer.
+    /// Using a service that a peer offers under the given name (`offer:NAME`).
     Offer(&'a str),
-    /// `cluster:NAME`: one of the [`CLUSTER_OPERATIONS`] at a peer.
+    /// Performing one of the [`CLUSTER_OPERATIONS`] on a peer (`cluster:NAME`).
     Cluster(&'a str),
-    /// `log-read:NAME`: reading a log, also in a group.
+    /// Reading the given log, either directly or as part of a group (`log-read:NAME`).
     LogRead(&'a str),
-    /// `log-append:NAME`: appending to a log.
+    /// Appending to the given log (`log-append:NAME`).
     LogAppend(&'a str),
-    /// `log-manage:NAME`: configuring or deleting a log.
+    /// Configuring or deleting the given log (`log-manage:NAME`).
     LogManage(&'a str),
-    /// `lease:NAME`: the use of a lease or a decision.
+    /// Using the given lease or decision (`lease:NAME`).
     Lease(&'a str),
-    /// `room:NAME`: entering a room that no pass names.
+    /// Entering the given room, if the node's pass (JWT) does not already grant access to it
+    /// (`room:NAME`).
     Room(&'a str),
-    /// `blocks`: the use of the block directory.
+    /// Using the block directory (`blocks`).
     Blocks,
 }
 
 impl<'a> Action<'a> {
-    /// Reads an action or a pattern, except `*`.
+    /// Parses an action such as `offer:ssh`, or a pattern such as `offer:*`.
+    ///
+    /// The bare wildcard `*` is not accepted.
     ///
     /// # Errors
-    /// The text says what is expected.
+    ///
+    /// Returns a message that describes the expected format if `text` is not a valid action or
+    /// pattern.
     pub fn parse(text: &'a str) -> Result<Self, String> {
         let name = text.split_once(':').map_or("", |(_, name)| name);
         let named = [
@@ -80,7 +90,8 @@ impl<'a> Action<'a> {
         Ok(action)
     }
 
-    /// Whether the action is directed at a peer, and not at the server.
+    /// Returns `true` if the action is performed on a peer, and `false` if it is performed on the
+    /// server.
     #[must_use]
     pub const fn is_at_peer(self) -> bool {
         matches!(self, Self::Connect | Self::Protocol(_) | Self::Offer(_) | Self::Cluster(_))

@@ -1,4 +1,5 @@
-//! What the server attests about a node, and about a pair of nodes.
+//! The attributes that the server attests for a node, and the permit that it issues for a pair of
+//! nodes.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;

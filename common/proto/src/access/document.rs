@@ -1,4 +1,4 @@
-//! The access rules as the operator writes them, and the checks of their form.
+//! The format and validation of the access rules document that an operator writes.
 
 use std::collections::BTreeSet;
 

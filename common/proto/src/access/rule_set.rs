@@ -1,4 +1,4 @@
-//! A bit set of rule numbers.
+//! A set of access rule indices, stored as a bit set.
 
 const WORD_BITS: usize = u64::BITS as usize;
 

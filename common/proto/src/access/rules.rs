@@ -1,4 +1,7 @@
-//! The evaluation of access rules. They are indexed by selector, and a decision intersects two bit sets.
+//! Evaluation of access rules.
+//!
+//! Rules are indexed by selector, so an access decision only has to intersect two bit sets: the
+//! rules that match the caller and the rules that match its peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 

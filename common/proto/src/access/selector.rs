@@ -1,4 +1,4 @@
-//! Selectors: the nodes that a rule is about.
+//! Selectors, which specify the nodes that an access rule applies to.
 
 use std::str::FromStr;
 

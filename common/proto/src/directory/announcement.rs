@@ -1,6 +1,8 @@
-//! A node's description of itself, besides its blocks: its presence, its addresses, and its metrics.
+//! Announcements, in which a node reports its online status, addresses and metrics.
 //!
-//! A node that speaks only HTTP is present by its announcements, and may join by the first one, with a [`Voucher`].
+//! A node that only uses HTTP has no control connection, so it counts as online for as long as it
+//! keeps sending announcements. It can also join the cluster by including a [`Voucher`] in its
+//! first announcement.
 
 use std::collections::BTreeSet;
 

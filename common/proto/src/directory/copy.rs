@@ -1,8 +1,11 @@
-//! Replicates a directory's metadata and temperatures to a program that keeps a copy.
+//! Replication of block metadata and temperatures from the directory to a client's local copy.
 //!
-//! Each change of a block's metadata has a [`Version`], which is larger than all before. A program asks for the changes after the
-//! version that it had last. If the server can't tell these any more, both compare digests of ranges of hashes, and only the
-//! differences are sent. [`MetadataCopy`] and [`TemperatureCopy`] are the program's side.
+//! Every change to a block's metadata is assigned a monotonically increasing [`Version`], and a
+//! client requests the changes since the last version that it has seen. If the server can no longer
+//! list those changes, the two sides compare digests of hash ranges, so that only the differences
+//! have to be transferred.
+//!
+//! [`MetadataCopy`] and [`TemperatureCopy`] implement the client side.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -246,23 +249,28 @@ impl TryFrom<String> for HeatPlace {
     }
 }
 
-/// A copy of the metadata of all blocks of a cluster: ask [`MetadataCopy::question`] and give the answer, until nothing is open. It
-/// can be stored.
+/// A local copy of the metadata of all blocks in a cluster.
+///
+/// Start with an empty copy from [`Default`], and update it with `Directory::sync_metadata` in the
+/// SDK. The copy can be serialized, so you can save it and fetch only the changes after a restart.
+///
+/// To run the protocol yourself, send the request from [`question`](Self::question) to the server
+/// and pass the response to [`answer`](Self::answer). Repeat this until `answer` returns `false`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct MetadataCopy {
     blocks: BTreeMap<BlockHash, (Version, BlockId, Metadata)>,
     next: Option<Version>,
-    /// Ranges that have to be compared.
+    /// The hash ranges that still have to be compared with the server.
     open: Vec<HashPrefix>,
 }
 
 impl MetadataCopy {
-    /// All blocks of which the directory has metadata, in the order of their hashes.
+    /// Returns an iterator over all blocks in the copy and their metadata, ordered by block hash.
     pub fn blocks(&self) -> impl Iterator<Item = (&BlockId, &Metadata)> {
         self.blocks.values().map(|(_, id, metadata)| (id, metadata))
     }
 
-    /// The next request.
+    /// Returns the next request to send to the server.
     #[must_use]
     pub fn question(&self) -> MetadataQuestion {
         let ranges = self.open.iter().rev().take(MAX_RANGES);
@@ -281,7 +289,9 @@ impl MetadataCopy {
         self.blocks.range(BlockHash(first)..=BlockHash(last))
     }
 
-    /// Takes the answer to the question. True if there is more to ask now.
+    /// Applies the server's response to the request from [`question`](Self::question).
+    ///
+    /// Returns `true` if another request is needed to bring the copy up to date.
     pub fn answer(&mut self, answer: MetadataAnswer) -> bool {
         let MetadataAnswer { items, next, more, stale, whole, split } = answer;
         let was_comparing = !self.open.is_empty();
@@ -308,24 +318,34 @@ impl MetadataCopy {
     }
 }
 
-/// A copy of the temperatures of a cluster's blocks: ask [`TemperatureCopy::question`] and give the answer, until there is no more.
-/// It can be stored.
+/// A local copy of the temperatures of the blocks in a cluster.
+///
+/// A block's temperature measures how heavily it is used, and decays exponentially over time.
+///
+/// Start with an empty copy from [`Default`], and update it with `Directory::sync_temperatures` in
+/// the SDK. The copy can be serialized, so you can save it and fetch only the changes after a
+/// restart.
+///
+/// To run the protocol yourself, send the request from [`question`](Self::question) to the server
+/// and pass the response to [`answer`](Self::answer). Repeat this until `answer` returns `false`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TemperatureCopy {
-    /// Each block's temperature, and its time.
+    /// The temperature of each block, and the time at which it had that temperature.
     blocks: BTreeMap<BlockId, (f64, u64)>,
     half_life_ms: u64,
     next: Option<HeatPlace>,
 }
 
 impl TemperatureCopy {
-    /// The next request.
+    /// Returns the next request to send to the server.
     #[must_use]
     pub fn question(&self) -> TemperatureQuestion {
         TemperatureQuestion { after: self.next, since: None }
     }
 
-    /// Takes the answer to the question. True if there is more to ask now.
+    /// Applies the server's response to the request from [`question`](Self::question).
+    ///
+    /// Returns `true` if another request is needed to bring the copy up to date.
     pub fn answer(&mut self, answer: TemperatureAnswer) -> bool {
         let TemperatureAnswer { items, next, more, half_life_ms } = answer;
         self.blocks.extend(items.into_iter().map(|item| (item.block_id, (item.temperature, item.at))));
@@ -337,7 +357,10 @@ impl TemperatureCopy {
         more
     }
 
-    /// A block's temperature at a time, in milliseconds since 1970: 0 if it was not used for long.
+    /// Returns the temperature of a block at the time `now_ms`, in milliseconds since the Unix
+    /// epoch.
+    ///
+    /// Returns 0 if the block is unknown or has not been used for a long time.
     #[must_use]
     pub fn temperature(&self, id: &BlockId, now_ms: u64) -> f64 {
         let cooled = |(temperature, at_ms): &(f64, u64)| {

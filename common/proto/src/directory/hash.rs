@@ -1,4 +1,4 @@
-//! The hashes by which nodes and servers compare blocks.
+//! Hashes of block IDs, which nodes and servers use to compare their sets of blocks.
 
 use std::fmt;
 use std::str::FromStr;

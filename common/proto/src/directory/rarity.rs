@@ -1,7 +1,8 @@
-//! Changes of the list of under-replicated ("rare") blocks, which too few present nodes have.
+//! Change detection for the list of under-replicated ("rare") blocks.
 //!
-//! A watcher reads the server's list regularly, and [`changes`] returns the differences from the previous list. The order of the
-//! list never changes.
+//! A block is rare if too few online nodes store it. A watcher polls the server's list of rare
+//! blocks, and calls [`changes`] to compare it with the previous list. The server always returns
+//! the list in the same order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +10,22 @@ use serde::{Deserialize, Serialize};
 
 use super::BlockId;
 
-/// A block that fewer present nodes have than should.
+/// An under-replicated block, which is stored on fewer online nodes than its redundancy requires.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct RareBlock {
-    /// The block's id.
+    /// The ID of the block.
     pub block_id: BlockId,
-    /// The number of present nodes that have the block. If there are none, it can't be fetched now.
+    /// The number of online nodes that store the block. If this is 0, the block cannot currently be
+    /// fetched.
     pub active_holders: usize,
-    /// The number of nodes that should have the block.
+    /// The number of nodes that should store the block.
     pub redundancy: u32,
 }
 
 impl RareBlock {
-    /// A block that `active_holders` present nodes have, and `redundancy` should.
+    /// Creates a `RareBlock` with the given current and target numbers of holders.
     #[must_use]
     pub const fn new(block_id: BlockId, active_holders: usize, redundancy: u32) -> Self {
         Self { block_id, active_holders, redundancy }

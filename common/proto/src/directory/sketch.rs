@@ -1,8 +1,9 @@
-//! A sketch of a set of blocks, from which the differences to another set can be read.
+//! A compact summary (sketch) of a set of blocks, used to compute the difference between two sets.
 //!
-//! The sketch is an invertible Bloom lookup table (Goodrich and Mitzenmacher, 2011). Each block is in three cells, and a cell has
-//! the sum of its blocks. When one sketch is subtracted from another one of the same size, the common blocks cancel out. So the
-//! size depends on the number of differences and not on that of the blocks.
+//! The sketch is an invertible Bloom lookup table (Goodrich and Mitzenmacher, 2011). Each block is
+//! added to three cells, and each cell stores the sum of its blocks. When one sketch is subtracted
+//! from another of the same size, the blocks that are in both sets cancel out. The required size
+//! therefore depends on the number of differences, not on the total number of blocks.
 
 use super::BlockHash;
 

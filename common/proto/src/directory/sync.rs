@@ -1,8 +1,13 @@
-//! Set reconciliation between the blocks that a node has and the blocks that the directory lists for it.
+//! Set reconciliation between the blocks that a node stores and those that the directory lists for
+//! it.
 //!
-//! The node asks [`Question`]s, each about a range of hashes, and the server answers by the differences. If there are more than the
-//! question's sketch has room for, it says about how many, and the node asks again with a larger sketch, or in parts.
-//! [`Comparison`] is the node's side, [`Question::compare`] the server's.
+//! The node sends a [`Question`] containing a sketch of its blocks in a range of hashes, and the
+//! server responds with the differences. If the sketch is too small to decode them, the server
+//! returns an estimate of their number instead. The node then retries with a larger sketch, or
+//! splits the range.
+//!
+//! [`Comparison`] implements the node's side, and [`Question::compare`] implements the server's
+//! side.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,5 @@
-//! The changes of logs and mailboxes that nodes and operators ask for, and the checks that precede them.
+//! The write operations that nodes and operators can request on logs and mailboxes, and their
+//! validation.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -56,15 +57,15 @@ impl Settings {
     }
 }
 
-/// The first entry of a new group.
+/// The position in a log at which a new group starts reading.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Start {
-    /// The oldest entry that the log has.
+    /// Start at the oldest entry that is still in the log. This is the default.
     #[default]
     First,
-    /// The next entry that is appended.
+    /// Skip the existing entries, and start at the next entry that is appended.
     New,
-    /// The entry with this number.
+    /// Start at the entry with the given number.
     At(u64),
 }
 

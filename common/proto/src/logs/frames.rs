@@ -1,7 +1,11 @@
-//! The framing of a session: values in postcard's format, each after its length, as a byte stream that is cut into messages.
+//! Message framing for log sessions.
 //!
-//! Messages are short, so that each side hears from the other while a long value crosses a slow network. An empty message is a ping. The
-//! server answers each message that completes no request with an empty one.
+//! Each value is encoded with postcard and prefixed with its length. The resulting byte stream is
+//! split into short messages, so that each side keeps receiving traffic while a large value is
+//! transferred over a slow network.
+//!
+//! An empty message is a ping. If the server receives a message that does not complete a request,
+//! it responds with an empty message.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use serde::Serialize;

@@ -1,113 +1,121 @@
-//! Why a request about logs or kept messages was refused.
+//! The errors that the server returns for requests on logs and kept messages.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::MAX_PAYLOAD_LEN;
 
-/// Why the server has refused a request. Nothing was changed.
+/// An error returned when the server rejects a request on a log or a mailbox.
+///
+/// A rejected request has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// A name, a length or a setting is out of range.
+    /// A name, length or setting is invalid. The string describes the problem.
     #[error("{0}")]
     Invalid(String),
-    /// The payload is too long.
+    /// The payload exceeds [`MAX_PAYLOAD_LEN`].
     #[error(
         "payload is too large: {len} bytes (limit {MAX_PAYLOAD_LEN}); store large data elsewhere and send a \
          reference to it"
     )]
     TooLong {
-        /// The payload's length in bytes.
+        /// The length of the payload, in bytes.
         len: u64,
     },
-    /// There is no log of this name.
+    /// No log with the given name exists.
     #[error("log {0} does not exist")]
     NoLog(String),
-    /// The log has no group of this name.
+    /// The log has no group with the given name.
     #[error("group {0} does not exist in this log")]
     NoGroup(String),
-    /// The log was deleted and created again since the reader began, or a restoration or a recovery has replaced its history.
+    /// The log was replaced after the reader started.
+    ///
+    /// Either the log was deleted and recreated, or a restore or recovery replaced its history.
+    /// Read it again from the beginning.
     #[error(
         "the log was recreated, or its history was replaced by a restore or recovery; read it again from the \
          beginning"
     )]
     Replaced,
-    /// The number lies beyond the log's end.
+    /// The requested entry number is past the end of the log.
     #[error(
         "the position is past the end of the log (the next entry number is {next}); the log may have been \
          deleted or restored from a backup"
     )]
     BeyondEnd {
-        /// The number that the next entry gets.
+        /// The number that will be assigned to the next entry.
         next: u64,
     },
-    /// The entry would not have got the expected number.
+    /// A conditional append failed, because the entry would not have received the expected number.
     #[error(
         "append conflict: the next entry number is {next}, not the expected one; read the new entries and \
          try again"
     )]
     Conflict {
-        /// The number that the next entry gets.
+        /// The number that will be assigned to the next entry.
         next: u64,
     },
-    /// A limit is reached.
+    /// The request would exceed the given limit.
     #[error(transparent)]
     Full(Limit),
-    /// The entry is not among the group's dead letters.
+    /// The entry with the given number is not a dead letter in this group.
     #[error("entry {0} is not a dead letter in this group")]
     NotAside(u64),
-    /// The logs can only be read for now, for this reason.
+    /// The logs are temporarily read-only. The string contains the reason.
     #[error("logs are temporarily read-only: {0}")]
     Unavailable(String),
-    /// The server can't read its disk.
+    /// The server failed to read the logs from disk. The string contains the reason.
     #[error("the server failed to read its logs: {0}")]
     Unreadable(String),
 }
 
-/// A limit that is reached.
+/// The limit that caused a request to fail with [`Refusal::Full`].
+///
+/// Each variant except [`Disk`](Self::Disk) contains the value of the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Limit {
-    /// The log's own maximum size, in bytes.
+    /// The maximum size of the log, in bytes.
     #[error(
         "the entry would exceed the log's size limit of {0} bytes; raise the limit, or run `meetpoint \
          backup` and then remove entries"
     )]
     Log(u64),
-    /// The size of the messages of one name for one member, in bytes.
+    /// The maximum size of a mailbox, in bytes. A mailbox holds the kept messages for one member
+    /// and one message name.
     #[error(
         "the member's mailbox for this message name is full (limit {0} bytes); wait for messages to be \
          received or to expire"
     )]
     Mailbox(u64),
-    /// The size of all messages for one member, in bytes.
+    /// The maximum total size of the kept messages for one member, in bytes.
     #[error(
         "the member's mailboxes are full (limit {0} bytes in total); wait for messages to be received or to \
          expire"
     )]
     Member(u64),
-    /// The number of different names of the messages for one member.
+    /// The maximum number of distinct message names that can be stored for one member.
     #[error("too many distinct message names are stored for the member (limit {0}); use fewer names")]
     Names(u64),
-    /// The size of all logs and kept messages of the cluster, in bytes.
+    /// The maximum total size of all logs and kept messages in the cluster, in bytes.
     #[error(
         "the cluster's logs and stored messages have reached the quota of {0} bytes; raise --logs-quota on \
          the server, or run `meetpoint backup` and then set a retention limit or delete logs"
     )]
     Cluster(u64),
-    /// The number of logs and mailboxes of the cluster.
+    /// The maximum number of logs and mailboxes in the cluster.
     #[error(
         "the cluster has too many logs and mailboxes (limit {0}); run `meetpoint backup`, then delete some"
     )]
     Logs(u64),
-    /// The number of groups of the log.
+    /// The maximum number of groups per log.
     #[error("the log has too many groups (limit {0}); delete unused groups")]
     Groups(u64),
-    /// The number of readers of one node.
+    /// The maximum number of open readers per node.
     #[error("this node has too many open readers (limit {0}); drop unused readers")]
     Readers(u64),
-    /// The space on the server's disk.
+    /// The server's disk is nearly full.
     #[error(
         "the server's disk is nearly full; free up space, or copy the logs that you need elsewhere and then \
          delete them"

@@ -1,4 +1,4 @@
-//! Decides which address determines a node's class.
+//! The decision table that selects the address used to classify a node.
 
 use std::net::IpAddr;
 

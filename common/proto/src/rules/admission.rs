@@ -1,4 +1,4 @@
-//! Which nodes are admitted, and with which class.
+//! The decision table that determines whether a node is admitted, and with which class.
 
 use super::{Discovery, fits};
 use crate::addr::AddressClass;

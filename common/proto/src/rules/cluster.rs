@@ -1,4 +1,4 @@
-//! A cluster's effective network.
+//! The decision table that derives a cluster's effective network from its type and its seeds.
 
 use crate::code::Code;
 use crate::network::{ClusterNetwork, EffectiveNetwork};

@@ -1,4 +1,5 @@
-//! The class that follows from the STUN discovery, and the meaning of a mapping for the NAT's behavior.
+//! The decision tables that derive a node's class and NAT behavior from the results of STUN
+//! discovery.
 
 use crate::code::Code;
 use crate::network::{Evidence, Mapping, NetworkClass};

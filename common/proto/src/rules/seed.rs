@@ -1,4 +1,6 @@
-//! Decides a seed's class: the user's declaration applies unless the seed's address contradicts it.
+//! The decision table that classifies a seed.
+//!
+//! The network type that the user declared is accepted unless the seed's address contradicts it.
 
 use super::{SeedFacts, fits};
 use crate::addr::AddressClass;

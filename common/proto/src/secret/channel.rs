@@ -1,18 +1,24 @@
-//! Proves a cluster secret over a TLS channel whose certificate nobody has verified.
+//! Mutual authentication with a cluster secret, over a TLS connection with an unverified
+//! certificate.
 //!
-//! TLS derives 32 bytes from the keys of each channel that only its two ends can know (`tls-exporter`, RFC 9266). Each side sends
-//! an HMAC of them under the cluster secret: the node in a header of its request for the control channel, the server in the same
-//! header of its answer. Somebody between them has one channel to the node and another one to the server, so a proof passed on from
-//! one channel does not fit the other.
+//! TLS can export 32 bytes of keying material that are known only to the two ends of a connection
+//! (`tls-exporter`, RFC 9266). Each side proves that it knows the cluster secret by sending an HMAC
+//! of these bytes. The node puts its proof in a header of the request that opens the control
+//! channel, and the server uses the same header in its response. A man-in-the-middle has separate
+//! TLS connections to the node and the server, so a proof forwarded from one connection is invalid
+//! on the other.
 //!
-//! * Each direction has a label of its own, so a proof can't be sent back to the side that made it.
-//! * The HMAC's key is derived from the secret and the cluster's name, so both sides also mean the same cluster. Neither name
-//!   nor key of the node is sent before the server has proven itself.
-//! * The server answers only a valid proof, so a stranger learns nothing from it. A node shows its proof to any server that it
-//!   connects to. An impostor that answers in place of the server can then test guesses of the secret without asking anybody. That
-//!   is of no use against 256 random bits, but it is against a secret that a person has thought up.
+//! * Each direction uses a different label, so a proof cannot be reflected back to its sender.
+//! * The HMAC key is derived from both the secret and the cluster name, which ensures that the two
+//!   sides refer to the same cluster. The node does not send its name or key until the server has
+//!   been authenticated.
+//! * The server only sends its proof after it has received a valid one, so an unauthenticated
+//!   client learns nothing from it.
+//! * A node sends its proof to any server that it connects to, so an attacker who impersonates the
+//!   server can run an offline guessing attack on the secret. Such an attack is infeasible against
+//!   256 random bits, but can succeed against a human-chosen passphrase.
 //!
-//! Only TLS 1.3 is accepted: in older versions two channels can have the same keys.
+//! Only TLS 1.3 is accepted, because older versions allow two connections to have the same keys.
 
 use super::SecretKey;
 use crate::id::Mac;

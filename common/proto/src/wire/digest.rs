@@ -1,4 +1,4 @@
-//! The frames that a join's signatures cover.
+//! Digests of the handshake frames that the signatures in a join cover.
 
 use sha2::{Digest, Sha256};
 

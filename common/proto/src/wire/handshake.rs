@@ -1,4 +1,4 @@
-//! The messages of the handshake: hello, challenge, proof, welcome.
+//! The handshake messages: `hello`, `challenge`, `proof` and `welcome`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! The introduction that each of two nodes gets of the other.
+//! The introduction message, which gives a node the information that it needs to connect to a peer.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,9 +1,11 @@
-//! The messages for leases and decisions. A lease is a name that at most one node of a cluster holds at a
-//! time. A decision is a write-once value: the first one written under a name stays. Both are requested in
-//! the same way.
+//! Control messages for leases and decisions.
 //!
-//! A node sends [`LeaseRequest`] and gets a [`LeaseAnswer`] with the same number. A lease ends unless it is renewed within its
-//! TTL, which the server counts from the last renewal that it has stored.
+//! A lease is a name that at most one node in a cluster can hold at a time. It expires unless it is
+//! renewed within its TTL, which is measured from the last renewal that the server stored. A
+//! decision is a write-once value: the first value written under a name wins.
+//!
+//! Both use the same messages. A node sends a [`LeaseRequest`] and receives a [`LeaseAnswer`] with
+//! the same request number.
 
 use std::ops::RangeInclusive;
 

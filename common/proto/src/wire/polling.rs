@@ -1,7 +1,11 @@
-//! The paths and limits of the control channel by HTTP long polling (RFC 6202), for networks that break WebSockets.
+//! URL paths and limits for running the control channel over HTTP long polling (RFC 6202).
 //!
-//! The messages are those of the WebSocket, each as a JSON string, because the join's transcript covers their exact text. Each side
-//! numbers its messages from 0, so any request but the first can be repeated without losing or doubling one.
+//! Long polling is the fallback for networks that block or break WebSockets. It carries the same
+//! messages, but wraps each one in a JSON string, because the join transcript covers their exact
+//! text.
+//!
+//! Each side numbers its messages starting from 0, so every request except the first can be retried
+//! without losing or duplicating a message.
 
 use super::MAX_FRAME_BYTES;
 

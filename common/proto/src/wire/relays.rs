@@ -1,4 +1,6 @@
-//! The choice among several relays. Messages name a relay by its [key](relay_key).
+//! Message types for choosing among several relays.
+//!
+//! Messages identify a relay by its [key](relay_key).
 
 use std::net::IpAddr;
 

@@ -1,67 +1,79 @@
-//! The report of a member of the cluster layer (`meetpoint-cluster`) to its server about the other members.
+//! The status report that a member of the cluster layer (`meetpoint-cluster`) sends to its server.
+//!
+//! The report describes the health of the other members and the sender's own workload.
 
 use serde::{Deserialize, Serialize};
 
 use super::MAX_TEXT_LEN;
 use crate::id::NodeId;
 
-/// Nodes in each list of a [`MemberReport`]. With three full lists a frame has some 41 KiB.
+/// The maximum number of nodes in each list of a [`MemberReport`].
+///
+/// A frame with three full lists is about 41 KiB.
 pub const MAX_REPORTED_NODES: usize = 250;
 
-/// Services in a [`MemberWork`].
+/// The maximum number of services in a [`MemberWork`].
 pub const MAX_REPORTED_SERVICES: usize = 16;
 
-/// One member's report on the other members. Members that it does not name are alive.
+/// A cluster member's report on the health of the other members.
+///
+/// Members that do not appear in any list are considered alive. Each list is limited to
+/// [`MAX_REPORTED_NODES`] entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberReport {
-    /// Members that do not answer, and may be dead. At most [`MAX_REPORTED_NODES`], as in the other lists.
+    /// Members that are not responding and may have failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspect: Vec<NodeId>,
-    /// Members that went silent together: they are on the other side of a partition.
+    /// Members that stopped responding at the same time, and are assumed to be on the other side of
+    /// a network partition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parted: Vec<NodeId>,
-    /// Members that have not answered for too long.
+    /// Members that have been unresponsive for long enough to be considered dead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead: Vec<NodeId>,
-    /// The member's own work for the others. Absent if it reports none.
+    /// The workload of the reporting member, or `None` if it has nothing to report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub work: Option<MemberWork>,
 }
 
-/// A member's work for the others.
+/// Statistics about the work that a cluster member performs for other members.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberWork {
-    /// The services that the member offers: [`MAX_REPORTED_SERVICES`] at most.
+    /// The statistics for each service that the member offers, limited to [`MAX_REPORTED_SERVICES`]
+    /// entries.
     #[serde(default)]
     pub services: Vec<ServiceWork>,
-    /// Sessions that the member owns.
+    /// The number of sessions that the member currently owns.
     #[serde(default)]
     pub sessions: u64,
-    /// Sessions that the member has taken over from others since it was started.
+    /// The number of sessions that the member has taken over from other members since it started.
     #[serde(default)]
     pub moved: u64,
-    /// The quality of the member's connections to other members, from 0 to 100. Absent: none was measured.
+    /// The average quality of the member's connections to other members, from 0 to 100, or `None`
+    /// if no connection has been measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub links: Option<u8>,
 }
 
-/// The calls of a service at one member.
+/// Call statistics for one service on one cluster member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceWork {
-    /// The service's name.
+    /// The name of the service.
     pub name: String,
-    /// Calls that the member is working on.
+    /// The number of calls that are currently in progress.
     pub in_flight: u32,
-    /// Calls that the member takes at the same time.
+    /// The maximum number of calls that the member handles concurrently.
     pub limit: u32,
-    /// Calls that the member has answered a second, lately.
+    /// The number of calls completed per second during the last sampling interval.
     pub per_second: u32,
-    /// How long an answer took on average, in microseconds.
+    /// The average duration of those calls, in microseconds.
     pub took_us: u32,
 }
 
 impl MemberReport {
-    /// Shortens each list to its limit.
+    /// Truncates each list in the report to its maximum length.
+    ///
+    /// Services with names that are too long are also removed.
     pub fn truncate(&mut self) {
         for list in [&mut self.suspect, &mut self.parted, &mut self.dead] {
             list.truncate(MAX_REPORTED_NODES);

@@ -1,7 +1,9 @@
-//! The resumption of a member's connection after another server has become the leader.
+//! Messages for resuming a member's session after a leader change.
 //!
-//! A server that does not lead holds the connections of its nodes, each with a [`PresenceRecord`] from the leader. It gives these records
-//! to the next leader, which sends each node a [`Resumption`]. The connection has proven the node's key before, so nothing is signed.
+//! A follower terminates the control connections of its nodes, and stores a [`PresenceRecord`] from
+//! the leader for each one. It hands these records to the next leader, which sends each node a
+//! [`Resumption`]. No signature is required, because the node has already proven ownership of its
+//! key on this connection.
 
 use std::net::{IpAddr, SocketAddr};
 

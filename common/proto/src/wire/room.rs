@@ -1,4 +1,5 @@
-//! Rooms: presence by a name.
+//! Control messages for rooms, which are named groups of nodes that are notified when others enter
+//! or leave.
 
 use std::collections::BTreeMap;
 
