@@ -1,10 +1,19 @@
-//! Checks the seeds of the flags at the start: the cluster's effective network type, and which seed is this server.
+//! Validates the configured seeds at startup, and manages all seeds while the server is running.
 //!
-//! While the server runs, [`verifier`] verifies the seeds ([`probe`]), at the rate that [`probe_cooldown`] allows; [`seed_identity`]
-//! proves this server to others; [`registrar`] registers it as a seed of another server's cluster; and [`revocation_push`] sends
-//! revocations to the seeds. [`linker`] opens the links to seeds on other machines, [`link`] serves one, and [`sites`] has the
-//! addresses that nodes are told. [`relays`] decides which relays take new clients, and [`relay_tunnel`]
-//! forwards TURN streams to seeds.
+//! At startup, [`resolve`] looks up the seeds given with `--seed`. [`judge`] then determines the
+//! cluster's effective network type and which of the seeds is this server.
+//!
+//! The submodules do the work at runtime:
+//!
+//! - [`verifier`] periodically verifies each seed using [`probe`], at a rate that is limited by
+//!   [`probe_cooldown`].
+//! - [`seed_identity`] proves this server's identity to other servers.
+//! - [`registrar`] registers this server as a seed of another server's cluster.
+//! - [`revocation_push`] sends revocations to the seeds.
+//! - [`linker`] opens links to seeds on other machines, and [`link`] serves each link.
+//! - [`sites`] collects the addresses that are advertised to nodes.
+//! - [`relays`] decides which relays accept new clients.
+//! - [`relay_tunnel`] forwards TURN streams to seeds.
 
 mod arrival;
 mod http_client;
@@ -33,10 +42,10 @@ use crate::config::{ConfigError, ServeConfig};
 use crate::net::listen::listening_ips;
 use crate::types::seed_host::{Judged, class, describe, lookup};
 
-/// The name of the seed that a server without `--seed` gets.
+/// The name of the loopback seed that is created when no `--seed` is given.
 const DEFAULT_SEED: &str = "default";
 
-/// A seed with the addresses behind its host.
+/// A seed together with the IP addresses that its host resolves to.
 #[derive(Debug, Clone)]
 pub(crate) struct Resolved {
     pub(crate) seed: SeedAddr,
@@ -50,33 +59,36 @@ impl Resolved {
     }
 }
 
-/// This server's addresses.
+/// The addresses by which this server recognizes its own seed.
 pub(crate) struct Here<'a> {
+    /// The address of the HTTP listener.
     pub(crate) http: SocketAddr,
     pub(crate) external_ip: Option<IpAddr>,
+    /// The addresses of this machine's network interfaces.
     pub(crate) machine: &'a [IpAddr],
 }
 
-/// The result of applying the rules to the seeds.
+/// The result of validating the configured seeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {
     pub(crate) effective: EffectiveNetwork,
     pub(crate) seeds: Vec<Judged>,
-    /// The seed that is this server.
+    /// The seed that points to this server, if any.
     pub(crate) own: Option<SeedName>,
-    /// Whether this server's own seed is at a proxy's address.
+    /// Whether the address of this server's own seed belongs to a reverse proxy.
     pub(crate) is_proxied: bool,
     /// The addresses of this server's own seed.
     pub(crate) own_addrs: Vec<SocketAddr>,
-    /// Seeds whose name did not resolve.
+    /// The seeds whose host names did not resolve.
     pub(crate) unresolved: Vec<SeedAddr>,
 }
 
-/// The configured seeds, or the default one if there is none, with their addresses.
+/// Resolves the configured seeds concurrently. Returns the default seed if none are configured.
 pub(crate) async fn resolve(config: &ServeConfig, http_port: u16) -> Vec<Resolved> {
     if config.seeds.is_empty() {
-        return vec![default_seed(http_port)].into_iter().flatten().collect();
+        return default_seed(http_port).into_iter().collect();
     }
+
     let lookups = config.seeds.iter().map(|seed| async move {
         let ips = lookup(seed).await;
         Resolved { seed: seed.clone(), ips }
@@ -90,10 +102,12 @@ fn default_seed(port: u16) -> Option<Resolved> {
     Some(Resolved { seed: SeedAddr { name, host: Host::Ip(ip), port }, ips: vec![ip] })
 }
 
-/// Applies the rules for seeds and cluster types.
+/// Validates the seeds against the cluster's network type, and identifies this server's own seed.
 ///
 /// # Errors
-/// [`ConfigError`] names the seed or flag that contradicts the cluster's type or the facts.
+///
+/// Returns a [`ConfigError`] that identifies the offending seed or flag if the configuration
+/// contradicts the cluster's network type or the actual addresses.
 pub(crate) fn judge(
     kind: ClusterNetwork,
     config: &ServeConfig,
@@ -104,36 +118,46 @@ pub(crate) fn judge(
         let reason = "no --seed was given".to_owned();
         return Err(ConfigError::Cluster { kind, code: Code::NoSeedInPublicCluster, reason });
     }
-    let own_by_address = own_seed(seeds, here);
-    // A load balancer's address is none of this machine's. So a single seed counts as this server if a trusted proxy is configured.
+
+    let own_by_address = find_own_seed(seeds, here);
+    // A load balancer's address does not belong to this machine, so it cannot be matched. If there
+    // is only one seed and a trusted proxy is configured, assume that the seed is this server.
     let proxied = match seeds {
         [only] if !config.access_limits.trusted_proxies.is_empty() => Some(only),
         _ => None,
     };
     let own = own_by_address.or(proxied);
     check_declaration(config.node_network_type, own, here)?;
+
     let mut judged = Vec::with_capacity(seeds.len());
     for resolved in seeds {
         let is_own = own.is_some_and(|own| own.seed == resolved.seed);
-        let declared = config.node_network_type.filter(|_| is_own);
+        let declared = if is_own { config.node_network_type } else { None };
         let facts =
-            rules::seed_check(declared, class(&resolved.ips)).map_err(|code| wrong_seed(resolved, code))?;
+            rules::seed_check(declared, class(&resolved.ips)).map_err(|code| seed_error(resolved, code))?;
         judged.push((resolved, facts, declared));
     }
+
     let facts: Vec<SeedFacts> = judged.iter().map(|(_, facts, _)| *facts).collect();
     let effective = rules::effective(kind, &facts).map_err(|code| {
+        // Report the first public seed of a private cluster, or else the first private seed.
         let at_fault = judged.iter().find(|(_, facts, _)| facts.public == (kind == ClusterNetwork::Private));
         match at_fault {
-            Some((resolved, ..)) => wrong_seed(resolved, code),
+            Some((resolved, ..)) => seed_error(resolved, code),
             None => ConfigError::Cluster { kind, code, reason: "check the configured seeds".to_owned() },
         }
     })?;
+
     Ok(Verdict {
         effective,
         own: own.map(|own| own.seed.name.clone()),
         is_proxied: own_by_address.is_none() && own.is_some(),
         own_addrs: own.map(Resolved::addrs).unwrap_or_default(),
-        unresolved: seeds.iter().filter(|s| s.ips.is_empty()).map(|s| s.seed.clone()).collect(),
+        unresolved: seeds
+            .iter()
+            .filter(|resolved| resolved.ips.is_empty())
+            .map(|resolved| resolved.seed.clone())
+            .collect(),
         seeds: judged
             .into_iter()
             .map(|(resolved, facts, declared)| Judged {
@@ -145,54 +169,53 @@ pub(crate) fn judge(
     })
 }
 
-/// The declared network type of this server must fit its own seed, or, if it has none, the machine's addresses.
+/// Checks `--node-network-type` against the addresses of this server's own seed, or against the
+/// machine's addresses if the server is not a seed.
 fn check_declaration(
     declared: Option<NetworkType>,
     own: Option<&Resolved>,
     here: &Here<'_>,
 ) -> Result<(), ConfigError> {
     let Some(declared) = declared else { return Ok(()) };
-    let (found, what) = match own {
-        Some(own) => {
-            (class(&own.ips), format!("this server is seed {}, and {}", own.seed, describe(&own.ips)))
+
+    if let Some(own) = own {
+        if let Err(code) = rules::seed_check(Some(declared), class(&own.ips)) {
+            let reason = format!("this server is seed {}, and {}", own.seed, describe(&own.ips));
+            return Err(ConfigError::NodeNetworkType { declared, code, reason, is_final: true });
         }
-        None => (
-            class(here.machine),
-            "this server is not one of the seeds, and none of its addresses match that type".to_owned(),
-        ),
-    };
-    let contradiction = match own {
-        Some(_) => rules::seed_check(Some(declared), found).err(),
-        // If this server is not a seed, PUBLIC is refused only if the machine has nothing but loopback
-        // addresses.
-        None if declared == NetworkType::Public && found == AddressClass::Loopback => {
-            Some(Code::DeclaredPublicButPrivate)
-        }
-        None => None,
-    };
-    match contradiction {
-        Some(code) => {
-            Err(ConfigError::NodeNetworkType { declared, code, reason: what, is_final: own.is_some() })
-        }
-        None => Ok(()),
+        return Ok(());
     }
+
+    // For a server that is not a seed, PUBLIC is rejected only if the machine has nothing but
+    // loopback addresses.
+    if declared == NetworkType::Public && class(here.machine) == AddressClass::Loopback {
+        let code = Code::DeclaredPublicButPrivate;
+        let reason =
+            "this server is not one of the seeds, and none of its addresses match that type".to_owned();
+        return Err(ConfigError::NodeNetworkType { declared, code, reason, is_final: false });
+    }
+
+    Ok(())
 }
 
-fn wrong_seed(resolved: &Resolved, code: Code) -> ConfigError {
+fn seed_error(resolved: &Resolved, code: Code) -> ConfigError {
     ConfigError::Seed { seed: Box::new(resolved.seed.clone()), code, reason: describe(&resolved.ips) }
 }
 
-/// The seed whose host and port are one of the listeners', or whose host is the external address.
-fn own_seed<'a>(seeds: &'a [Resolved], here: &Here<'_>) -> Option<&'a Resolved> {
+/// Finds the seed that points to this server's listener or to its external IP address.
+fn find_own_seed<'a>(seeds: &'a [Resolved], here: &Here<'_>) -> Option<&'a Resolved> {
     let listening = listening_ips(here.http, here.machine);
-    let listens = |resolved: &&Resolved| {
-        resolved.seed.port == here.http.port() && resolved.ips.iter().any(|ip| listening.contains(ip))
-    };
-    let external = |resolved: &&Resolved| here.external_ip.is_some_and(|ip| resolved.ips.contains(&ip));
-    let same_port = |resolved: &&Resolved| external(resolved) && resolved.seed.port == here.http.port();
-    // A match of the address alone is the last resort: a forwarded port may have another number outside.
-    let mut by_rank = [seeds.iter().find(listens), seeds.iter().find(same_port), seeds.iter().find(external)];
-    by_rank.iter_mut().find_map(Option::take)
+    let matches_port = |resolved: &Resolved| resolved.seed.port == here.http.port();
+    let matches_listener = |resolved: &Resolved| resolved.ips.iter().any(|ip| listening.contains(ip));
+    let matches_external =
+        |resolved: &Resolved| here.external_ip.is_some_and(|ip| resolved.ips.contains(&ip));
+
+    // As a last resort, ignore the port, because a router may forward from a different one.
+    seeds
+        .iter()
+        .find(|seed| matches_port(seed) && matches_listener(seed))
+        .or_else(|| seeds.iter().find(|seed| matches_port(seed) && matches_external(seed)))
+        .or_else(|| seeds.iter().find(|seed| matches_external(seed)))
 }
 
 #[cfg(test)]
@@ -208,14 +231,17 @@ mod tests {
         serve: ServeArgs,
     }
 
-    /// Judges the flags on a machine with 127.0.0.1, 10.0.0.5 and 20.0.0.1 that listens on port 8080.
+    /// Validates `flags` for a server that listens on port 8080 and has the addresses 127.0.0.1,
+    /// 10.0.0.5 and 20.0.0.1.
     fn check(flags: &str, expect: Result<(EffectiveNetwork, Option<&str>), &str>) {
         let cli = Cli::try_parse_from(std::iter::once("serve").chain(flags.split_whitespace())).unwrap();
         let config = cli.serve.validate().unwrap();
-        let seeds: Vec<Resolved> = match config.seeds.is_empty() {
-            true => default_seed(8080).into_iter().collect(),
-            false => config.seeds.iter().map(as_resolved).collect(),
+        let seeds: Vec<Resolved> = if config.seeds.is_empty() {
+            default_seed(8080).into_iter().collect()
+        } else {
+            config.seeds.iter().map(as_resolved).collect()
         };
+
         let machine = ["127.0.0.1", "10.0.0.5", "20.0.0.1"].map(|ip| ip.parse().unwrap());
         let external = match config.external_ip {
             Some(Host::Ip(ip)) => Some(ip),
@@ -223,6 +249,7 @@ mod tests {
         };
         let here = Here { http: "0.0.0.0:8080".parse().unwrap(), external_ip: external, machine: &machine };
         let kind = config.cluster_network_type.unwrap_or(ClusterNetwork::Dynamic);
+
         match (judge(kind, &config, &seeds, &here), expect) {
             (Ok(verdict), Ok((effective, own))) => {
                 assert_eq!(verdict.effective, effective, "{flags}");
@@ -242,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_decide_the_effective_type_and_the_own_seed() {
+    fn flags_determine_effective_type_and_own_seed() {
         use EffectiveNetwork::{Private, Public};
         check("", Ok((Private, Some("default"))));
         check("--cluster-network-type PRIVATE", Ok((Private, Some("default"))));

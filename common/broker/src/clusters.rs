@@ -1,4 +1,7 @@
-//! Clusters that are added, change and are removed.
+//! Handles the creation, reconfiguration and removal of clusters.
+//!
+//! When adding or deleting a seed changes a cluster's effective network type, this module reapplies
+//! the admission rules to the members that are already connected.
 
 use std::time::Instant;
 
@@ -10,8 +13,10 @@ use crate::api::{ClusterConfig, ConnId, Site};
 use crate::state::{Cluster, Conn, GRACE, Phase};
 
 impl Broker {
-    /// Adds a cluster or changes one. If its effective network changes all members are judged again, and if only `admit_relayed`
-    /// changes, the members that it concerns are.
+    /// Adds a cluster or updates its configuration.
+    ///
+    /// If the effective network type changes, all members are reevaluated. If only `admit_relayed`
+    /// changes, just the members that are affected by that setting are reevaluated.
     pub(crate) fn set_cluster(&mut self, now: Instant, config: ClusterConfig) {
         let Some(cluster) = self.clusters.get_mut(&config.name) else {
             let mut cluster = Cluster::new(config);
@@ -19,29 +24,40 @@ impl Broker {
             self.clusters.insert(cluster.config.name.clone(), cluster);
             return;
         };
-        let changed = cluster.config.effective != config.effective;
+
+        let network_changed = cluster.config.effective != config.effective;
         let relaying_changed = cluster.config.admit_relayed != config.admit_relayed;
         cluster.config = config;
+
         let members: Vec<ConnId> = cluster.members.values().copied().collect();
-        for &conn in &members {
-            if changed {
+        if network_changed {
+            for &conn in &members {
                 self.cluster_changed(now, conn);
-            } else if relaying_changed {
+            }
+
+            // The new network type allows different candidates, so pending requests may be able to
+            // proceed.
+            for &conn in &members {
+                self.retry_own(now, conn);
+            }
+        } else if relaying_changed {
+            for &conn in &members {
                 self.relaying_changed(now, conn);
             }
         }
-        // Other candidates count now, so requests that waited may go on.
-        for conn in members.into_iter().filter(|_| changed) {
-            self.retry_own(now, conn);
-        }
     }
 
-    /// Members that came by way of another server use that one's addresses, and those of a PRIVATE cluster none.
+    /// Handles a change to this server's STUN and relay addresses by making the members that use
+    /// them rejoin.
+    ///
+    /// Members that are connected through another server use that server's addresses, and members
+    /// of a private cluster use none, so neither group is affected.
     pub(crate) fn moved(&mut self, now: Instant, Site { stun, relay }: Site) {
         self.relay = relay;
         for cluster in self.clusters.values_mut() {
             cluster.config.stun.clone_from(&stun);
         }
+
         let members: Vec<ConnId> = self.presences.values().copied().collect();
         for conn in members {
             let is_public = self.effective_of(conn) == Some(EffectiveNetwork::Public);
@@ -51,18 +67,22 @@ impl Broker {
         }
     }
 
+    /// Removes a cluster and rejects all of its connections, including those that are still
+    /// joining.
     pub(crate) fn cluster_gone(&mut self, now: Instant, name: &ClusterName) {
-        let is_of = |conn: &Conn| match &conn.phase {
+        let belongs_to_cluster = |conn: &Conn| match &conn.phase {
             Phase::Greeting => false,
             Phase::Challenged(joining) | Phase::Admitting(joining) => joining.cluster == *name,
             Phase::Contending(contender) => contender.joining.cluster == *name,
             Phase::Resuming(presence) | Phase::Member(presence) => presence.cluster == *name,
         };
-        let all: Vec<ConnId> =
-            self.conns.iter().filter(|(_, state)| is_of(state)).map(|(conn, _)| *conn).collect();
-        for conn in all {
+
+        let conns: Vec<ConnId> =
+            self.conns.iter().filter(|(_, state)| belongs_to_cluster(state)).map(|(conn, _)| *conn).collect();
+        for conn in conns {
             self.refuse(now, conn, Refusal::new(Code::UnknownCluster));
         }
+
         self.clusters.remove(name);
     }
 }

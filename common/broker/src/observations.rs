@@ -1,10 +1,13 @@
-//! The addresses at which STUN servers see a member, and which of them counts.
+//! Tracks each member's observed addresses, which are the source addresses of its authenticated
+//! STUN requests.
 //!
-//! A node may be observed by this server at several addresses, and by seeds. One address of each family counts, and a weaker
-//! [`Observation`] does not replace a stronger one.
+//! A node can be observed both by this server, at any of its addresses, and by linked seeds. The
+//! broker keeps one address per address family, and generally does not let a weaker [`Observation`]
+//! replace a stronger one. When the address changes, the member is classified again.
 //!
-//! A server can't see the public address of a node that is behind the same NAT as itself. It knows the IP, which is its own, and most
-//! NATs keep the port.
+//! A server cannot observe the public address of a node that is behind the same NAT. In that case,
+//! the broker combines the server's own public IP address with the node's source port, because most
+//! NATs preserve the port.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -17,31 +20,37 @@ use crate::source::same_site;
 use crate::state::{Mapping, Observation, Presence, Proof};
 
 impl Broker {
-    /// The address of a proxy that rewrites the source of datagrams to the STUN server, if one was seen.
+    /// Returns the address of a proxy that rewrites the source address of datagrams sent to the
+    /// STUN server, if one has been detected.
     #[must_use]
     pub fn udp_proxy(&self) -> Option<IpAddr> {
         self.udp_proxy
     }
 
-    /// This server has authenticated a Binding of this presence from this source.
+    /// Handles a Binding request from `source` that this server has authenticated for a session.
     pub(crate) fn observed(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
         let Some(&conn) = self.presences.get(&presence) else { return };
         let mappings = |broker: &Self| broker.presence(conn).map(|member| member.observed.clone());
         let before = mappings(self);
+
         if addr::is_public(source.ip()) {
-            self.take_observation(now, conn, source, Observation::ByServer);
-        } else if let Some(public) = self.behind_own_nat(conn, source) {
-            self.take_observation(now, conn, public, Observation::Presumed);
+            self.record_observation(now, conn, source, Observation::ByServer);
+        } else if let Some(public) = self.presumed_public_addr(conn, source) {
+            self.record_observation(now, conn, public, Observation::Presumed);
         } else {
-            self.take_observation(now, conn, source, Observation::Private);
+            self.record_observation(now, conn, source, Observation::Private);
         }
-        self.look_for_proxy(conn, source.ip());
+        self.detect_udp_proxy(conn, source.ip());
+
+        // If nothing has changed, further reports of the same address are redundant.
         if mappings(self) == before {
             self.mute(conn, source);
         }
     }
 
-    /// A linked seed has authenticated a Binding. The seed is trusted only for its own cluster, and only for public addresses.
+    /// Handles a Binding request that a linked seed has authenticated.
+    ///
+    /// A seed is only trusted to report public addresses, and only for members of its own cluster.
     pub(crate) fn observed_by_seed(
         &mut self,
         now: Instant,
@@ -50,66 +59,97 @@ impl Broker {
         source: SocketAddr,
     ) {
         let Some(&conn) = self.presences.get(&presence) else { return };
-        if addr::is_public(source.ip())
-            && self.presence(conn).is_some_and(|member| member.cluster == *cluster)
-        {
-            self.take_observation(now, conn, source, Observation::BySeed);
+
+        let is_member = self.presence(conn).is_some_and(|member| member.cluster == *cluster);
+        if is_member && addr::is_public(source.ip()) {
+            self.record_observation(now, conn, source, Observation::BySeed);
         }
     }
 
-    /// The presumed public address of a member whose datagrams come from a LAN of this server.
-    fn behind_own_nat(&self, conn: ConnId, source: SocketAddr) -> Option<SocketAddr> {
+    /// Returns the presumed public address of a member that is behind the same NAT as this server,
+    /// or `None` if `source` is not on one of the server's LANs.
+    fn presumed_public_addr(&self, conn: ConnId, source: SocketAddr) -> Option<SocketAddr> {
         let IpAddr::V4(private) = source.ip() else { return None };
         let seeds = &self.cluster_of(conn)?.seeds;
         let public = seeds.own.iter().find(|ip| ip.is_ipv4())?;
+
         let is_in_lan = seeds.lans.iter().any(|lan| lan.contains(&private));
-        (is_in_lan && is_near(self.presence(conn)?, source.ip()))
-            .then(|| SocketAddr::new(*public, source.port()))
+        if !is_in_lan || !is_in_member_subnet(self.presence(conn)?, source.ip()) {
+            return None;
+        }
+
+        Some(SocketAddr::new(*public, source.port()))
     }
 
-    /// A member that is on the internet, and is seen at a private address far from its own, has come through a proxy.
-    fn look_for_proxy(&mut self, conn: ConnId, newest: IpAddr) {
-        let Some(presence) = self.presence(conn).filter(|presence| !presence.is_inside) else { return };
-        let seen = || presence.mappings().map(|addr| addr.ip()).chain([newest]);
-        let Some(private) = seen().find(|ip| !addr::is_public(*ip) && !is_near(presence, *ip)) else {
+    /// Detects a UDP proxy in front of the STUN server.
+    ///
+    /// If a member on the internet is observed at a private address outside its own subnets, its
+    /// datagrams must have passed through a proxy.
+    fn detect_udp_proxy(&mut self, conn: ConnId, newest: IpAddr) {
+        let Some(presence) = self.presence(conn) else { return };
+        if presence.is_inside {
+            return;
+        }
+
+        let observed_ips = || presence.mappings().map(|addr| addr.ip()).chain([newest]);
+        let Some(private) =
+            observed_ips().find(|ip| !addr::is_public(*ip) && !is_in_member_subnet(presence, *ip))
+        else {
             return;
         };
-        let other_family = seen().filter(|ip| ip.is_ipv4() != private.is_ipv4());
-        let control = self.conns.get(&conn).map(|state| state.source.ip());
-        if other_family.chain(control).chain([presence.local_ip]).any(addr::is_public) {
+
+        let other_family = observed_ips().filter(|ip| ip.is_ipv4() != private.is_ipv4());
+        let control_ip = self.conns.get(&conn).map(|state| state.source.ip());
+        let is_on_internet = other_family.chain(control_ip).chain([presence.local_ip]).any(addr::is_public);
+        if is_on_internet {
             self.udp_proxy = Some(private);
         }
     }
 
-    fn take_observation(&mut self, now: Instant, conn: ConnId, source: SocketAddr, how: Observation) {
+    /// Records `source` as a member's observed address, unless a stronger observation exists for
+    /// that address family.
+    fn record_observation(&mut self, now: Instant, conn: ConnId, source: SocketAddr, strength: Observation) {
+        // The node may still be using a credential from when the cluster was effectively public.
         if self.effective_of(conn) != Some(EffectiveNetwork::Public) {
-            // The credential is from a time when the cluster was effectively PUBLIC.
             return;
         }
         let Some(presence) = self.presence_mut(conn) else { return };
+
         let family = usize::from(source.is_ipv6());
-        let known = presence.mappings().find(|known| known.is_ipv4() == source.is_ipv4());
-        let before = known.map(|_| presence.observations[family]);
-        // A node that reaches only a seed now has to be found after its NAT has changed the port.
-        let is_new_port = how == Observation::BySeed && known.is_some_and(|known| known.ip() == source.ip());
-        if Some(how) < before && !is_new_port {
+        let previous_addr = presence.mappings().find(|known| known.is_ipv4() == source.is_ipv4());
+        let previous_strength = previous_addr.map(|_| presence.observations[family]);
+
+        // A seed may update the port even if the existing observation is stronger. Otherwise, a
+        // node that can now only reach a seed would become unreachable once its NAT assigns a new
+        // port.
+        let is_port_update =
+            strength == Observation::BySeed && previous_addr.is_some_and(|known| known.ip() == source.ip());
+        if Some(strength) < previous_strength && !is_port_update {
             return;
         }
-        presence.observations[family] = before.map_or(how, |before| before.max(how));
-        if known == Some(source) {
+
+        presence.observations[family] = previous_strength.map_or(strength, |previous| previous.max(strength));
+        if previous_addr == Some(source) {
             return;
         }
+
+        // Replace the mapping for this address family, and keep public addresses first.
         presence.observed.retain(|known| known.addr.is_ipv4() != source.is_ipv4());
         presence.observed.reserve_exact(1);
         presence.observed.push_front(Mapping { addr: source, proof: Proof::Untried });
         presence.observed.make_contiguous().sort_by_key(|known| !addr::is_public(known.addr.ip()));
         presence.forget_openness();
         presence.forget_elsewhere();
-        let is_first = before < Some(how.min(Observation::BySeed));
-        if is_first && known.is_some() {
-            // The dial-back to a weaker address must not delay the member's upgrade.
+
+        // An address that replaces a weaker kind counts as a first observation. For this purpose,
+        // observations by a seed and by this server are equivalent.
+        let is_first = previous_strength < Some(strength.min(Observation::BySeed));
+        if is_first && previous_addr.is_some() {
+            // Reset the rate limit, so that a dial-back to the old address does not delay the
+            // member's upgrade.
             presence.last_dial_back = None;
         }
+
         self.unmute(conn);
         self.mapping_changed(now, conn);
         if is_first {
@@ -117,13 +157,16 @@ impl Broker {
         } else {
             self.seen_elsewhere(now, conn);
         }
+
+        // Pending requests from or for this member may be able to proceed now.
         self.retry_own(now, conn);
         self.retry_waiting_for(now, conn);
     }
 }
 
-/// Whether an address is in the same /24 or /64 as one of the member's: its own, or that of a router that hairpins.
-fn is_near(presence: &Presence, ip: IpAddr) -> bool {
+/// Returns whether `ip` is in the same /24 or /64 as one of the member's local addresses. If so, it
+/// belongs to the member itself or to a router that hairpins its traffic.
+fn is_in_member_subnet(presence: &Presence, ip: IpAddr) -> bool {
     let mut own = presence.hosts.iter().map(SocketAddr::ip).chain([presence.local_ip]);
     own.any(|own| match (own, ip) {
         (IpAddr::V4(own), IpAddr::V4(ip)) => own.octets()[..3] == ip.octets()[..3],

@@ -1,4 +1,9 @@
-//! The STUN servers and relays that a member is told of: those of the server that it has reached, and those of all seeds.
+//! Determines which STUN servers and relays are advertised to each member.
+//!
+//! A site is a machine with STUN servers and, optionally, a relay. A member of an effectively
+//! public cluster receives the site of the server that it is connected to, this server's public
+//! addresses, and the sites of all linked seeds. When a seed is added or removed, members receive
+//! the new list over their existing control connections.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -15,107 +20,140 @@ use crate::api::{ConnId, LinkedSeed, RelayAccess, Seeds, Site, StunCredential};
 use crate::state::Cluster;
 
 impl Broker {
+    /// Records the site of the server through which a connection arrived.
     pub(crate) fn set_site(&mut self, conn: ConnId, site: Arc<Site>) {
         if let Some(state) = self.conns.get_mut(&conn) {
             state.site = Some(site);
         }
     }
 
-    /// Takes the addresses of a cluster's seeds, and tells the members of a change.
+    /// Updates the addresses of a cluster's seeds, and notifies the members if they have changed.
     pub(crate) fn set_seeds(&mut self, now: Instant, name: &ClusterName, seeds: Seeds) {
         let Some(cluster) = self.clusters.get_mut(name) else { return };
-        // Members need not know of this machine's networks, which change with each container.
+
+        // This machine's subnets change whenever a container starts or stops, and members do not
+        // need them. Copy them first, so that they do not count as a change.
         cluster.seeds.lans.clone_from(&seeds.lans);
         if cluster.seeds == seeds {
             return;
         }
+
+        // Likewise, copy the relay states to find out whether anything else has changed.
         for known in &mut cluster.seeds.linked {
-            known.state = seeds
-                .linked
-                .iter()
-                .find(|seed| seed.name == known.name)
-                .map_or(known.state, |seed| seed.state);
+            if let Some(updated) = seeds.linked.iter().find(|seed| seed.name == known.name) {
+                known.state = updated.state;
+            }
         }
-        let has_same_addresses = cluster.seeds == seeds;
+        let addresses_changed = cluster.seeds != seeds;
         let has_more_links = seeds.linked.len() > cluster.seeds.linked.len();
         cluster.seeds = seeds;
+
         if cluster.config.effective == EffectiveNetwork::Private {
             return;
         }
-        for conn in cluster.members.values().copied().collect::<Vec<ConnId>>() {
-            if !has_same_addresses {
+
+        let members: Vec<ConnId> = cluster.members.values().copied().collect();
+        for conn in members {
+            if addresses_changed {
                 self.send_cluster(conn);
             }
             self.review_relays(now, conn);
         }
+
+        // A newly linked seed can send dial-backs to members that are not yet known to be
+        // reachable.
         if has_more_links {
             self.repeat_missing_proofs(now, name);
         }
     }
 
-    /// A node's access to STUN and relays; none in effectively PRIVATE clusters.
+    /// Returns the STUN servers and relays for a node, together with its credential.
+    ///
+    /// Returns `None` if the cluster is effectively private or there is no credential.
     pub(crate) fn stun_access(
         &self,
         conn: ConnId,
         cluster: &Cluster,
         credential: Option<StunCredential>,
     ) -> Option<StunAccess> {
-        let credential = credential.filter(|_| cluster.config.effective == EffectiveNetwork::Public)?;
+        if cluster.config.effective != EffectiveNetwork::Public {
+            return None;
+        }
+        let credential = credential?;
         let Seeds { own, linked, unverified, .. } = &cluster.seeds;
         let listeners = &cluster.config.stun;
-        let reached = match self.site(conn) {
+
+        let connected = match self.site(conn) {
             Some(site) => access(site.stun.clone(), &site.relay, &credential),
             None => access(listeners.clone(), &self.relay, &credential),
         };
-        // A node that has come by way of another server keeps that one's relay.
+
+        // A node that is connected through another server keeps using that server's relay.
         let no_relay = RelayAccess::default();
         let own_relay = if self.site(conn).is_some() { &no_relay } else { &self.relay };
-        let at = |ip: &IpAddr, relay| Some(access(vec![listener_at(listeners, *ip)?], relay, &credential));
-        let own = own.iter().filter_map(|ip| at(ip, own_relay));
-        // Nodes of earlier releases take the first relay that answers.
+        let access_at = |ip: &IpAddr, relay| {
+            let listener = listener_at(listeners, *ip)?;
+            Some(access(vec![listener], relay, &credential))
+        };
+        let own = own.iter().filter_map(|ip| access_at(ip, own_relay));
+        let unverified = unverified.iter().filter_map(|ip| access_at(ip, &no_relay));
+
+        // Older nodes use the first relay that responds, so list the open ones first.
         let mut linked: Vec<&LinkedSeed> = linked.iter().collect();
         linked.sort_by_key(|seed| seed.state != RelayState::Open);
-        let of_seeds = linked.iter().map(|seed| seed_access(seed, &credential));
-        let unverified = unverified.iter().filter_map(|ip| at(ip, &no_relay));
+        let seed_sites = linked.iter().map(|seed| seed_access(seed, &credential));
+
         let mut others: Vec<StunAccess> =
-            own.chain(of_seeds).chain(unverified).take(MAX_OTHER_SITES).collect();
-        // A node from outside may have come through a seed. The address that it has reached is then not this server's.
+            own.chain(seed_sites).chain(unverified).take(MAX_OTHER_SITES).collect();
+
+        // Without a public listener address, a node would send STUN requests to the address of its
+        // control connection. For a node on the internet, that address may belong to a seed rather
+        // than this server, so start with an explicit address instead.
         let is_outside = addr::is_public(self.conns.get(&conn)?.source.ip());
-        let is_named = reached.servers.iter().any(|server| addr::is_public(server.primary.ip()));
-        let may_be_seed = is_outside && !is_named && !linked.is_empty() && self.site(conn).is_none();
-        let first = if may_be_seed { others.remove(0) } else { reached };
+        let has_public_listener = connected.servers.iter().any(|server| addr::is_public(server.primary.ip()));
+        let may_be_via_seed =
+            is_outside && !has_public_listener && !linked.is_empty() && self.site(conn).is_none();
+        let first = if may_be_via_seed { others.remove(0) } else { connected };
+
         Some(StunAccess { others, ..first })
     }
 
-    /// The relays that a member may use.
+    /// Returns the relays that a member may use.
     pub(crate) fn relays(&self, conn: ConnId) -> impl Iterator<Item = &RelayAccess> {
         self.relay_states(conn).map(|(relay, _)| relay)
     }
 
-    /// The relays that a member may use, with their states.
+    /// Returns the relays that a member may use, together with their states.
     pub(crate) fn relay_states(&self, conn: ConnId) -> impl Iterator<Item = (&RelayAccess, RelayState)> {
-        let reached = self.site(conn).map_or(&self.relay, |site| &site.relay);
+        let connected = self.site(conn).map_or(&self.relay, |site| &site.relay);
         let others = self.other_servers(conn).map(|(_, relay)| relay);
-        let servers = [reached].into_iter().chain(others).map(|relay| {
+        let servers = [connected].into_iter().chain(others).map(|relay| {
             let closed = relay_key(&relay.ips).and_then(|key| self.closed_relays.get(&key));
             (relay, closed.copied().unwrap_or(RelayState::Open))
         });
+
         let linked = self.cluster_of(conn).into_iter().flat_map(|cluster| &cluster.seeds.linked);
         linked.map(|seed| (&seed.site.relay, seed.state)).chain(servers)
     }
 
-    /// The servers with a public relay, besides the one that a member has reached.
+    /// Returns the servers that have a public relay, except for the one that the member is
+    /// connected to.
     fn other_servers(&self, conn: ConnId) -> impl Iterator<Item = (&Vec<StunServer>, &RelayAccess)> {
-        let reached = relay_key(&self.site(conn).map_or(&self.relay, |site| &site.relay).ips);
-        let own = self
-            .cluster_of(conn)
-            .filter(|_| !self.servers.is_empty())
-            .map(|cluster| (&cluster.config.stun, &self.relay));
-        let all = own.into_iter().chain(self.servers.iter().map(|site| (&site.stun, &site.relay)));
-        all.filter(move |(_, relay)| relay_key(&relay.ips).is_some_and(|key| Some(key) != reached))
+        let connected = relay_key(&self.site(conn).map_or(&self.relay, |site| &site.relay).ips);
+
+        let own = match self.cluster_of(conn) {
+            Some(cluster) if !self.servers.is_empty() => Some((&cluster.config.stun, &self.relay)),
+            _ => None,
+        };
+        let replicas = self.servers.iter().map(|site| (&site.stun, &site.relay));
+
+        own.into_iter()
+            .chain(replicas)
+            .filter(move |(_, relay)| relay_key(&relay.ips).is_some_and(|key| Some(key) != connected))
             .take(MAX_OTHER_SITES)
     }
 
+    /// Updates the sites of the other replicated servers that are up.
     pub(crate) fn set_servers(&mut self, now: Instant, servers: Vec<Arc<Site>>) {
         if self.servers != servers {
             self.servers = servers;
@@ -123,64 +161,90 @@ impl Broker {
         }
     }
 
+    /// Updates the states of the servers' relays. Only relays that are not open are stored.
     pub(crate) fn set_server_relay_states(&mut self, now: Instant, mut states: BTreeMap<IpAddr, RelayState>) {
         states.retain(|_, state| *state != RelayState::Open);
-        // The relay's last report may be older than the drain.
-        if self.is_draining {
-            states.extend(relay_key(&self.relay.ips).map(|key| (key, RelayState::Draining)));
+
+        // The relay's most recent report may predate the start of the drain.
+        if self.is_draining
+            && let Some(key) = relay_key(&self.relay.ips)
+        {
+            states.insert(key, RelayState::Draining);
         }
+
         if self.closed_relays != states {
             self.closed_relays = states;
             self.review_all_relays(now);
         }
     }
 
+    /// Marks this server's relay as draining, so that members move to other relays.
     pub(crate) fn drain_own_relay(&mut self, now: Instant) {
         self.is_draining = true;
         self.set_server_relay_states(now, self.closed_relays.clone());
     }
 
+    /// Reevaluates the choice of relay for every member.
     fn review_all_relays(&mut self, now: Instant) {
-        for conn in self.presences.values().copied().collect::<Vec<ConnId>>() {
+        let members: Vec<ConnId> = self.presences.values().copied().collect();
+        for conn in members {
             self.review_relays(now, conn);
         }
     }
 
-    /// Tells a member of the other servers and the closed relays, if they have changed. Idle members learn it with their next introduction.
+    /// Sends a member the other servers and the closed relays, if either list has changed since it
+    /// was last sent.
+    ///
+    /// Idle members are not updated until their next introduction.
     pub(crate) fn tell_relays(&mut self, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         if presence.revision < TAKES_RELAY_CHOICE || cluster.config.effective == EffectiveNetwork::Private {
             return;
         }
-        let keys: Vec<IpAddr> =
+
+        let server_keys: Vec<IpAddr> =
             self.other_servers(conn).filter_map(|(_, relay)| relay_key(&relay.ips)).collect();
-        let closed = self.relay_states(conn).filter(|(_, state)| *state != RelayState::Open);
-        let closed: Vec<IpAddr> = closed.filter_map(|(relay, _)| relay_key(&relay.ips)).collect();
-        if presence.relay_choice.told_servers == keys && presence.relay_choice.told_closed == closed {
+        let closed: Vec<IpAddr> = self
+            .relay_states(conn)
+            .filter(|(_, state)| *state != RelayState::Open)
+            .filter_map(|(relay, _)| relay_key(&relay.ips))
+            .collect();
+        if presence.relay_choice.told_servers == server_keys && presence.relay_choice.told_closed == closed {
             return;
         }
+
         let servers = self.other_servers(conn).map(|(stun, relay)| server_access(stun, relay)).collect();
         if let Some(presence) = self.presence_mut(conn) {
-            presence.relay_choice.told_servers = keys;
+            presence.relay_choice.told_servers = server_keys;
             presence.relay_choice.told_closed.clone_from(&closed);
         }
         self.send(conn, ServerMessage::Relays { servers, closed });
     }
 
+    /// Returns the cluster that a member belongs to.
     pub(crate) fn cluster_of(&self, conn: ConnId) -> Option<&Cluster> {
         self.clusters.get(&self.presence(conn)?.cluster)
     }
 }
 
-/// The listener that a public address leads to, unless the listener of that family has a public address of its own.
+/// Returns the STUN listener of `ip`'s address family, with its address replaced by `ip`.
+///
+/// Returns `None` if there is no such listener, or if it already has a public address.
 fn listener_at(listeners: &[StunServer], ip: IpAddr) -> Option<StunServer> {
     let listener = listeners.iter().find(|listener| listener.primary.is_ipv4() == ip.is_ipv4())?;
+    if addr::is_public(listener.primary.ip()) {
+        return None;
+    }
+
     let primary = SocketAddr::new(ip, listener.primary.port());
-    (!addr::is_public(listener.primary.ip())).then_some(StunServer { primary, alternate: None, ..*listener })
+    Some(StunServer { primary, alternate: None, ..*listener })
 }
 
+/// Builds the entry for one site from its STUN servers, its relay and the node's credential.
 fn access(servers: Vec<StunServer>, relay: &RelayAccess, credential: &StunCredential) -> StunAccess {
     let StunCredential { username, password, stream_nonce } = credential.clone();
+    let supports_streams = relay.tcp.is_some() || relay.tls.is_some();
+
     StunAccess {
         servers,
         username,
@@ -188,19 +252,21 @@ fn access(servers: Vec<StunServer>, relay: &RelayAccess, credential: &StunCreden
         relay: relay.ips.clone(),
         tcp: relay.tcp,
         tls: relay.tls,
-        stream_nonce: stream_nonce.filter(|_| relay.tcp.is_some() || relay.tls.is_some()),
+        stream_nonce: if supports_streams { stream_nonce } else { None },
         ..StunAccess::default()
     }
 }
 
-/// The access to another server, without a credential. A listener without a public address is reached at the relay's.
+/// Builds the entry for another server, without a credential. A listener that has no public address
+/// is advertised at the relay's address.
 fn server_access(listeners: &[StunServer], relay: &RelayAccess) -> StunAccess {
-    let named = listeners.iter().copied().filter(|listener| addr::is_public(listener.primary.ip()));
-    let servers = named.chain(relay.ips.iter().filter_map(|ip| listener_at(listeners, *ip))).collect();
+    let public = listeners.iter().copied().filter(|listener| addr::is_public(listener.primary.ip()));
+    let servers = public.chain(relay.ips.iter().filter_map(|ip| listener_at(listeners, *ip))).collect();
     StunAccess { servers, relay: relay.ips.clone(), tcp: relay.tcp, tls: relay.tls, ..StunAccess::default() }
 }
 
-/// The access to a linked seed, without the password that the shell adds.
+/// Builds the entry for a linked seed. The password is left empty for the server to fill in,
+/// because the broker does not hold the seed's key.
 fn seed_access(seed: &LinkedSeed, credential: &StunCredential) -> StunAccess {
     StunAccess {
         password: String::new(),

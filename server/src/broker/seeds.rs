@@ -1,4 +1,8 @@
-//! The broker's knowledge of seeds, and the parts of its messages that concern them.
+//! Keeps the broker informed about seeds, and adds seed details to its outgoing messages.
+//!
+//! The broker is a state machine without I/O. This module feeds it the addresses collected by
+//! [`Sites`](crate::seeds::sites::Sites), and fills in the fields that the broker cannot, such as
+//! the passwords for linked seeds.
 
 use std::time::Instant;
 
@@ -13,34 +17,44 @@ use crate::service::broker_channel::Outgoing;
 use crate::util::clock::UnixMs;
 
 impl BrokerTask {
-    /// Gives the broker the present addresses of all clusters' seeds, and the states of all relays.
+    /// Updates the broker with the current relay states and the seed addresses of every cluster.
     pub(super) fn refresh_sites(&mut self) {
         self.broker.handle(Instant::now(), Input::ServerRelayStates(self.sites.relays.server_states()));
-        let own = self.service.cache().clusters();
+
+        let home = self.service.cache().clusters();
         let foreign = self.service.cache().foreign();
-        own.keys().chain(foreign.keys()).for_each(|name| self.refresh_seeds(name));
+        for name in home.keys().chain(foreign.keys()) {
+            self.refresh_seeds(name);
+        }
     }
 
-    /// Gives the broker the seeds of one cluster. A foreign one has the addresses that this server has in its own.
+    /// Updates the broker with the seed addresses of one cluster.
+    ///
+    /// A foreign cluster uses the addresses of this server's default cluster, without its linked
+    /// seeds.
     pub(super) fn refresh_seeds(&mut self, name: &ClusterName) {
         let cache = self.service.cache();
         let is_foreign = cache.foreign().contains_key(name);
-        let own = if is_foreign { DEFAULT_CLUSTER.parse().ok() } else { Some(name.clone()) };
-        let Some(cluster) = own.and_then(|own| cache.clusters().get(&own).cloned()) else { return };
-        let mut seeds = Box::new(self.sites.of(&cluster));
+        let home = if is_foreign { DEFAULT_CLUSTER.parse().ok() } else { Some(name.clone()) };
+        let Some(cluster) = home.and_then(|home| cache.clusters().get(&home).cloned()) else { return };
+
+        let mut seeds = Box::new(self.sites.seeds_of(&cluster));
         if is_foreign {
             seeds.linked.clear();
         }
+
         self.broker.handle(Instant::now(), Input::Seeds { cluster: name.clone(), seeds });
     }
 
-    /// Tells all relays that a cluster's nodes may use of an introduction, or of the end of a presence.
+    /// Notifies all relays that are available to a cluster of an event, such as an introduction or
+    /// the end of a session.
     pub(super) fn tell_relays(&mut self, cluster: &ClusterName, request: StunRequest) {
         self.stun.tell(request);
         self.sites.links.request(cluster, None, request);
     }
 
-    /// Adds the passwords for seeds, and the HTTP addresses of relays, to a message that lists them.
+    /// Completes a message that lists STUN servers or relays by adding the passwords for linked
+    /// seeds and the HTTP addresses of the relays. Other messages are left unchanged.
     pub(super) fn authorize(&self, conn: ConnId, message: &mut ServerMessage) {
         let access = match message {
             ServerMessage::Welcome(welcome) => &mut welcome.stun,
@@ -50,20 +64,24 @@ impl BrokerTask {
             ServerMessage::Relays { servers, .. } => return self.add_http_addrs(conn, servers),
             _ => return,
         };
+
         if let (Some(access), Some((cluster, _))) = (access, self.broker.origin(conn)) {
             self.sites.links.authorize(UnixMs::now(), cluster, access);
             self.add_seed_addrs(cluster, access);
         }
     }
 
+    /// Sets the HTTP address of each of the other servers in a `Relays` message.
     fn add_http_addrs(&self, conn: ConnId, servers: &mut [StunAccess]) {
         let Some((cluster, _)) = self.broker.origin(conn) else { return };
         let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
+
         for server in servers {
             server.http = self.sites.http_addr_of_server(&cluster, server);
         }
     }
 
+    /// Sets the HTTP address of each seed in `access`, including its nested entries.
     fn add_seed_addrs(&self, cluster: &ClusterName, access: &mut StunAccess) {
         for other in &mut access.others {
             self.add_seed_addrs(cluster, other);
@@ -73,26 +91,33 @@ impl BrokerTask {
         access.http = seed.map(|seed| format!("{}:{}", seed.addr.host, seed.addr.port));
     }
 
-    /// Adds the cluster's seeds to a welcome. A single seed is left out: it is this server, perhaps at an address that the node can't reach.
+    /// Adds the cluster's approved seeds to a `Welcome` message.
+    ///
+    /// If there is only one, it is omitted. That seed is this server, possibly at an address that
+    /// the node cannot reach.
     pub(super) fn name_seeds(&self, welcome: &mut Welcome) {
         let Ok(cluster) = self.service.cluster(&welcome.certificate.cluster) else { return };
+
         if cluster.seeds.iter().filter(|seed| seed.approved).count() > 1 {
             welcome.seeds = cluster.seeds_for(welcome.observed.ip());
         }
     }
 
-    /// Sends a member the seeds of its cluster, which may have changed.
+    /// Sends a member the current list of its cluster's seeds.
     pub(super) fn send_seeds(&mut self, conn: ConnId) {
         let Some((cluster, source)) = self.broker.origin(conn) else { return };
         let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
-        let seeds = self.sites.names_for(&cluster, source);
+
+        let seeds = self.sites.advertised_seeds(&cluster, source);
         self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Seeds { seeds })));
     }
 
-    /// Sends a node on loopback the addresses at which the cluster would admit it.
+    /// Redirects a node that connected over loopback to addresses at which the cluster will admit
+    /// it.
     pub(super) fn redirect(&mut self, conn: ConnId, cluster: &ClusterName) {
         let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
-        let seeds = self.sites.instead_of_loopback(&cluster);
+
+        let seeds = self.sites.loopback_alternatives(&cluster);
         if !seeds.is_empty() {
             self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Redirect { seeds })));
         }

@@ -1,4 +1,7 @@
-//! The task that dials the public seeds which are other machines, again and again while one has no link.
+//! Maintains links to public seeds that run on other machines.
+//!
+//! Each seed gets its own task, which dials the seed, serves the link, and redials whenever the
+//! link is down. A seed may also dial this server, in which case that link is used instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,54 +27,64 @@ use crate::store::seeds::SeedRow;
 use crate::types::seed_host::Checked;
 use crate::util::clock::UnixMs;
 
-/// Gives the HTTP listener a connection that a seed has passed on, with the client's address.
+/// A callback that hands the HTTP listener a client connection forwarded by a seed, along with the
+/// client's address.
 pub(crate) type AcceptClient = Box<dyn Fn(Stream, SocketAddr, Hop) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// Opens and serves the links of a home server.
+/// Opens and serves the links between a home server and its seeds.
 pub(crate) struct Linker {
     pub(crate) service: Arc<Service>,
     pub(crate) broker: BrokerHandle,
     pub(crate) sites: Arc<Sites>,
     pub(crate) proxies: Arc<TrustedProxies>,
     pub(crate) accept_client: AcceptClient,
-    /// The seeds that are being dialled without success.
+    /// The seeds for which the most recent link attempt failed.
     pub(crate) outages: Mutex<BTreeMap<(ClusterName, SeedName), Outage>>,
 }
 
-/// Why a seed has no link.
+/// The failed attempts to link to a seed.
 #[derive(Default)]
 pub(crate) struct Outage {
     failures: Failures,
-    /// Whether the latest attempt was rejected in the handshake.
+    /// Whether the most recent attempt was rejected during the handshake.
     is_rejected: bool,
 }
 
 impl Linker {
-    /// Whether a link or its handshake shows a seed's status, so that the seed needs no other verification.
-    pub(super) fn knows(&self, key: &(ClusterName, SeedName)) -> bool {
-        self.sites.links.has(&key.0, &key.1)
+    /// Returns whether a seed's status is known from an active link or a rejected handshake. If so,
+    /// the verifier does not need to probe it.
+    pub(super) fn knows_status(&self, key: &(ClusterName, SeedName)) -> bool {
+        let (cluster, seed) = key;
+        self.sites.links.has(cluster, seed)
             || self.outages.lock().get(key).is_some_and(|outage| outage.is_rejected)
     }
 
-    /// Returns why the latest attempt to link to a seed failed, unless the seed has a link.
+    /// Returns the error from the most recent attempt to link to a seed, or `None` if the seed is
+    /// linked or no attempt has failed.
     pub(crate) fn failure(&self, cluster: &ClusterName, seed: &SeedName) -> Option<String> {
         if self.sites.links.has(cluster, seed) {
             return None;
         }
+
         let outages = self.outages.lock();
-        Some(outages.get(&(cluster.clone(), seed.clone()))?.failures.latest().to_owned())
+        let outage = outages.get(&(cluster.clone(), seed.clone()))?;
+        Some(outage.failures.latest().to_owned())
     }
 
-    /// Dials each seed, `settle` after it has appeared. Returns only if the task of a seed panics.
+    /// Spawns a task for each seed that needs a link. Each task waits for `settle` before it first
+    /// dials.
+    ///
+    /// Returns only if one of those tasks panics.
     pub(crate) async fn run(self: Arc<Self>, settle: Duration) {
         let mut changes = self.service.cache().watch_clusters();
-        let mut dialled = BTreeSet::new();
+        let mut active = BTreeSet::new();
         let mut tasks = JoinSet::new();
+
         loop {
             for cluster in self.service.cache().clusters().values() {
                 for seed in &cluster.seeds {
                     let key = (cluster.name.clone(), seed.addr.name.clone());
-                    if self.wanted(&key.0, &key.1).is_some() && dialled.insert(key.clone()) {
+                    if self.seed_to_link(&key.0, &key.1).is_some() && active.insert(key.clone()) {
                         let linker = Arc::clone(&self);
                         tasks.spawn(async move {
                             sleep(settle).await;
@@ -81,53 +94,68 @@ impl Linker {
                     }
                 }
             }
+
             tokio::select! {
                 _ = changes.changed() => {}
-                Some(ended) = tasks.join_next() => {
-                    let Ok(key) = ended else { return };
+                Some(result) = tasks.join_next() => {
+                    let Ok(key) = result else { return };
                     self.outages.lock().remove(&key);
-                    dialled.remove(&key);
+                    active.remove(&key);
                 }
             }
         }
     }
 
-    /// A seed, if it should have a link. A server without a leader can't store one, and leaves the seeds to the others.
-    fn wanted(&self, cluster: &ClusterName, name: &SeedName) -> Option<SeedRow> {
+    /// Returns the seed if this server should maintain a link to it.
+    fn seed_to_link(&self, cluster: &ClusterName, name: &SeedName) -> Option<SeedRow> {
         let cluster = self.service.cluster(cluster.as_str()).ok()?;
         let seed = cluster.seed(name.as_str())?;
+
+        // A replicated server without a leader cannot record a link in the registry, so it leaves
+        // the seeds to the other servers.
         let may_dial = cluster.kind != ClusterNetwork::Private && !self.service.is_leaderless();
-        let is_listed = seed.is_public && (seed.approved || seed.is_invited());
-        (may_dial && is_listed && !self.sites.is_own(seed) && !self.sites.is_here(seed)).then(|| seed.clone())
+        let is_eligible = seed.is_public && (seed.approved || seed.is_invited());
+        if !may_dial || !is_eligible || self.sites.is_own(seed) || self.sites.is_here(seed) {
+            return None;
+        }
+
+        Some(seed.clone())
     }
 
+    /// Redials a seed for as long as it needs a link.
     async fn keep_linked(&self, cluster: &ClusterName, name: &SeedName) {
-        while let Some(seed) = self.wanted(cluster, name) {
-            // The seed may have dialled.
+        while let Some(seed) = self.seed_to_link(cluster, name) {
+            // The seed may have opened a link from its side.
             let outcome =
                 if self.sites.links.has(cluster, name) { Ok(()) } else { self.dial(cluster, &seed).await };
+
             let delay = transport::redial_delay(&outcome);
             self.report(cluster, seed, outcome).await;
             sleep(delay).await;
         }
     }
 
+    /// Connects to a seed and serves the link until it closes.
     async fn dial(&self, cluster: &ClusterName, seed: &SeedRow) -> Result<(), LinkError> {
         let (transport, ip) = transport::dial(&seed.addr, &transport::path_at_seed(cluster.as_str())).await?;
         self.serve(cluster, transport, ip, Some(seed.addr.clone())).await
     }
 
-    /// Logs each cause of failure once, and stores a rejection.
+    /// Records the outcome of a link attempt.
+    ///
+    /// Each distinct error is logged only once. A rejection because of the seed's key or cluster is
+    /// also stored in the registry.
     async fn report(&self, cluster: &ClusterName, seed: SeedRow, outcome: Result<(), LinkError>) {
         let key = (cluster.clone(), seed.addr.name.clone());
-        // Replicated servers list each other as seeds, and accept no links. Only the verifier can
-        // tell them from other servers.
-        let may_be_sibling = |error: &LinkError| {
+
+        // Replicated servers list each other as seeds but do not accept links. Only the verifier
+        // can distinguish them from other servers, so ignore this error until it has pinned a key.
+        let may_be_replica = |error: &LinkError| {
             error.is_unsupported() && seed.public_key.is_none() && self.service.is_replicated()
         };
         let error = match outcome {
-            // The seed may have dialled during a failed attempt.
-            Err(error) if !may_be_sibling(&error) && !self.sites.links.has(cluster, &seed.addr.name) => error,
+            // The seed may have opened a link from its side while this attempt was failing.
+            Err(error) if !may_be_replica(&error) && !self.sites.links.has(cluster, &seed.addr.name) => error,
             _ => {
                 self.outages.lock().remove(&key);
                 return;
@@ -149,12 +177,13 @@ impl Linker {
         }
 
         let LinkError::Refused(refusal) = error else { return };
-        let is_about_seed = matches!(refusal.code, Code::SeedWrongKey | Code::SeedOtherCluster);
-        if is_about_seed && !seed.is_invited() && seed.reason != Some(refusal.code) {
+        let is_identity_mismatch = matches!(refusal.code, Code::SeedWrongKey | Code::SeedOtherCluster);
+        if is_identity_mismatch && !seed.is_invited() && seed.reason != Some(refusal.code) {
             self.note(cluster, seed, Checked::Refused(refusal.code)).await;
         }
     }
 
+    /// Stores the result of a seed check in the registry. Errors are only logged.
     pub(super) async fn note(&self, cluster: &ClusterName, seed: SeedRow, checked: Checked) {
         if let Err(error) = self.service.note_seed_check(UnixMs::now(), cluster.as_str(), seed, checked).await
         {

@@ -1,7 +1,8 @@
-//! Verifies a seed by one short request, whose answer is a signature over a nonce.
+//! Verifies a seed with a single HTTP request that challenges it to sign a nonce.
 //!
-//! The proof is a signature with the seed key and not a certificate. So seeds need no DNS names and no certificate authority, and one
-//! behind a proxy that ends TLS can be verified too.
+//! The proof is a signature made with the seed key rather than a TLS certificate. As a result,
+//! seeds need neither a DNS name nor a certificate authority, and they can be verified even behind
+//! a proxy that terminates TLS.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,10 +16,11 @@ use serde::Deserialize;
 use super::http_client::{Request, fetch};
 use crate::util::random;
 
-/// A server that has proven its key.
+/// The result of a successful probe.
 pub(super) struct Proven {
+    /// The seed key that the server proved it owns.
     pub(super) key: PublicKey,
-    /// The clusters that it serves. Earlier releases name none.
+    /// The keys of the clusters that the server serves. Older builds do not report them.
     pub(super) cluster_keys: Option<Vec<PublicKey>>,
 }
 
@@ -29,12 +31,13 @@ struct ProofResponse {
     cluster_keys: Option<Vec<PublicKey>>,
 }
 
-/// Why there is no proof.
+/// The reason why a probe failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unproven {
-    /// Nothing answered, or not as a Meetpoint server does. The details are withheld, because they would reveal which ports are open.
+    /// There was no valid response. The details are deliberately omitted, because they would reveal
+    /// which ports are open.
     Silent,
-    /// A Meetpoint server answered, which does not know the address as its own.
+    /// A Meetpoint server responded, but it does not recognize the address as its own.
     NotHere,
 }
 
@@ -44,18 +47,27 @@ impl From<io::Error> for Unproven {
     }
 }
 
-/// Has the server at this address prove its seed key. The caller limits the time.
-pub(super) async fn probe_key(at: SocketAddr) -> Result<Proven, Unproven> {
+/// Challenges the server at `addr` to prove that it owns its seed key.
+///
+/// The caller is responsible for applying a timeout.
+pub(super) async fn probe_key(addr: SocketAddr) -> Result<Proven, Unproven> {
     let nonce = Nonce::from_bytes(random::bytes().map_err(io::Error::other)?);
-    let here = at.to_string();
-    let query = here.replace('[', "%5B").replace(']', "%5D");
-    let (status, body) = fetch(at, Request::get(format!("{PROOF_PATH}?nonce={nonce}&at={query}"))).await?;
+    let target = addr.to_string();
+    // The brackets around an IPv6 address must be percent-encoded in a query string.
+    let encoded = target.replace('[', "%5B").replace(']', "%5D");
+
+    let request = Request::get(format!("{PROOF_PATH}?nonce={nonce}&at={encoded}"));
+    let (status, body) = fetch(addr, request).await?;
+
     match status {
         StatusCode::OK => {
             let ProofResponse { proof, cluster_keys } =
                 serde_json::from_slice(&body).map_err(io::Error::from)?;
-            let proven = Proven { key: proof.public_key, cluster_keys };
-            proof.answers(&nonce, &here).then_some(proven).ok_or(Unproven::Silent)
+            if !proof.answers(&nonce, &target) {
+                return Err(Unproven::Silent);
+            }
+
+            Ok(Proven { key: proof.public_key, cluster_keys })
         }
         StatusCode::MISDIRECTED_REQUEST => Err(Unproven::NotHere),
         _ => Err(Unproven::Silent),

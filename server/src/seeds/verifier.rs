@@ -1,8 +1,10 @@
-//! The task that verifies the seeds: every few minutes it has each one prove its key.
+//! A background task that periodically challenges each seed to prove that it owns its key.
 //!
-//! The task writes the results to the registry, and the service decides by the rules what they mean for the cluster. A failed attempt
-//! is reported only as "no proof", and always after the same time, so that this server can't be used to learn which ports of other
-//! machines are open, closed or filtered.
+//! The task passes each result to the service, which applies the cluster's rules and updates the
+//! registry. Seeds whose status is already known from a link are not probed.
+//!
+//! All connection failures produce the same error after the same delay. This prevents the server
+//! from being used as a port scanner, because open, closed and filtered ports look alike.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -27,38 +29,42 @@ use crate::types::seed_host::{Checked, class, lookup};
 use crate::util::clock;
 use crate::util::random;
 
-/// How many attempts run at once. The others wait.
+/// The maximum number of probes in flight. Further probes wait for a free slot.
 const MAX_CONCURRENT_PROBES: usize = 16;
-/// Failed attempts in a row that make a seed down.
+/// The number of consecutive failures after which a seed is marked as down.
 const FAILURES_UNTIL_DOWN: u32 = 3;
 
-type Key = (ClusterName, SeedName);
+type SeedId = (ClusterName, SeedName);
 
-/// The inputs of an attempt. If they change, the seed is probed again at once.
+/// The inputs that determine the result of a probe. When they change, the seed's schedule is reset
+/// and it is probed again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Facts {
+struct ProbeInputs {
     addr: SeedAddr,
     approved: bool,
     key: Option<PublicKey>,
     network: (ClusterNetwork, EffectiveNetwork),
 }
 
+/// The probe schedule of one seed.
 struct Entry {
-    facts: Facts,
+    inputs: ProbeInputs,
     row: SeedRow,
     due: Instant,
     is_running: bool,
     attempts: usize,
+    /// The number of consecutive failed attempts.
     failures: u32,
 }
 
-/// One probe of a seed.
+/// A single attempt to verify a seed.
 struct Attempt {
     row: SeedRow,
     cluster_key: PublicKey,
     network: (ClusterNetwork, EffectiveNetwork),
-    /// Counts the attempts: each one asks the next of the host's addresses.
+    /// The sequence number of the attempt, which is used to rotate through the host's addresses.
     number: usize,
+    /// The timeout of the probe.
     patience: Duration,
     seed_identity: Arc<SeedIdentity>,
     cooldown: Arc<Mutex<ProbeCooldown>>,
@@ -67,18 +73,18 @@ struct Attempt {
 /// The result of an attempt.
 enum Outcome {
     Checked(Checked),
-    /// The host was asked a short while ago.
-    Later(Instant),
+    /// The host was probed too recently. The attempt should be repeated at the given time.
+    Deferred(Instant),
 }
 
-/// The task that verifies the seeds, with the schedule of each one.
+/// Schedules and runs the probes for the seeds of all clusters.
 pub(crate) struct Verifier {
     linker: Arc<Linker>,
     seed_identity: Arc<SeedIdentity>,
     timing: SeedTiming,
-    entries: BTreeMap<Key, Entry>,
+    entries: BTreeMap<SeedId, Entry>,
     cooldown: Arc<Mutex<ProbeCooldown>>,
-    running: JoinSet<(Key, SeedRow, Outcome)>,
+    running: JoinSet<(SeedId, SeedRow, Outcome)>,
 }
 
 impl Verifier {
@@ -93,19 +99,20 @@ impl Verifier {
         }
     }
 
-    /// Runs until `stop`.
+    /// Verifies seeds until `stop` is cancelled.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut changes = self.linker.service.cache().watch_clusters();
         self.refresh();
+
         loop {
-            self.start_due();
-            let waiting = self.entries.values().filter(|entry| !entry.is_running).map(|entry| entry.due);
-            let due = if self.running.len() < MAX_CONCURRENT_PROBES { waiting.min() } else { None };
+            self.start_due_probes();
+            let due = self.next_due();
+
             tokio::select! {
                 () = stop.cancelled() => return,
                 _ = changes.changed() => self.refresh(),
-                Some(done) = self.running.join_next() => match done {
-                    Ok((key, asked, outcome)) => self.done(key, asked, outcome).await,
+                Some(result) = self.running.join_next() => match result {
+                    Ok((id, probed, outcome)) => self.handle_outcome(id, probed, outcome).await,
                     Err(error) => warn!(%error, "seed probe task failed"),
                 },
                 () = clock::sleep_until(due) => {}
@@ -113,102 +120,132 @@ impl Verifier {
         }
     }
 
-    /// Updates the schedule from the registered seeds.
-    fn refresh(&mut self) {
-        let mut seen = BTreeMap::new();
-        for cluster in self.linker.service.cache().clusters().values() {
-            for row in cluster.seeds.iter().filter(|row| !row.is_invited()) {
-                let key = (cluster.name.clone(), row.addr.name.clone());
-                let entry = self.entry(&key, row.clone(), (cluster.kind, cluster.effective));
-                seen.insert(key, entry);
-            }
+    /// Returns when the next probe should start, or `None` if no seed is waiting or all slots are
+    /// in use.
+    fn next_due(&self) -> Option<Instant> {
+        if self.running.len() >= MAX_CONCURRENT_PROBES {
+            return None;
         }
-        self.entries = seen;
+
+        self.entries.values().filter(|entry| !entry.is_running).map(|entry| entry.due).min()
     }
 
-    fn entry(&mut self, key: &Key, row: SeedRow, network: (ClusterNetwork, EffectiveNetwork)) -> Entry {
-        let facts = Facts { addr: row.addr.clone(), approved: row.approved, key: row.public_key, network };
-        match self.entries.remove(key) {
-            Some(known) if known.facts == facts => Entry { row, ..known },
-            known => Entry {
-                facts,
+    /// Rebuilds the schedule from the registered seeds.
+    fn refresh(&mut self) {
+        let mut entries = BTreeMap::new();
+        for cluster in self.linker.service.cache().clusters().values() {
+            for row in cluster.seeds.iter().filter(|row| !row.is_invited()) {
+                let id = (cluster.name.clone(), row.addr.name.clone());
+                let entry = self.take_entry(&id, row.clone(), (cluster.kind, cluster.effective));
+                entries.insert(id, entry);
+            }
+        }
+
+        self.entries = entries;
+    }
+
+    /// Removes a seed's entry from the schedule and returns it with the updated row. Returns a new
+    /// entry if the seed is new or its inputs have changed.
+    fn take_entry(
+        &mut self,
+        id: &SeedId,
+        row: SeedRow,
+        network: (ClusterNetwork, EffectiveNetwork),
+    ) -> Entry {
+        let inputs =
+            ProbeInputs { addr: row.addr.clone(), approved: row.approved, key: row.public_key, network };
+
+        match self.entries.remove(id) {
+            Some(previous) if previous.inputs == inputs => Entry { row, ..previous },
+            previous => Entry {
+                inputs,
                 row,
                 due: Instant::now() + self.timing.settle,
-                is_running: known.is_some_and(|known| known.is_running),
+                is_running: previous.is_some_and(|previous| previous.is_running),
                 attempts: 0,
                 failures: 0,
             },
         }
     }
 
-    fn start_due(&mut self) {
+    /// Starts a probe for each seed that is due, up to the concurrency limit.
+    fn start_due_probes(&mut self) {
         let now = Instant::now();
-        for (key, entry) in &mut self.entries {
+
+        for (id, entry) in &mut self.entries {
             if self.running.len() >= MAX_CONCURRENT_PROBES {
                 return;
             }
             if entry.is_running || now < entry.due {
                 continue;
             }
-            let cluster = self.linker.service.cache().clusters().get(&key.0).cloned();
-            let Some(cluster) = cluster.filter(|_| !self.linker.knows(key)) else {
-                entry.due = now + self.timing.per_target;
-                continue;
+
+            let cluster = self.linker.service.cache().clusters().get(&id.0).cloned();
+            let cluster = match cluster {
+                Some(cluster) if !self.linker.knows_status(id) => cluster,
+                _ => {
+                    entry.due = now + self.timing.per_target;
+                    continue;
+                }
             };
-            entry.is_running = true;
+
             let attempt = Attempt {
                 row: entry.row.clone(),
                 cluster_key: cluster.public_key(),
-                network: entry.facts.network,
+                network: entry.inputs.network,
                 number: entry.attempts,
                 patience: self.timing.timeout,
                 seed_identity: Arc::clone(&self.seed_identity),
                 cooldown: Arc::clone(&self.cooldown),
             };
+            entry.is_running = true;
             entry.attempts += 1;
-            let key = key.clone();
+
+            let id = id.clone();
             self.running.spawn(async move {
                 let outcome = attempt.run().await;
-                (key, attempt.row, outcome)
+                (id, attempt.row, outcome)
             });
         }
     }
 
-    async fn done(&mut self, key: Key, asked: SeedRow, outcome: Outcome) {
+    /// Handles a finished attempt by scheduling the next one and storing the result.
+    async fn handle_outcome(&mut self, id: SeedId, probed: SeedRow, outcome: Outcome) {
         let now = Instant::now();
-        // The seed may have been deleted meanwhile.
-        let Some(entry) = self.entries.get_mut(&key) else { return };
+
+        // The seed may have been deleted, modified or linked while the probe was running.
+        let Some(entry) = self.entries.get_mut(&id) else { return };
         entry.is_running = false;
-        if (&entry.row.addr, entry.row.public_key) != (&asked.addr, asked.public_key)
-            || self.linker.knows(&key)
-        {
+        let is_stale = entry.row.addr != probed.addr || entry.row.public_key != probed.public_key;
+        if is_stale || self.linker.knows_status(&id) {
             return;
         }
-        let checked = match outcome {
-            Outcome::Later(due) => {
+
+        let mut checked = match outcome {
+            Outcome::Checked(checked) => checked,
+            Outcome::Deferred(due) => {
                 entry.due = due;
                 return;
             }
-            Outcome::Checked(checked) => checked,
         };
-        entry.due = now + jittered(self.timing.interval);
-        let checked = match checked {
-            Checked::Failed { code, .. } => {
-                entry.failures = entry.failures.saturating_add(1);
-                entry.due = now + jittered(self.timing.per_target);
-                Checked::Failed { code, is_down: entry.failures >= FAILURES_UNTIL_DOWN }
-            }
-            other => {
-                entry.failures = 0;
-                other
-            }
-        };
-        if let Checked::Proven { key, .. } = &checked {
-            // The key that this attempt has pinned must not trigger another attempt.
-            entry.facts.key = Some(*key);
+
+        if let Checked::Failed { is_down, .. } = &mut checked {
+            entry.failures = entry.failures.saturating_add(1);
+            entry.due = now + jittered(self.timing.per_target);
+            *is_down = entry.failures >= FAILURES_UNTIL_DOWN;
+        } else {
+            entry.failures = 0;
+            entry.due = now + jittered(self.timing.interval);
         }
-        debug!(seed = %asked.addr, checked = %describe_check(&checked), "seed probe finished");
-        self.linker.note(&key.0, asked, checked).await;
+
+        if let Checked::Proven { key, .. } = &checked {
+            // Storing the result pins this key. Update the inputs now, so that the change does not
+            // trigger another probe.
+            entry.inputs.key = Some(*key);
+        }
+
+        debug!(seed = %probed.addr, checked = %describe_check(&checked), "seed probe finished");
+        self.linker.note(&id.0, probed, checked).await;
     }
 }
 
@@ -225,87 +262,103 @@ fn describe_check(checked: &Checked) -> String {
 }
 
 impl Attempt {
+    /// Resolves the seed's host and probes one of its addresses.
     async fn run(&self) -> Outcome {
         let seed = &self.row.addr;
         let ips = lookup(seed).await;
         if ips.is_empty() {
             return failed(Code::SeedUnresolved);
         }
+
+        // A seed that points to this server can be verified without a request.
         let is_proxied = self.seed_identity.proxied.as_ref() == Some(seed);
         if is_proxied || ips.iter().any(|ip| self.seed_identity.is_at(SocketAddr::new(*ip, seed.port))) {
-            return self.shown(self.seed_identity.public_key(), ips);
+            return Outcome::Checked(self.check_key(self.seed_identity.public_key(), ips));
         }
+
         let ip = match self.choose(&ips) {
             Ok(ip) => ip,
             Err(checked) => return Outcome::Checked(checked),
         };
-        let asked = self.cooldown.lock().ask(Instant::now(), &seed.host, ip);
-        if let Err(later) = asked {
-            return Outcome::Later(later);
+        let permission = self.cooldown.lock().ask(Instant::now(), &seed.host, ip);
+        if let Err(retry_at) = permission {
+            return Outcome::Deferred(retry_at);
         }
-        let ends = tokio::time::Instant::now() + self.patience;
-        let found = tokio::time::timeout_at(ends, probe::probe_key(SocketAddr::new(ip, seed.port))).await;
-        match found.unwrap_or(Err(Unproven::Silent)) {
-            Ok(Proven { key, cluster_keys }) => match self.shown(key, ips) {
-                Outcome::Checked(Checked::Proven { .. })
-                    if cluster_keys.is_some_and(|keys| !keys.contains(&self.cluster_key)) =>
-                {
-                    Outcome::Checked(Checked::Refused(Code::SeedOtherCluster))
-                }
-                outcome => outcome,
-            },
+
+        let deadline = tokio::time::Instant::now() + self.patience;
+        let result =
+            tokio::time::timeout_at(deadline, probe::probe_key(SocketAddr::new(ip, seed.port))).await;
+
+        match result.unwrap_or(Err(Unproven::Silent)) {
+            Ok(Proven { key, cluster_keys }) => {
+                let is_other_cluster = cluster_keys.is_some_and(|keys| !keys.contains(&self.cluster_key));
+                let checked = match self.check_key(key, ips) {
+                    Checked::Proven { .. } if is_other_cluster => Checked::Refused(Code::SeedOtherCluster),
+                    checked => checked,
+                };
+                Outcome::Checked(checked)
+            }
             Err(Unproven::NotHere) => failed(Code::SeedNotHere),
             Err(Unproven::Silent) => {
-                // A closed port fails at once and a filtered one only at the timeout; waiting hides the difference.
-                tokio::time::sleep_until(ends).await;
+                // A closed port fails immediately, whereas a filtered port times out. Waiting for
+                // the deadline hides the difference.
+                tokio::time::sleep_until(deadline).await;
                 failed(Code::SeedUnreachable)
             }
         }
     }
 
-    /// The one address that is asked this time.
+    /// Selects the address to probe in this attempt, or returns the reason why the seed must not be
+    /// probed.
     fn choose(&self, ips: &[IpAddr]) -> Result<IpAddr, Checked> {
         let (kind, effective) = self.network;
         if kind == ClusterNetwork::Private && class(ips) == AddressClass::Public {
             return Err(Checked::Refused(Code::PublicSeedInPrivateCluster));
         }
-        let fits = |ip: &&IpAddr| match addr::classify(**ip) {
+
+        let is_allowed = |ip: &IpAddr| match addr::classify(*ip) {
             AddressClass::Public => true,
             AddressClass::Special => false,
             AddressClass::Loopback | AddressClass::Private => effective == EffectiveNetwork::Private,
         };
-        let fitting: Vec<IpAddr> = ips.iter().filter(fits).copied().collect();
-        if fitting.is_empty() {
+        let allowed: Vec<IpAddr> = ips.iter().copied().filter(is_allowed).collect();
+        if allowed.is_empty() {
             return Err(Checked::NotAsked(Code::SeedAddressRefused));
         }
-        let ip = fitting[self.number % fitting.len()];
-        let from = self.row.registered_from.map(addr::canonical);
-        if !self.row.approved && from != Some(addr::canonical(ip)) {
+        let ip = allowed[self.number % allowed.len()];
+
+        // An unapproved seed is only probed at the address that it registered from. Otherwise,
+        // anyone with a join token could direct probes at other hosts.
+        let registered_from = self.row.registered_from.map(addr::canonical);
+        if !self.row.approved && registered_from != Some(addr::canonical(ip)) {
             return Err(Checked::NotAsked(Code::SeedNotApproved));
         }
+
         Ok(ip)
     }
 
-    /// The outcome when the server at the seed's address has proven this key.
-    fn shown(&self, key: PublicKey, ips: Vec<IpAddr>) -> Outcome {
-        let fits = self.row.public_key.is_none_or(|pinned| pinned == key);
-        Outcome::Checked(if fits {
+    /// Compares a proven key with the seed's pinned key. If none is pinned yet, any key is
+    /// accepted.
+    fn check_key(&self, key: PublicKey, ips: Vec<IpAddr>) -> Checked {
+        if self.row.public_key.is_none_or(|pinned| pinned == key) {
             Checked::Proven { key, ips }
         } else {
             Checked::Refused(Code::SeedWrongKey)
-        })
+        }
     }
 }
 
-/// A failed attempt. The verifier decides later whether the seed is down.
+/// Returns the outcome of a failed attempt. [`Verifier::handle_outcome`] decides whether the seed
+/// is down.
 fn failed(code: Code) -> Outcome {
     Outcome::Checked(Checked::Failed { code, is_down: false })
 }
 
-/// Varies a duration by up to a tenth, so that servers that started together do not stay synchronised.
-fn jittered(time: Duration) -> Duration {
+/// Randomizes a duration by up to 10% in either direction, so that servers that started together do
+/// not stay synchronized.
+fn jittered(duration: Duration) -> Duration {
     let [byte] = random::bytes::<1>().unwrap_or([128]);
-    time.mul_f64(0.9 + f64::from(byte) * 0.2 / 255.0)
+    duration.mul_f64(0.9 + f64::from(byte) * 0.2 / 255.0)
 }
 
 #[cfg(test)]

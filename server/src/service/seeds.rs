@@ -1,8 +1,11 @@
-//! Seeds that are added, changed and removed while the server runs.
+//! Adds, updates and removes seeds while the server is running.
 //!
-//! Before the commit the rules decide what the cluster's effective network type would be; a contradiction changes nothing. Only
-//! seeds that the operator has approved count. A server that registers itself waits for approval, and can't change what the
-//! operator has approved.
+//! Every edit runs in a transaction. Before the commit, the cluster's effective network type is
+//! recomputed from its approved seeds, and an edit that violates the cluster's rules is rolled
+//! back. After the commit, background tasks pick up the change and verify the seed.
+//!
+//! A server can also register itself as a seed. Such a seed has no effect until an operator
+//! approves it, and a registration can never modify a seed that is already approved.
 
 mod edit;
 mod invitations;
@@ -25,23 +28,24 @@ use crate::types::seed_host::{Checked, lookup};
 use crate::types::token_fault::TokenFault;
 use crate::util::clock::UnixMs;
 
-use edit::{Edited, Seeds, approve, delete, is_same_place, noted, put, register};
+use edit::{Edited, Seeds, approve, delete, is_same_endpoint, put, register, with_check_result};
 pub(super) use edit::{apply, effective, fresh, registered_name};
 pub(crate) use invitations::LinkRequest;
 
-/// A seed that the operator adds or changes.
+/// An operator's request to add or replace a seed.
 #[derive(Debug, Clone)]
 pub(crate) struct NewSeed {
     pub(crate) addr: SeedAddr,
     pub(crate) declared: Option<NetworkType>,
-    /// If absent, the first key that the seed proves is pinned.
+    /// The expected seed key. If `None`, the key is pinned the first time the seed is verified.
     pub(crate) public_key: Option<PublicKey>,
     pub(crate) approved: bool,
-    /// An absent value keeps the present one. An empty region and a capacity of 0 remove it.
+    /// The changes to the seed's placement. A field that is `None` keeps its current value, while
+    /// an empty region or a capacity of 0 clears it.
     pub(crate) placement: Placement,
 }
 
-/// A server's registration as a seed, with its signatures.
+/// A server's request to register as a seed, signed with both its seed key and a join token.
 #[derive(Debug, Clone)]
 pub(crate) struct SignedRegistration {
     pub(crate) registration: Registration,
@@ -49,7 +53,7 @@ pub(crate) struct SignedRegistration {
     pub(crate) by_token: Signature,
 }
 
-/// The audit entry for an edit of a seed.
+/// A seed edit to be recorded in the audit log.
 struct AuditedEdit {
     actor: Actor,
     action: Action,
@@ -57,7 +61,7 @@ struct AuditedEdit {
 }
 
 impl AuditedEdit {
-    /// The entry's detail: the seed after the edit.
+    /// Returns the details for the audit entry, which describe the seed after the edit.
     fn detail<T>(&self, edited: &Edited<T>) -> Value {
         let seed = edited.seed(&self.seed);
         json!({
@@ -71,6 +75,7 @@ impl AuditedEdit {
         })
     }
 
+    /// Appends the entry to the audit log as part of the transaction.
     async fn record(
         self,
         tx: &mut Tx,
@@ -83,18 +88,20 @@ impl AuditedEdit {
 }
 
 impl Service {
-    /// The seeds of a cluster, by name.
+    /// Returns the seeds of a cluster, sorted by name.
     pub(crate) fn seeds(&self, cluster: &str) -> Result<Vec<SeedRow>, ServiceError> {
         Ok(self.cluster(cluster)?.seeds.clone())
     }
 
-    /// The seed with this name.
+    /// Looks up a seed by name, ignoring case.
     pub(crate) fn seed(&self, cluster: &str, name: &str) -> Result<SeedRow, ServiceError> {
         self.cluster(cluster)?.seed(name).cloned().ok_or(ServiceError::UnknownSeed)
     }
 
-    /// The operator adds a seed or replaces one. True if it is new. A known seed's key stays pinned while its address stays
-    /// the same, unless another key is given.
+    /// Adds or replaces a seed on behalf of an operator. Returns the seed and whether it is new.
+    ///
+    /// An existing seed keeps its pinned key, unless its address changes or a different key is
+    /// specified.
     pub(crate) async fn put_seed(
         &self,
         now: UnixMs,
@@ -104,11 +111,12 @@ impl Service {
     ) -> Result<(SeedRow, bool), ServiceError> {
         let kind = self.cluster(cluster)?.kind;
         let ips = lookup(&new.addr).await;
-        let act = AuditedEdit { actor: *actor, action: Action::SeedPut, seed: new.addr.name.clone() };
-        self.edit_seeds(now, cluster, Some(act), move |seeds| put(kind, seeds, new, &ips, now)).await
+
+        let audit = AuditedEdit { actor: *actor, action: Action::SeedPut, seed: new.addr.name.clone() };
+        self.edit_seeds(now, cluster, Some(audit), move |seeds| put(kind, seeds, new, &ips, now)).await
     }
 
-    /// The operator approves a seed, or withdraws the approval.
+    /// Approves a seed, or withdraws its approval.
     pub(crate) async fn approve_seed(
         &self,
         now: UnixMs,
@@ -119,11 +127,12 @@ impl Service {
     ) -> Result<SeedRow, ServiceError> {
         let kind = self.cluster(cluster)?.kind;
         let name: SeedName = name.parse().map_err(|_| ServiceError::UnknownSeed)?;
-        let act = AuditedEdit { actor: *actor, action: Action::SeedApprove, seed: name.clone() };
-        self.edit_seeds(now, cluster, Some(act), move |seeds| approve(kind, seeds, &name, approved)).await
+
+        let audit = AuditedEdit { actor: *actor, action: Action::SeedApprove, seed: name.clone() };
+        self.edit_seeds(now, cluster, Some(audit), move |seeds| approve(kind, seeds, &name, approved)).await
     }
 
-    /// The operator begins or ends the draining of a seed.
+    /// Starts or stops draining a seed's relay.
     pub(crate) async fn drain_seed(
         &self,
         now: UnixMs,
@@ -134,16 +143,17 @@ impl Service {
     ) -> Result<SeedRow, ServiceError> {
         let name = self.seed(cluster, name)?.addr.name;
         let action = if is_draining { Action::SeedDrain } else { Action::SeedUndrain };
-        let act = AuditedEdit { actor: *actor, action, seed: name.clone() };
+        let audit = AuditedEdit { actor: *actor, action, seed: name.clone() };
+
         let edit = move |seeds: &mut Seeds| {
             let seed = seeds.get_mut(&name).ok_or(ServiceError::UnknownSeed)?;
             seed.is_draining = is_draining;
             Ok(seed.clone())
         };
-        self.edit_seeds(now, cluster, Some(act), edit).await
+        self.edit_seeds(now, cluster, Some(audit), edit).await
     }
 
-    /// The operator deletes a seed. One of the flags comes back with the next start.
+    /// Deletes a seed. A seed that is configured with `--seed` is restored at the next restart.
     pub(crate) async fn delete_seed(
         &self,
         now: UnixMs,
@@ -153,11 +163,15 @@ impl Service {
     ) -> Result<SeedRow, ServiceError> {
         let kind = self.cluster(cluster)?.kind;
         let name: SeedName = name.parse().map_err(|_| ServiceError::UnknownSeed)?;
-        let act = AuditedEdit { actor: *actor, action: Action::SeedDelete, seed: name.clone() };
-        self.edit_seeds(now, cluster, Some(act), move |seeds| delete(kind, seeds, &name)).await
+
+        let audit = AuditedEdit { actor: *actor, action: Action::SeedDelete, seed: name.clone() };
+        self.edit_seeds(now, cluster, Some(audit), move |seeds| delete(kind, seeds, &name)).await
     }
 
-    /// A server registers itself as a seed. True if it is new. It has to be approved, and changes nothing that is approved.
+    /// Handles a server's request to register itself as a seed. Returns the seed and whether it is
+    /// new.
+    ///
+    /// A new seed starts out unapproved, and an approved seed cannot be modified this way.
     pub(crate) async fn register_seed(
         &self,
         now: UnixMs,
@@ -166,44 +180,59 @@ impl Service {
         signed: SignedRegistration,
     ) -> Result<(SeedRow, bool), ServiceError> {
         let cluster = self.cluster(cluster)?;
-        let (id, kind) = (cluster.id, cluster.kind);
         self.check_signatures(&cluster, now, &signed).await?;
-        // Resolve only after the signatures are checked: an unauthenticated client must not make this server
-        // send DNS queries.
+
+        // Resolve the host only after checking the signatures, so that an unauthenticated client
+        // cannot make this server send DNS queries.
         let ips = lookup(&signed.registration.seed).await;
+
         let Registration { seed, public_key, .. } = &signed.registration;
         let actor = Actor::seed(*public_key, source);
-        let act = AuditedEdit { actor, action: Action::SeedRegister, seed: seed.name.clone() };
-        let name = cluster.name.clone();
-        let stored = self.store.write(move |tx| {
+        let audit = AuditedEdit { actor, action: Action::SeedRegister, seed: seed.name.clone() };
+        let cluster_id = cluster.id;
+        let cluster_name = cluster.name.clone();
+        let kind = cluster.kind;
+
+        let write = self.store.write(move |tx| {
             Box::pin(async move {
-                let token = signed.registration.token;
+                let token_id = signed.registration.token;
                 let edit = |seeds: &mut Seeds| register(kind, seeds, signed, &ips, source, now);
-                let edited = apply(tx, id, kind, now, edit).await?;
-                let detail = act.detail(&edited);
-                act.record(tx, now, &name, detail).await?;
+                let edited = apply(tx, cluster_id, kind, now, edit).await?;
+
+                let detail = audit.detail(&edited);
+                audit.record(tx, now, &cluster_name, detail).await?;
                 let (seed, is_new) = edited.value;
-                let row = tokens::find(&mut **tx, id, &token).await?;
-                let row = row.ok_or(ServiceError::BadToken(TokenFault::Unknown(token)))?;
-                check_scope(&row, TokenScope::Seed)?;
-                // Only the first registration uses up the token. A known seed has proven its key.
+
+                // If any of the token checks fails, the edit is rolled back.
+                let token = tokens::find(&mut **tx, cluster_id, &token_id)
+                    .await?
+                    .ok_or(ServiceError::BadToken(TokenFault::Unknown(token_id)))?;
+                check_scope(&token, TokenScope::Seed)?;
+
+                // Only the first registration counts as a use of the token. An existing seed is
+                // authenticated by its pinned key.
                 if is_new {
-                    check_state(&row, now, is_new)?;
-                    tokens::count_uses(tx, id, &token, 1).await?;
+                    check_state(&token, now, is_new)?;
+                    tokens::count_uses(tx, cluster_id, &token_id, 1).await?;
                 }
+
                 // Seed names have the same syntax as node names.
                 let name = seed.addr.name.as_str().parse::<NodeName>();
-                let fits = |names: &NamePattern| name.is_ok_and(|name| names.matches(&name));
-                if let Some(names) = row.names.filter(|names| !fits(names)) {
-                    return Err(ServiceError::NameNotAllowed(names));
+                let allows_name = |pattern: &NamePattern| name.is_ok_and(|name| pattern.matches(&name));
+                if let Some(pattern) = token.names
+                    && !allows_name(&pattern)
+                {
+                    return Err(ServiceError::NameNotAllowed(pattern));
                 }
+
                 Ok((seed, is_new))
             })
         });
-        stored.await
+        write.await
     }
 
-    /// Checks that the seed's key and the join token have signed this, for this server, just now.
+    /// Checks that a registration is recent, is addressed to this server, and is signed with both
+    /// the seed key and the join token.
     async fn check_signatures(
         &self,
         cluster: &Cluster,
@@ -211,48 +240,61 @@ impl Service {
         signed: &SignedRegistration,
     ) -> Result<(), ServiceError> {
         let SignedRegistration { registration, by_seed, by_token } = signed;
+
         let skew_ms = i64::try_from(registration.issued_unix_ms).unwrap_or(i64::MAX).saturating_sub(now.0);
         if skew_ms.unsigned_abs() > MAX_SKEW_MS {
             return Err(ServiceError::Skew { skew_ms, now_unix_ms: now.0 });
         }
+
         if !registration.is_signed(by_seed) {
             return Err(ServiceError::BadRegistration("with the seed's key for this server and cluster"));
         }
+
         let found =
             self.store.timed(tokens::find(self.store.reads(), cluster.id, &registration.token)).await?;
         let token = found.ok_or(ServiceError::BadToken(TokenFault::Unknown(registration.token)))?;
         if !registration.is_signed_by_token(&token.public_key, by_token) {
             return Err(ServiceError::BadToken(TokenFault::WrongSignature));
         }
+
         Ok(())
     }
 
-    /// Stores the result of a seed's verification, unless the seed has changed meanwhile.
+    /// Stores the result of verifying a seed.
+    ///
+    /// `probed` is the seed as it was when the verification started. The result is discarded if the
+    /// seed has since been deleted, if its address or key has changed, or if its invitation is
+    /// still pending.
     pub(crate) async fn note_seed_check(
         &self,
         now: UnixMs,
         cluster: &str,
-        asked: SeedRow,
+        probed: SeedRow,
         checked: Checked,
     ) -> Result<(), ServiceError> {
         let kind = self.cluster(cluster)?.kind;
+
         let edit = move |seeds: &mut Seeds| {
-            let Some(seed) = seeds.get(&asked.addr.name) else { return Ok(()) };
-            let (place, key) = (is_same_place(&seed.addr, &asked.addr), seed.public_key == asked.public_key);
-            if place && key && !seed.is_invited() {
-                let row = noted(kind, seeds, seed, checked, now);
-                seeds.insert(asked.addr.name, row);
+            let Some(seed) = seeds.get(&probed.addr.name) else { return Ok(()) };
+
+            let is_unchanged =
+                is_same_endpoint(&seed.addr, &probed.addr) && seed.public_key == probed.public_key;
+            if is_unchanged && !seed.is_invited() {
+                let row = with_check_result(kind, seeds, seed, checked, now);
+                seeds.insert(probed.addr.name, row);
             }
+
             Ok(())
         };
         self.edit_seeds(now, cluster, None, edit).await
     }
 
+    /// Applies `edit` to a cluster's seeds and writes the audit entry, if any, in one transaction.
     async fn edit_seeds<T, E>(
         &self,
         now: UnixMs,
         cluster: &str,
-        act: Option<AuditedEdit>,
+        audit: Option<AuditedEdit>,
         edit: E,
     ) -> Result<T, ServiceError>
     where
@@ -260,22 +302,28 @@ impl Service {
         T: Send + 'static,
     {
         let cluster = self.cluster(cluster)?;
-        let (id, kind) = (cluster.id, cluster.kind);
-        let name = cluster.name.clone();
-        let stored = self.store.write(move |tx| {
+        let cluster_id = cluster.id;
+        let cluster_name = cluster.name.clone();
+        let kind = cluster.kind;
+
+        let write = self.store.write(move |tx| {
             Box::pin(async move {
-                let edited = apply(tx, id, kind, now, edit).await?;
-                if let Some(act) = act {
-                    if matches!(act.action, Action::SeedDelete) {
-                        invitations::withdraw(tx, id, &act.seed, now).await?;
+                let edited = apply(tx, cluster_id, kind, now, edit).await?;
+
+                if let Some(audit) = audit {
+                    if matches!(audit.action, Action::SeedDelete) {
+                        // An unused invitation would allow the deleted seed to enroll again.
+                        invitations::withdraw(tx, cluster_id, &audit.seed, now).await?;
                     }
-                    let detail = act.detail(&edited);
-                    act.record(tx, now, &name, detail).await?;
+
+                    let detail = audit.detail(&edited);
+                    audit.record(tx, now, &cluster_name, detail).await?;
                 }
+
                 Ok(edited.value)
             })
         });
-        stored.await
+        write.await
     }
 }
 

@@ -1,4 +1,7 @@
-//! The clusters' seeds.
+//! Stores each cluster's seeds in the registry.
+//!
+//! Writing or deleting a seed marks the clusters as changed, so that the cached clusters are
+//! reloaded after the commit. Validation is left to the service.
 
 use std::net::IpAddr;
 
@@ -16,30 +19,31 @@ pub(crate) struct SeedRow {
     pub(crate) is_public: bool,
     pub(crate) created_ms: i64,
     pub(crate) origin: SeedOrigin,
-    /// Only an approved seed counts for the cluster.
+    /// Whether an operator has approved the seed. Only approved seeds affect the cluster.
     pub(crate) approved: bool,
+    /// The network type that was declared for the seed, if any.
     pub(crate) declared: Option<NetworkType>,
-    /// The key that the server at the address must hold.
+    /// The pinned seed key. The server at this address must prove that it owns this key.
     pub(crate) public_key: Option<PublicKey>,
     pub(crate) status: SeedStatus,
-    /// The reason why the seed is not up.
+    /// Why the seed is not up.
     pub(crate) reason: Option<Code>,
-    /// The time of the seed's last successful proof.
+    /// When the seed was last verified successfully.
     pub(crate) verified_ms: Option<i64>,
-    /// The source address of the message by which a seed registered itself.
+    /// The source address of the registration request, if the seed registered itself.
     pub(crate) registered_from: Option<IpAddr>,
-    /// When that message was signed.
+    /// When the seed's most recent registration request was signed.
     pub(crate) issued_ms: Option<i64>,
     pub(crate) placement: Placement,
-    /// The operator wants the seed's relay to be emptied.
+    /// Whether an operator is draining the seed's relay.
     pub(crate) is_draining: bool,
 }
 
-/// Where a seed's relay is, and how much it should carry.
+/// The region and capacity of a seed's relay.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Placement {
     pub(crate) region: Option<String>,
-    /// The number of allocations at which the seed is full.
+    /// The number of allocations at which the relay is considered full.
     pub(crate) capacity: Option<u32>,
 }
 
@@ -50,25 +54,29 @@ impl Placement {
 }
 
 impl SeedRow {
-    /// Whether the seed is invited, and has not linked yet.
+    /// Returns whether the seed has been invited but has not established its first link yet.
     pub(crate) fn is_invited(&self) -> bool {
         !self.approved && self.reason == Some(Code::SeedInvited)
     }
 
-    /// Whether nothing has shown yet which server is at this public seed's address.
+    /// Returns whether this is an approved public seed whose identity is still unknown.
+    ///
+    /// Such a seed can be confirmed by a node that reaches this server via the seed's address.
     pub(crate) fn awaits_arrival(&self) -> bool {
         let is_undecided = matches!(self.status, SeedStatus::Unverified | SeedStatus::Down);
         self.approved && self.is_public && self.public_key.is_none() && is_undecided
     }
 
-    /// Whether only the arrival of a node has shown that this seed's address leads to this server.
+    /// Returns whether the seed is assumed to be this server because a node connected via its
+    /// address, even though no key has been verified.
     pub(crate) fn is_presumed_own(&self) -> bool {
         self.status == SeedStatus::Up && self.public_key.is_none()
     }
 }
 
+/// An unparsed row of the `seeds` table.
 #[derive(FromRow)]
-struct Raw {
+struct RawSeed {
     name: String,
     host: String,
     port: i64,
@@ -88,17 +96,18 @@ struct Raw {
     draining: i64,
 }
 
-impl TryFrom<Raw> for SeedRow {
+impl TryFrom<RawSeed> for SeedRow {
     type Error = Unparsed;
 
-    fn try_from(raw: Raw) -> Result<Self, Unparsed> {
+    fn try_from(raw: RawSeed) -> Result<Self, Unparsed> {
         let addr = SeedAddr {
             name: parse_text("seeds.name", &raw.name)?,
             host: parse_text("seeds.host", &raw.host)?,
             port: u16::try_from(raw.port).map_err(|_| Unparsed("seeds.port"))?,
         };
         let key = raw.public_key.map(|key| bytes("seeds.public_key", &key)).transpose()?;
-        let known = |text: &str| Code::ALL.iter().copied().find(|code| code.as_str() == text);
+        let parse_code = |text: &str| Code::ALL.iter().copied().find(|code| code.as_str() == text);
+
         Ok(Self {
             addr,
             is_public: raw.is_public != 0,
@@ -108,7 +117,7 @@ impl TryFrom<Raw> for SeedRow {
             declared: raw.declared.map(|text| parse_text("seeds.declared", &text)).transpose()?,
             public_key: key.map(PublicKey::from_bytes),
             status: parse_text("seeds.status", &raw.status)?,
-            reason: raw.reason.map(|text| known(&text).unwrap_or(Code::Unknown)),
+            reason: raw.reason.map(|text| parse_code(&text).unwrap_or(Code::Unknown)),
             verified_ms: raw.verified_ms,
             registered_from: raw
                 .registered_from
@@ -121,16 +130,17 @@ impl TryFrom<Raw> for SeedRow {
     }
 }
 
-/// All seeds of a cluster, by name.
+/// Returns all seeds of a cluster, sorted by name.
 pub(crate) async fn all(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Result<Vec<SeedRow>, StoreError> {
     let sql = "SELECT name, host, port, is_public, created_ms, origin, approved, declared, public_key, status, reason,
                       verified_ms, registered_from, issued_ms, region, capacity, draining
                FROM seeds WHERE cluster_id = ? ORDER BY name";
-    let rows: Vec<Raw> = sqlx::query_as(sql).bind(cluster.0).fetch_all(db).await?;
-    Ok(parse_rows(rows, |raw: &Raw| with_name("name", &raw.name)))
+    let rows: Vec<RawSeed> = sqlx::query_as(sql).bind(cluster.0).fetch_all(db).await?;
+
+    Ok(parse_rows(rows, |raw: &RawSeed| with_name("name", &raw.name)))
 }
 
-/// Adds a seed, or replaces a known one; the time of its creation stays.
+/// Inserts or replaces a seed. An existing seed keeps its creation time.
 pub(crate) async fn put(tx: &mut Tx, cluster: ClusterId, row: &SeedRow) -> Result<(), StoreError> {
     sqlx::query(
         "INSERT INTO seeds (cluster_id, name, host, port, is_public, created_ms, origin, approved, declared,
@@ -164,11 +174,12 @@ pub(crate) async fn put(tx: &mut Tx, cluster: ClusterId, row: &SeedRow) -> Resul
     .bind(row.is_draining)
     .execute(&mut **tx)
     .await?;
+
     tx.mark_changed(Change::Clusters);
     Ok(())
 }
 
-/// Stores the placement of the seed that a token invites.
+/// Stores the placement that a seed will receive when it redeems the invitation `token`.
 pub(crate) async fn set_invited_placement(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -187,7 +198,7 @@ pub(crate) async fn set_invited_placement(
     Ok(())
 }
 
-/// The placement of the seed that a token invites.
+/// Returns the placement that is stored with the invitation `token`.
 pub(crate) async fn invited_placement(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -196,21 +207,23 @@ pub(crate) async fn invited_placement(
     let sql = "SELECT seed_region, seed_capacity FROM join_tokens WHERE cluster_id = ? AND token_id = ?";
     let (region, capacity): (Option<String>, Option<i64>) =
         sqlx::query_as(sql).bind(cluster.0).bind(token.as_bytes().as_slice()).fetch_one(db).await?;
+
     Ok(Placement::from_columns(region, capacity))
 }
 
-/// Removes a seed.
+/// Deletes a seed.
 pub(crate) async fn delete(tx: &mut Tx, cluster: ClusterId, name: &SeedName) -> Result<(), StoreError> {
     let name = name.as_str();
     sqlx::query!("DELETE FROM seeds WHERE cluster_id = ? AND name = ?", cluster.0, name)
         .execute(&mut **tx)
         .await?;
+
     tx.mark_changed(Change::Clusters);
     Ok(())
 }
 
-/// Notes that a seed of the flags was deleted over REST.
-pub(crate) async fn note_deleted(
+/// Records that a seed configured with `--seed` was deleted via the REST API.
+pub(crate) async fn record_deleted(
     db: &mut SqliteConnection,
     cluster: ClusterId,
     name: &SeedName,
@@ -228,7 +241,7 @@ pub(crate) async fn note_deleted(
     Ok(())
 }
 
-/// The seeds of the flags that were deleted over REST, which are forgotten with this.
+/// Returns the names stored by [`record_deleted`], and clears them.
 pub(crate) async fn take_deleted(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -237,6 +250,6 @@ pub(crate) async fn take_deleted(
         .fetch_all(&mut *db)
         .await?;
     sqlx::query!("DELETE FROM deleted_seeds WHERE cluster_id = ?", cluster.0).execute(db).await?;
-    let known = |name: &String| parse_text("deleted_seeds.name", name).ok();
-    Ok(names.iter().filter_map(known).collect())
+
+    Ok(names.iter().filter_map(|name| parse_text("deleted_seeds.name", name).ok()).collect())
 }

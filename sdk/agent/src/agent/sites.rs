@@ -1,8 +1,11 @@
-//! The STUN servers and relays that the server names, in the order in which the node tries them.
+//! Orders the STUN servers and relays that the server advertises, and selects the relay to use.
 //!
-//! Only a public address shows a node how the internet sees it, so those come first, beginning with the one that the control
-//! connection has reached. The private address by which the node came is the last resort: a router without hairpinning does not
-//! let a node reach its neighbour's public address, and a seed may be down.
+//! Only a STUN server at a public address can reveal the node's public address, so those are tried
+//! first, starting with the one that the control connection uses.
+//!
+//! If the node joined via a private address, that address is kept as a last resort. A seed may be
+//! down, and a router without hairpinning prevents a node from reaching the public address of a
+//! server on its own LAN.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -16,69 +19,89 @@ use crate::network::Network;
 use crate::small;
 use crate::{nat, relay};
 
-/// STUN servers accepted of one site. The protocol has one for each address family.
+/// The maximum number of STUN servers accepted per site. The protocol uses one per address family.
 const MAX_STUN_SERVERS: usize = 2;
-/// How long a relay is skipped after a refusal. This ends the search when all relays refuse.
+/// How long a relay is avoided after it rejects an allocation. This keeps the node from cycling
+/// through the relays when all of them are full.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(20);
 
-/// The sites of the newest welcome: machines with STUN servers, and perhaps a relay.
+/// The sites from the most recent `Welcome` message. A site is a machine with STUN servers and,
+/// optionally, a relay.
 #[derive(Debug, Default)]
 pub(super) struct Sites {
+    /// The STUN servers, in order of preference.
     pub(super) endpoints: Vec<nat::Endpoint>,
     pub(super) relays: Vec<relay::Server>,
-    /// The relays that this round has tried in vain, each by its addresses.
+    /// The addresses of each relay that could not be reached in the current round of attempts.
     unreachable: Vec<Vec<IpAddr>>,
-    /// The keys of the relays that the node has left because they had no room, and when.
+    /// The key of each relay that the node left because it was full, and the time of the rejection.
     refusals: Vec<(IpAddr, Instant)>,
 }
 
-/// The server's additions to the welcome's relays.
+/// Relay information that the server sends after the `Welcome` message.
 #[derive(Debug, Default)]
 pub(super) struct RelayList {
+    /// The other replicated servers that have a relay.
     pub(super) servers: Vec<StunAccess>,
+    /// The keys of the relays that are not accepting new clients.
     pub(super) closed: Vec<IpAddr>,
 }
 
 impl Sites {
+    /// Collects the sites that the server has advertised, and sorts them by preference.
     pub(super) fn new(membership: &Welcomed, network: &Network, list: &RelayList) -> Self {
         let Some(mut first) = membership.stun.clone() else { return Self::default() };
-        let control = membership.server;
+        let control_ip = membership.server;
+        let round_trip = membership.round_trip;
+
         let others = std::mem::take(&mut first.others).into_iter().take(MAX_OTHER_SITES);
-        let nearby = at_private_address(&first, control);
-        let all: Vec<StunAccess> = [first].into_iter().chain(others).chain(nearby).collect();
-        let is_reached =
-            |access: &StunAccess| access.servers.iter().any(|server| server.primary.ip() == control);
-        let reached_seed =
-            all.iter().filter(|access| is_reached(access)).find_map(|access| access.seed.clone());
+        let fallback = at_private_address(&first, control_ip);
+        let all: Vec<StunAccess> = [first].into_iter().chain(others).chain(fallback).collect();
+
+        let is_connected =
+            |access: &StunAccess| access.servers.iter().any(|server| server.primary.ip() == control_ip);
+        let connected_seed =
+            all.iter().filter(|access| is_connected(access)).find_map(|access| access.seed.clone());
+        // Each seed has its own password, whereas the replicated servers share one.
         let credential = all.iter().find(|access| access.seed.is_none()).cloned();
+
         let mut sites = Self::default();
         for access in all {
-            let stun = resolve(&access, control);
-            // Streams go where the control connection has got through, if that is the same machine.
-            let elsewhere = stun
-                .iter()
-                .map(|server| server.primary.ip())
-                .find(|ip| network.has_outbound_ip(ip.is_ipv6()));
-            let ip = elsewhere.filter(|_| access.seed != reached_seed).unwrap_or(control);
-            let round_trip = membership.round_trip;
+            let stun = usable_stun_servers(&access, control_ip);
+
+            // If the control connection goes to the same machine, use its address for TCP and TLS
+            // streams too, because it is known to work.
+            let ip = if access.seed == connected_seed {
+                control_ip
+            } else {
+                stun.iter()
+                    .map(|server| server.primary.ip())
+                    .find(|ip| network.has_outbound_ip(ip.is_ipv6()))
+                    .unwrap_or(control_ip)
+            };
             sites.add(relay::Server { ip, stun, access, has_http_port: true, round_trip });
         }
+
+        // Public addresses sort first, and ties go to the address of the control connection.
         let rank =
-            |server: &StunServer| (!addr::is_public(server.primary.ip()), server.primary.ip() != control);
+            |server: &StunServer| (!addr::is_public(server.primary.ip()), server.primary.ip() != control_ip);
         small::sort_by_key(&mut sites.endpoints, |endpoint| rank(&endpoint.server));
         small::sort_by_key(&mut sites.relays, |relay| {
             (relay.stun.is_empty(), relay.stun.iter().map(rank).min())
         });
+
         if let Some(credential) = credential {
-            sites.relays.extend(
-                list.servers
-                    .iter()
-                    .filter_map(|server| other_server(server, &credential, membership, network)),
-            );
+            let replicas = list
+                .servers
+                .iter()
+                .filter_map(|server| replica_relay(server, &credential, membership, network));
+            sites.relays.extend(replicas);
         }
+
         sites
     }
 
+    /// Adds a site's STUN servers, skipping duplicates, and its relay if it has one.
     fn add(&mut self, site: relay::Server) {
         let StunAccess { username, password, .. } = &site.access;
         for &server in &site.stun {
@@ -90,36 +113,46 @@ impl Sites {
                 });
             }
         }
+
         if !site.access.relay.is_empty() {
             self.relays.push(site);
         }
     }
 
-    /// The relay to use: one that peers on the internet reach, preferably beside the STUN server that observes the node, whose
-    /// keepalives hold the NAT open for it. In place of a closed or refusing relay it is the nearest one.
+    /// Selects the relay to use.
+    ///
+    /// The relay should be reachable by peers on the internet. Ideally, it is on the same machine
+    /// as `observer`, the STUN server that observes the node, because the STUN keepalives then also
+    /// keep the NAT mapping to the relay open. If that relay is closed or has rejected the node,
+    /// the one with the lowest round-trip time is used instead.
     pub(super) fn relay(
         &self,
         observer: Option<SocketAddr>,
         closed: &[IpAddr],
         survey: &relay::Survey,
     ) -> Option<relay::Server> {
-        let is_other = |server: &StunServer| Some(server.primary) != observer;
+        let is_not_observer = |server: &StunServer| Some(server.primary) != observer;
         let is_private = |relay: &relay::Server| !relay.access.relay.iter().copied().any(addr::is_public);
+        let compare_rtt = !closed.is_empty() || !self.refusals.is_empty();
+
         let best = self.relays.iter().min_by_key(|relay| {
             let is_closed = relay.key().is_some_and(|key| closed.contains(&key));
-            let rtt = survey.rtt(relay).filter(|_| !closed.is_empty() || !self.refusals.is_empty());
+            let rtt = if compare_rtt { survey.rtt(relay) } else { None };
+
+            // The criteria are listed by priority, and `false` sorts first.
             (
                 self.is_unreachable(relay),
                 is_private(relay),
                 is_closed,
                 self.has_refused(relay),
-                relay.stun.iter().all(is_other),
+                relay.stun.iter().all(is_not_observer),
                 rtt.is_none(),
                 rtt,
             )
         });
+
         let mut relay = best?.clone();
-        small::sort_by_key(&mut relay.stun, is_other);
+        small::sort_by_key(&mut relay.stun, is_not_observer);
         Some(relay)
     }
 
@@ -127,13 +160,17 @@ impl Sites {
         self.unreachable.contains(&relay.access.relay)
     }
 
-    /// Notes that a relay can't be reached. True if another one is left to try; else the next round begins.
+    /// Marks a relay as unreachable, and returns whether there is another one to try.
+    ///
+    /// Once every relay has failed, the marks are cleared and a new round begins.
     pub(super) fn give_up(&mut self, relay: &relay::Server) -> bool {
         self.unreachable.push(relay.access.relay.clone());
+
         let has_other = self.relays.iter().any(|relay| !self.is_unreachable(relay));
         if !has_other {
             self.unreachable.clear();
         }
+
         has_other
     }
 
@@ -141,76 +178,107 @@ impl Sites {
         self.refusals.iter().any(|(key, _)| relay.key() == Some(*key))
     }
 
-    /// Notes that a relay has no room. True if an open one is left to try; else the node stays and asks again later.
+    /// Handles a rejection from a relay that is full, and returns whether there is another open
+    /// relay to try.
+    ///
+    /// If there is none, the node stays with this relay and retries later.
     pub(super) fn note_refusal(&mut self, now: Instant, key: IpAddr, closed: &[IpAddr]) -> bool {
         self.refusals.retain(|(known, at)| *known != key && now < *at + REFUSAL_LIFETIME);
-        let untried =
-            self.relays.iter().filter(|relay| !self.is_unreachable(relay) && !self.has_refused(relay));
-        let has_other =
-            untried.filter_map(relay::Server::key).any(|other| other != key && !closed.contains(&other));
-        self.refusals.extend(has_other.then_some((key, now)));
+
+        let has_other = self
+            .relays
+            .iter()
+            .filter(|relay| !self.is_unreachable(relay) && !self.has_refused(relay))
+            .filter_map(relay::Server::key)
+            .any(|other| other != key && !closed.contains(&other));
+        if has_other {
+            self.refusals.push((key, now));
+        }
+
         has_other
     }
 
+    /// Returns whether there are at least two distinct public relays to choose from.
     pub(super) fn has_several_relays(&self) -> bool {
         let mut keys = self.relays.iter().filter_map(relay::Server::key);
         keys.next().is_some_and(|first| keys.any(|key| key != first))
     }
 
-    /// The addresses that only send dial-backs.
+    /// Returns the alternate addresses of the STUN servers, which are only used to send dial-backs.
     pub(super) fn alternates(&self) -> Vec<IpAddr> {
         self.endpoints.iter().filter_map(|endpoint| endpoint.server.alternate).collect()
     }
 }
 
-/// Another server of the service, which relays for this node and does not observe it.
-fn other_server(
+/// Builds the relay entry for another replicated server. The node uses that server only as a relay,
+/// and not to discover its address.
+fn replica_relay(
     server: &StunAccess,
     credential: &StunAccess,
     membership: &Welcomed,
     network: &Network,
 ) -> Option<relay::Server> {
-    let stun = resolve(server, UNKNOWN_SERVER_IP);
+    let stun = usable_stun_servers(server, UNKNOWN_SERVER_IP);
     let ips = stun.iter().map(|server| server.primary.ip());
     let ip = ips.min_by_key(|ip| !network.has_outbound_ip(ip.is_ipv6()))?;
+
     let access = StunAccess {
         username: credential.username.clone(),
         password: credential.password.clone(),
         ..server.clone()
     };
-    // The control channel's port leads to a different server.
+
+    // The control channel's port cannot serve as a fallback, because it leads to a different
+    // server.
     let has_http_port = access.http.is_some();
     Some(relay::Server { ip, stun, access, has_http_port, round_trip: membership.round_trip })
 }
 
-/// A server that names its public address, at the private one by which the node has reached it.
-fn at_private_address(access: &StunAccess, control: IpAddr) -> Option<StunAccess> {
-    let named = access.servers.iter().find(|server| server.primary.is_ipv6() == control.is_ipv6())?;
-    let primary = SocketAddr::new(control, named.primary.port());
-    let server = StunServer { primary, alternate: None, ..*named };
-    let is_beside =
-        addr::is_public(named.primary.ip()) && !addr::is_public(control) && control != UNKNOWN_SERVER_IP;
-    is_beside.then(|| StunAccess { servers: vec![server], ..access.clone() })
+/// Returns a copy of `access` that uses the private address of the control connection.
+///
+/// Returns `None` unless the server advertises a public address and the node connected via a
+/// private one.
+fn at_private_address(access: &StunAccess, control_ip: IpAddr) -> Option<StunAccess> {
+    if addr::is_public(control_ip) || control_ip == UNKNOWN_SERVER_IP {
+        return None;
+    }
+
+    let advertised = access.servers.iter().find(|server| server.primary.is_ipv6() == control_ip.is_ipv6())?;
+    if !addr::is_public(advertised.primary.ip()) {
+        return None;
+    }
+
+    let primary = SocketAddr::new(control_ip, advertised.primary.port());
+    let server = StunServer { primary, alternate: None, ..*advertised };
+    Some(StunAccess { servers: vec![server], ..access.clone() })
 }
 
-/// The usable STUN servers of a site. An unspecified address stands for `control`, at which the node reached the server.
-fn resolve(access: &StunAccess, control: IpAddr) -> Vec<StunServer> {
-    let resolve = |server: &StunServer| {
-        let mut server = *server;
-        server.primary = addr::unmap(server.primary);
-        if server.primary.ip().is_unspecified() {
-            if server.primary.is_ipv6() != control.is_ipv6() || control == UNKNOWN_SERVER_IP {
-                return None;
-            }
-            server.primary.set_ip(control);
+/// Returns the usable STUN servers of a site.
+fn usable_stun_servers(access: &StunAccess, control_ip: IpAddr) -> Vec<StunServer> {
+    access.servers.iter().take(MAX_STUN_SERVERS).filter_map(|server| normalize(*server, control_ip)).collect()
+}
+
+/// Validates an advertised STUN server, and replaces an unspecified address with `control_ip`, the
+/// address of the control connection. Returns `None` if the server is unusable.
+fn normalize(mut server: StunServer, control_ip: IpAddr) -> Option<StunServer> {
+    server.primary = addr::unmap(server.primary);
+    if server.primary.port() == 0 {
+        return None;
+    }
+
+    if server.primary.ip().is_unspecified() {
+        if server.primary.is_ipv6() != control_ip.is_ipv6() || control_ip == UNKNOWN_SERVER_IP {
+            return None;
         }
-        let is_usable = |ip: &IpAddr| {
-            !ip.is_unspecified() && ip.is_ipv6() == server.primary.is_ipv6() && *ip != server.primary.ip()
-        };
-        server.alternate = server.alternate.map(|ip| ip.to_canonical()).filter(is_usable);
-        server.alternate_port =
-            server.alternate_port.filter(|port| *port != 0 && *port != server.primary.port());
-        (server.primary.port() != 0).then_some(server)
-    };
-    access.servers.iter().take(MAX_STUN_SERVERS).filter_map(resolve).collect()
+        server.primary.set_ip(control_ip);
+    }
+
+    // An alternate address or port is only useful if it differs from the primary one.
+    let primary = server.primary;
+    let is_usable =
+        |ip: &IpAddr| !ip.is_unspecified() && ip.is_ipv6() == primary.is_ipv6() && *ip != primary.ip();
+    server.alternate = server.alternate.map(|ip| ip.to_canonical()).filter(is_usable);
+    server.alternate_port = server.alternate_port.filter(|port| *port != 0 && *port != primary.port());
+
+    Some(server)
 }

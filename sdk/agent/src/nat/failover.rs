@@ -1,8 +1,9 @@
-//! Chooses the STUN server that observes the main socket in one address family.
+//! Selects the STUN server that observes the main socket in one address family.
 //!
-//! The servers are asked in their order, each a short time after the one before, until one names a public mapping. Those after it
-//! are then left alone, so an idle node refreshes one mapping, however many seeds there are. Those before it are tried again from
-//! time to time. A private mapping is used only while there is no public one.
+//! The servers are queried in order of preference, with a short delay between them, until one
+//! reports a public mapping. Less preferred servers are then no longer contacted, so an idle node
+//! only refreshes one mapping regardless of the number of seeds. More preferred servers are retried
+//! periodically. A private mapping is only used while no public one is available.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -14,10 +15,11 @@ use super::observer::{Handled, Observer};
 use crate::env::Env;
 use crate::stun::Datagram;
 
-/// How long a server may take before the next one is asked too: a challenge and its answer, on all but the slowest lines.
+/// How long to wait for a server before also querying the next one. This is enough for the
+/// challenge and the authenticated request on all but the slowest links.
 const NEXT_SERVER_DELAY: Duration = Duration::from_millis(500);
 
-/// A STUN server, with the node's credential for it.
+/// A STUN server and the node's credential for it.
 #[derive(Clone)]
 pub(crate) struct Endpoint {
     pub(crate) server: StunServer,
@@ -25,27 +27,28 @@ pub(crate) struct Endpoint {
     pub(crate) password: String,
 }
 
+// Implemented by hand to keep the credential out of logs.
 impl std::fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.server.fmt(f)
     }
 }
 
-/// The observers of one address family.
+/// The STUN servers of one address family, and the observers for those in use.
 #[derive(Debug)]
 pub(super) struct Failover {
-    /// The preferred one first.
+    /// All servers, in order of preference.
     endpoints: Vec<Endpoint>,
-    /// One for each of the first endpoints; never empty.
+    /// The observers for a prefix of `endpoints`, in the same order. Never empty.
     observers: Vec<Observer>,
-    /// The earliest time at which the next endpoint is asked.
+    /// The earliest time at which the next endpoint may be queried.
     next_at: Instant,
 }
 
 impl Failover {
-    /// `None` if there is no endpoint.
+    /// Starts with the most preferred endpoint. Returns `None` if `endpoints` is empty.
     pub(super) fn new(now: Instant, endpoints: Vec<Endpoint>) -> Option<Self> {
-        let observers = vec![observer(now, endpoints.first()?)];
+        let observers = vec![new_observer(now, endpoints.first()?)];
         Some(Self { endpoints, observers, next_at: now + NEXT_SERVER_DELAY })
     }
 
@@ -57,12 +60,13 @@ impl Failover {
         &mut self.observers
     }
 
-    /// The observer whose mapping counts.
+    /// Returns the first observer with a public mapping. Falls back to the first one with any
+    /// mapping, and then to the most preferred one.
     pub(super) fn current(&self) -> &Observer {
         &self.observers[self.current_index()]
     }
 
-    /// The server of [`Self::current`].
+    /// Returns the server that [`Self::current`] queries.
     pub(super) fn server(&self) -> StunServer {
         self.endpoints[self.current_index()].server
     }
@@ -80,40 +84,53 @@ impl Failover {
         self.observers.iter().position(|observer| observer.live_mapping().is_some())
     }
 
-    /// The next endpoint, if it may know more than those that are asked already.
-    fn next(&self) -> Option<&Endpoint> {
+    /// Returns the next endpoint to query, unless it cannot improve on the current mapping.
+    fn next_endpoint(&self) -> Option<&Endpoint> {
         let next = self.endpoints.get(self.observers.len())?;
-        let known = if addr::is_public(next.server.primary.ip()) {
-            self.first_public()
+
+        // A server at a private address is only worth querying if there is no mapping at all.
+        let is_needed = if addr::is_public(next.server.primary.ip()) {
+            self.first_public().is_none()
         } else {
-            self.first_observed()
+            self.first_observed().is_none()
         };
-        known.is_none().then_some(next)
+
+        is_needed.then_some(next)
     }
 
+    /// Returns when [`Self::handle_timeout`] should be called next.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.observers.iter().map(Observer::deadline).chain(self.next().map(|_| self.next_at)).min()
+        let failover_at = self.next_endpoint().map(|_| self.next_at);
+        self.observers.iter().map(Observer::deadline).chain(failover_at).min()
     }
 
-    /// Asks again at once, after a change of the network.
+    /// Schedules an immediate request to every server in use. Called after a network change.
     pub(super) fn refresh(&mut self, now: Instant) {
-        self.observers.iter_mut().for_each(|observer| observer.refresh(now));
+        for observer in &mut self.observers {
+            observer.refresh(now);
+        }
         self.next_at = now + NEXT_SERVER_DELAY;
     }
 
-    /// `has_answer` says that some server answers the node, in either family.
-    pub(super) fn handle_timeout(&mut self, env: &mut Env, now: Instant, has_answer: bool) {
-        if let Some(next) = self.next().filter(|_| self.next_at <= now) {
-            self.observers.push(observer(now, next));
+    /// Starts querying the next endpoint if it is due, and runs the timers of all observers.
+    ///
+    /// `any_server_responds` indicates whether any STUN server is responding to the node, in either
+    /// address family.
+    pub(super) fn handle_timeout(&mut self, env: &mut Env, now: Instant, any_server_responds: bool) {
+        if self.next_at <= now
+            && let Some(next) = self.next_endpoint()
+        {
+            self.observers.push(new_observer(now, next));
             self.next_at = now + NEXT_SERVER_DELAY;
         }
         self.next_at = self.next_at.max(now);
+
         for observer in &mut self.observers {
-            observer.handle_timeout(env, now, has_answer);
+            observer.handle_timeout(env, now, any_server_responds);
         }
     }
 
-    /// Takes a datagram, if it is for one of the observers.
+    /// Passes a datagram to the observer for `source`, if there is one.
     pub(super) fn handle(
         &mut self,
         env: &mut Env,
@@ -122,14 +139,20 @@ impl Failover {
         datagram: &Datagram<'_>,
     ) -> Handled {
         let observer = self.observers.iter_mut().find(|observer| observer.server() == source);
-        let handled = observer.map_or(Handled::Foreign, |observer| observer.handle(env, now, datagram));
+        let handled = match observer {
+            Some(observer) => observer.handle(env, now, datagram),
+            None => Handled::Foreign,
+        };
+
+        // Once a server reports a public mapping, stop querying the less preferred ones.
         if let Some(index) = self.first_public() {
             self.observers.truncate(index + 1);
         }
+
         handled
     }
 }
 
-fn observer(now: Instant, endpoint: &Endpoint) -> Observer {
+fn new_observer(now: Instant, endpoint: &Endpoint) -> Observer {
     Observer::new(now, endpoint.server.primary, endpoint.username.clone(), endpoint.password.clone())
 }

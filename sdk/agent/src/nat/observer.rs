@@ -1,101 +1,114 @@
-//! Has the main socket's mapping observed by the server, and keeps it alive.
+//! Discovers the main socket's NAT mapping using one STUN server, and keeps the mapping alive.
 //!
-//! Bindings go to the server's primary address and to no other: a packet of the main socket to the
-//! alternate address would open an address-restricted NAT for the very dial-back that is to prove
-//! that the node can be reached unasked.
+//! Binding requests are only sent to the server's primary address. Sending to the alternate address
+//! from the main socket would open an address-restricted NAT to the dial-back, which is meant to
+//! prove that the node accepts unsolicited traffic.
 //!
-//! The first Binding only names the user, and the server challenges it (RFC 8489, section 9.2.4);
-//! all later ones carry the nonce, so the server sees one that was delivered to that very source.
+//! The first request contains only the username, and the server responds with a challenge (RFC
+//! 8489, section 9.2.4). Authenticated requests then include the nonce from that challenge, which
+//! proves to the server that the node can receive packets at its source address.
 //!
-//! A refresh that only checks whether the mapping is unchanged is a plain Binding, a fifth of the size, with an unprotected answer.
-//! If that answer names another mapping, or does not come, an authenticated Binding follows, and only its answer is believed. A
-//! nonce is valid only for the source that it was made for, so after a move the first Binding again only names the user.
+//! Routine refreshes use plain Binding requests, which are a fifth of the size but get an
+//! unauthenticated response. If that response is lost or reports a different mapping, the node
+//! sends an authenticated request and trusts only its response. A nonce is only valid for the
+//! source address that it was issued to, so a new mapping requires a new challenge.
 //!
-//! The answers name the mapping. A changed mapping means that the NAT has forgotten the node or was restarted: no peer reaches it
-//! where it used to be.
+//! A changed mapping means that the NAT has expired the old one or has restarted. Peers can then no
+//! longer reach the node at its previous address.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
+
+use rand_chacha::rand_core::Rng;
 
 use crate::backoff::scale;
 use crate::env::Env;
 use crate::stun::{self, Class, Credential, Datagram, TransactionId};
 
-/// First retransmission. RFC 8489, section 6.2.1 suggests 500 ms and allows less; a node that
-/// joins waits for the answer.
+/// The initial retransmission timeout. RFC 8489, section 6.2.1 recommends 500 ms but allows less. A
+/// shorter timeout is used because a joining node is waiting for the response.
 const FIRST_RTO: Duration = Duration::from_millis(200);
-/// Longest retransmission timeout. Two exchanges must succeed within the server's timeout of 5 s, even where a quarter of all
-/// packets gets lost; a doubling wait fails there for one node in fifty.
+/// The timeout for all later retransmissions. Two exchanges must complete within the server's 5 s
+/// timeout, even with 25% packet loss. With exponential backoff, one node in fifty would fail under
+/// those conditions.
 const MAX_RTO: Duration = Duration::from_millis(300);
-/// Transmissions of one request (RFC 8489 calls it Rc and has 7): 4.4 s.
+/// The maximum number of transmissions per request, which take 4.4 s in total. RFC 8489 calls this
+/// Rc and defaults to 7.
 const MAX_SENDS: u32 = 15;
-/// Delay between two attempts when nothing answers: UDP may be let through later.
+/// The delay before retrying after a failed request. The node keeps trying because UDP may be
+/// unblocked later.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// While another server answers, that delay doubles up to this: the address may be unreachable from this network for good.
+/// The maximum retry delay. The delay doubles only while another server is responding, because this
+/// server may then be permanently unreachable from the node's network.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(160);
-/// Challenges answered in a row; more means that the credential is not accepted.
+/// The maximum number of consecutive challenges. Any more mean that the server does not accept the
+/// credential.
 const MAX_CHALLENGES: u32 = 3;
 
 #[derive(Debug)]
 enum State {
-    /// The next request is due then.
+    /// Waiting until the next request is due.
     Idle { until: Instant },
-    /// A request is under way; a plain one, to see whether anything has changed.
-    Asking { id: TransactionId, sent: u32, again_at: Instant, is_plain: bool },
+    /// A request is in flight. `is_plain` is set for an unauthenticated refresh.
+    InFlight { id: TransactionId, sent: u32, retransmit_at: Instant, is_plain: bool },
 }
 
-/// Whether a server answers.
+/// Whether a STUN server is responding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Contact {
-    /// The first request is under way.
+    /// The first request has not completed yet.
     Unknown,
-    Answers,
-    /// A request got no answer after all its transmissions, and nothing has answered since.
+    /// The server has responded, and no request has timed out since.
+    Responsive,
+    /// A request timed out after all retransmissions, and there has been no response since.
     Silent,
 }
 
-/// The result of giving a datagram to an observer.
+/// The result of passing a datagram to an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handled {
-    /// The datagram is for another part of the agent.
+    /// The datagram is not for this observer, and may belong to another part of the agent.
     Foreign,
-    /// The datagram belongs to the observation.
-    Taken,
-    /// The datagram belongs to the observation, and shows another mapping than before.
+    /// The observer consumed the datagram.
+    Consumed,
+    /// The observer consumed the datagram, and the mapping has changed.
     Moved,
 }
 
-/// The observation by one server.
+/// Tracks the main socket's mapping as seen by one STUN server.
 #[derive(Debug)]
 pub(crate) struct Observer {
     server: SocketAddr,
     username: String,
     password: String,
     credential: Option<Credential>,
+    /// The number of consecutive challenges received.
     challenges: u32,
-    /// The server was seen to give the node another mapping than the one that the challenge came to.
-    is_outdated: bool,
+    /// Whether the mapping appears to have changed since the last challenge, which invalidates the
+    /// nonce.
+    is_nonce_stale: bool,
     state: State,
     contact: Contact,
-    /// The delay after the last request that got no answer.
+    /// The delay that was applied after the most recent request timed out.
     retry_delay: Duration,
-    /// The mapping, and when the server last named it.
+    /// The mapped address, and when the server last reported it.
     mapped: Option<(SocketAddr, Instant)>,
-    /// Shortly before a peer's next check, if that is known.
+    /// A time shortly before a peer's next check, if known. The mapping should be refreshed by
+    /// then.
     before_check: Option<Instant>,
 }
 
 impl Observer {
+    /// Creates an observer whose first request is due immediately.
     pub(crate) fn new(now: Instant, server: SocketAddr, username: String, password: String) -> Self {
-        let state = State::Idle { until: now };
         Self {
             server,
             username,
             password,
             credential: None,
             challenges: 0,
-            is_outdated: false,
-            state,
+            is_nonce_stale: false,
+            state: State::Idle { until: now },
             contact: Contact::Unknown,
             retry_delay: RETRY_DELAY,
             mapped: None,
@@ -107,180 +120,228 @@ impl Observer {
         self.server
     }
 
-    /// Whether the server has answered, and has not fallen silent since.
+    /// Returns whether the server has responded and no request has timed out since.
     pub(crate) fn answers(&self) -> bool {
-        self.contact == Contact::Answers
+        self.contact == Contact::Responsive
     }
 
-    /// The mapping, unless the server has fallen silent.
+    /// Returns the mapped address, unless the server has stopped responding.
     pub(crate) fn live_mapping(&self) -> Option<SocketAddr> {
-        self.mapped().filter(|_| !self.is_silent())
+        if self.is_silent() { None } else { self.mapped() }
     }
 
-    /// The credential that answers the server's challenge; other requests from the same socket can use it too.
+    /// Returns the credential derived from the server's challenge. Other requests from the same
+    /// socket can reuse it.
     pub(crate) fn credential(&self) -> Option<&Credential> {
         self.credential.as_ref()
     }
 
-    /// No UDP of this family gets to the server, or none back.
+    /// Returns whether requests are timing out, which suggests that UDP to or from the server is
+    /// blocked in this address family.
     pub(crate) fn is_silent(&self) -> bool {
         self.contact == Contact::Silent
     }
 
-    /// The mapping that the server named last.
+    /// Returns the mapped address that the server reported most recently.
     pub(crate) fn mapped(&self) -> Option<SocketAddr> {
         self.mapped.map(|(mapped, _)| mapped)
     }
 
+    /// Returns when [`Self::handle_timeout`] should be called next.
     pub(crate) fn deadline(&self) -> Instant {
         match self.state {
-            State::Idle { until, .. } => until,
-            State::Asking { again_at, .. } => again_at,
+            State::Idle { until } => until,
+            State::InFlight { retransmit_at, .. } => retransmit_at,
         }
     }
 
-    /// Whether a request is due or under way, to a server that responded to the last one.
+    /// Returns whether the server is responsive and a request to it is due or in flight.
     pub(crate) fn is_asking(&self, now: Instant) -> bool {
         self.answers() && !matches!(self.state, State::Idle { until } if until > now)
     }
 
-    /// Schedules an observation for `at` at the latest.
+    /// Ensures that the next request is sent no later than `at`.
     pub(crate) fn look_by(&mut self, at: Instant) {
         if let State::Idle { until } = &mut self.state {
             *until = at.min(*until);
         }
     }
 
-    /// Schedules an observation for `at`, and an earlier one if the mapping would otherwise go unobserved for longer than
-    /// `longest`; at once only if that is imminent.
-    pub(crate) fn look_at(&mut self, now: Instant, at: Instant, longest: Duration) {
+    /// Schedules the next request for `at`, or earlier if the mapping would otherwise go
+    /// unconfirmed for more than `max_age`.
+    ///
+    /// A request that is already due or in flight is not rescheduled.
+    pub(crate) fn look_at(&mut self, now: Instant, at: Instant, max_age: Duration) {
         self.before_check = Some(at);
-        if let (State::Idle { until }, Some((_, heard))) = (&mut self.state, self.mapped)
+
+        if let (State::Idle { until }, Some((_, confirmed_at))) = (&mut self.state, self.mapped)
             && *until > now
         {
-            *until = at.min(heard + longest);
+            *until = at.min(confirmed_at + max_age);
         }
     }
 
-    /// Whether the server has named the mapping since `then`, or at most `before` earlier.
-    pub(crate) fn has_looked_since(&self, then: Instant, before: Duration) -> bool {
-        self.mapped.is_some_and(|(_, heard)| heard + before >= then)
+    /// Returns whether the server has confirmed the mapping since `since`, or at most `tolerance`
+    /// before it.
+    pub(crate) fn has_looked_since(&self, since: Instant, tolerance: Duration) -> bool {
+        self.mapped.is_some_and(|(_, confirmed_at)| confirmed_at + tolerance >= since)
     }
 
-    /// Asks at once: the network is another one, and so may be the mapping.
+    /// Discards the mapping and schedules an immediate request. Called after a network change.
     pub(crate) fn refresh(&mut self, now: Instant) {
         self.state = State::Idle { until: now };
         self.mapped = None;
     }
 
-    /// `has_answer` says that some server answers the node.
-    pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant, has_answer: bool) {
+    /// Sends, retransmits or abandons a request if its timer has expired.
+    ///
+    /// `any_server_responds` indicates whether any STUN server is responding to the node.
+    pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant, any_server_responds: bool) {
         match self.state {
             State::Idle { until } if until <= now => {
                 let is_plain = self.credential.is_some() && self.mapped.is_some();
-                self.ask(env, now, is_plain);
+                self.send_request(env, now, is_plain);
             }
-            State::Asking { sent, again_at, .. } if again_at <= now && sent >= MAX_SENDS => {
-                let is_spare = self.is_silent() && has_answer;
+            State::InFlight { sent, retransmit_at, .. } if retransmit_at <= now && sent >= MAX_SENDS => {
+                let should_back_off = self.is_silent() && any_server_responds;
                 self.retry_delay =
-                    if is_spare { MAX_RETRY_DELAY.min(self.retry_delay * 2) } else { RETRY_DELAY };
+                    if should_back_off { MAX_RETRY_DELAY.min(self.retry_delay * 2) } else { RETRY_DELAY };
                 self.contact = Contact::Silent;
-                self.rest(env, now, self.retry_delay);
+                self.schedule_next(env, now, self.retry_delay);
             }
-            // The server does not answer plain Bindings if too many come from one address. It does answer authenticated ones.
-            State::Asking { again_at, is_plain: true, .. } if again_at <= now => self.ask(env, now, false),
-            State::Asking { id, sent, again_at, .. } if again_at <= now => self.transmit(env, now, id, sent),
-            State::Idle { .. } | State::Asking { .. } => {}
+            // The server rate-limits plain Binding requests per source address, but it still
+            // responds to authenticated ones.
+            State::InFlight { retransmit_at, is_plain: true, .. } if retransmit_at <= now => {
+                self.send_request(env, now, false);
+            }
+            State::InFlight { id, sent, retransmit_at, .. } if retransmit_at <= now => {
+                self.transmit(env, now, id, sent);
+            }
+            State::Idle { .. } | State::InFlight { .. } => {}
         }
     }
 
-    /// Takes a datagram of the server, if it is for this observer.
+    /// Handles a datagram from the server if it is a response to the request in flight.
     pub(crate) fn handle(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Handled {
-        let State::Asking { id, is_plain, .. } = self.state else { return Handled::Foreign };
+        let State::InFlight { id, is_plain, .. } = self.state else { return Handled::Foreign };
         if datagram.id() != id {
             return Handled::Foreign;
         }
-        self.contact = Contact::Answers;
+
+        self.contact = Contact::Responsive;
+
         match (datagram.class(), datagram.error_code()) {
             (Class::Success, _) if is_plain => {
-                if self.mapped().is_some_and(|known| datagram.mapped() != Some(known)) {
-                    self.is_outdated = true;
-                    self.ask(env, now, false);
-                    return Handled::Taken;
+                if self.mapped().is_none_or(|known| datagram.mapped() == Some(known)) {
+                    return self.handle_success(env, now, datagram);
                 }
-                let seen = self.compare(env, now, datagram.mapped());
-                let refresh = env.keepalive.interval();
-                self.rest(env, now, refresh);
-                return seen;
+
+                // A plain response can be forged, so confirm the change with an authenticated
+                // request.
+                self.is_nonce_stale = true;
+                self.send_request(env, now, false);
             }
             (Class::Success, _) => {
                 if self.credential.as_ref().is_some_and(|credential| datagram.verify(credential.key())) {
                     self.challenges = 0;
-                    let seen = self.compare(env, now, datagram.mapped());
-                    let refresh = env.keepalive.interval();
-                    self.rest(env, now, refresh);
-                    return seen;
+                    return self.handle_success(env, now, datagram);
                 }
             }
-            (Class::Error, Some(401 | 438)) => self.challenged(env, now, datagram),
-            (Class::Error, _) => self.rest(env, now, RETRY_DELAY),
+            // These codes are "Unauthenticated" and "Stale Nonce".
+            (Class::Error, Some(401 | 438)) => self.handle_challenge(env, now, datagram),
+            (Class::Error, _) => self.schedule_next(env, now, RETRY_DELAY),
             (Class::Request | Class::Indication, _) => return Handled::Foreign,
         }
-        Handled::Taken
+
+        Handled::Consumed
     }
 
-    /// Notes the mapping, which the server has named under the credential.
-    fn compare(&mut self, env: &mut Env, now: Instant, mapped: Option<SocketAddr>) -> Handled {
-        let Some(mapped) = mapped else { return Handled::Taken };
-        let Some((before, heard)) = self.mapped.replace((mapped, now)) else { return Handled::Taken };
-        let silence = now.saturating_duration_since(heard);
-        if before == mapped {
-            env.keepalive.held_for(silence);
-            return Handled::Taken;
+    /// Records the mapping from an accepted response, and schedules the next refresh.
+    fn handle_success(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Handled {
+        let handled = self.update_mapping(env, now, datagram.mapped());
+
+        // Read the interval afterwards, because the update may have adjusted it.
+        let interval = env.keepalive.interval();
+        self.schedule_next(env, now, interval);
+
+        handled
+    }
+
+    /// Stores the mapped address, and reports to the keepalive timer whether the previous mapping
+    /// survived the idle period.
+    fn update_mapping(&mut self, env: &mut Env, now: Instant, mapped: Option<SocketAddr>) -> Handled {
+        let Some(mapped) = mapped else { return Handled::Consumed };
+        let Some((previous, confirmed_at)) = self.mapped.replace((mapped, now)) else {
+            return Handled::Consumed;
+        };
+
+        let idle_time = now.saturating_duration_since(confirmed_at);
+        if previous == mapped {
+            env.keepalive.held_for(idle_time);
+            Handled::Consumed
+        } else {
+            env.keepalive.moved_after(idle_time);
+            Handled::Moved
         }
-        env.keepalive.moved_after(silence);
-        Handled::Moved
     }
 
-    fn challenged(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) {
+    /// Repeats the request with a credential derived from the challenge. Backs off instead if the
+    /// challenge is invalid or there have been too many.
+    fn handle_challenge(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) {
         self.credential = datagram.challenge(&self.username, &self.password);
-        self.is_outdated = false;
+        self.is_nonce_stale = false;
         self.challenges += 1;
+
         if self.credential.is_none() || self.challenges > MAX_CHALLENGES {
             self.challenges = 0;
-            self.rest(env, now, RETRY_DELAY);
+            self.schedule_next(env, now, RETRY_DELAY);
         } else {
-            self.ask(env, now, false);
+            self.send_request(env, now, false);
         }
     }
 
-    fn ask(&mut self, env: &mut Env, now: Instant, is_plain: bool) {
+    /// Starts a new Binding transaction.
+    fn send_request(&mut self, env: &mut Env, now: Instant, is_plain: bool) {
         let id = env.transaction_id();
+
         if is_plain {
             env.transmit_main(now, self.server, stun::binding(id));
-            self.state = State::Asking { id, sent: 1, again_at: now + FIRST_RTO, is_plain };
+            self.state = State::InFlight { id, sent: 1, retransmit_at: now + FIRST_RTO, is_plain };
         } else {
             self.transmit(env, now, id, 0);
         }
     }
 
+    /// Sends or retransmits a request that is not plain. `sent` is the number of earlier
+    /// transmissions.
     fn transmit(&mut self, env: &mut Env, now: Instant, id: TransactionId, sent: u32) {
-        let payload = match self.credential.as_ref().filter(|_| !self.is_outdated) {
-            Some(credential) => stun::binding_authenticated(id, credential),
-            None => stun::binding_named(id, &self.username),
+        let payload = match &self.credential {
+            Some(credential) if !self.is_nonce_stale => stun::binding_authenticated(id, credential),
+            // Sending only the username prompts the server to issue a challenge.
+            _ => stun::binding_named(id, &self.username),
         };
         env.transmit_main(now, self.server, payload);
-        let again_at = now + if sent == 0 { FIRST_RTO } else { MAX_RTO };
-        self.state = State::Asking { id, sent: sent + 1, again_at, is_plain: false };
+
+        let timeout = if sent == 0 { FIRST_RTO } else { MAX_RTO };
+        let retransmit_at = now + timeout;
+        self.state = State::InFlight { id, sent: sent + 1, retransmit_at, is_plain: false };
     }
 
-    /// Waits for the next refresh, which is up to a tenth early, so that nodes which joined together do not ask together for ever.
-    fn rest(&mut self, env: &mut Env, now: Instant, wait: Duration) {
-        use rand_chacha::rand_core::Rng;
-        let until = now + wait - scale(wait / 10, env.rng.next_u32());
-        let until = env.keepalive.beat_for(now + wait).unwrap_or(until);
-        // Just after an observation this one is not needed: the time of the next check is known soon.
-        let before_check = self.before_check.take().filter(|at| *at > now + wait / 4);
-        self.state = State::Idle { until: before_check.map_or(until, |at| until.min(at)) };
+    /// Schedules the next request for approximately `delay` from now.
+    fn schedule_next(&mut self, env: &mut Env, now: Instant, delay: Duration) {
+        // Send up to 10% early, so that nodes that joined together do not stay synchronized. An
+        // idle node aligns the request with its other keepalives instead.
+        let jittered = now + delay - scale(delay / 10, env.rng.next_u32());
+        let mut until = env.keepalive.beat_for(now + delay).unwrap_or(jittered);
+
+        // Refresh ahead of a peer's next check, unless that would be too soon after this request.
+        // The time of the following check will be known shortly.
+        if let Some(before_check) = self.before_check.take()
+            && before_check > now + delay / 4
+        {
+            until = until.min(before_check);
+        }
+
+        self.state = State::Idle { until };
     }
 }

@@ -1,4 +1,8 @@
-//! Endpoints for managing a cluster's seeds, and for servers to register themselves as seeds.
+//! REST endpoints for managing a cluster's seeds, and for servers to register themselves as seeds.
+//!
+//! The handlers parse the request and call the service, which validates and commits the change. The
+//! responses to an operator's changes include a [`SeedEffect`] that predicts how the connected
+//! nodes are affected. Nodes are upgraded in the background after the commit.
 
 pub(crate) mod drain;
 mod effect;
@@ -6,7 +10,7 @@ pub(crate) mod invitations;
 pub(crate) mod proof;
 mod query;
 
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
 use axum::Json;
@@ -14,6 +18,7 @@ use axum::extract::{ConnectInfo, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::id::TokenId;
+use meetpoint_proto::seed::Host;
 use meetpoint_proto::vouch::Registration;
 use meetpoint_proto::{NetworkType, PublicKey, SeedAddr, SeedName, SeedOrigin, Signature, number};
 use serde::{Deserialize, Serialize};
@@ -30,7 +35,7 @@ use crate::util::clock::UnixMs;
 use effect::{Baseline, SeedEffect};
 use query::DryRunQuery;
 
-/// The warning when a seed that a flag names is changed.
+/// The warning that is returned when an operator changes a seed configured with `--seed`.
 const FLAG_SEED_WARNING: &str = "this seed is configured with --seed, so the change will be reverted at the \
                                  next restart unless you also update that flag";
 
@@ -183,14 +188,19 @@ pub(crate) struct RegistrationBody {
 }
 
 impl SeedView {
+    /// Combines a stored seed with the live state of its link and relay.
     fn new(app: &App, cluster: &str, row: SeedRow) -> Self {
-        let sites = &app.links.linker.sites;
+        let linker = &app.links.linker;
         let cluster = app.service.cluster(cluster).ok();
-        let link_error =
-            cluster.as_ref().and_then(|cluster| app.links.linker.failure(&cluster.name, &row.addr.name));
-        let relay = cluster.and_then(|cluster| sites.relays.of_seed(&cluster.name, &row));
-        let state = relay.as_ref().map(|relay| state_name(relay.state));
-        let state = state.or_else(|| (row.approved && sites.is_remote(&row)).then_some(DOWN));
+        let link_error = cluster.as_ref().and_then(|cluster| linker.failure(&cluster.name, &row.addr.name));
+
+        let relay = cluster.and_then(|cluster| linker.sites.relays.of_seed(&cluster.name, &row));
+        let state = match &relay {
+            Some(relay) => Some(state_name(relay.state)),
+            None if row.approved && linker.sites.is_remote(&row) => Some(DOWN),
+            None => None,
+        };
+
         Self {
             name: row.addr.name.to_string(),
             host: row.addr.host.to_string(),
@@ -235,7 +245,8 @@ pub(crate) async fn list(
     Path(cluster): Path<String>,
 ) -> Result<Json<SeedList>, Problem> {
     let seeds = app.service.seeds(&cluster)?;
-    Ok(Json(SeedList { items: seeds.into_iter().map(|row| SeedView::new(&app, &cluster, row)).collect() }))
+    let items = seeds.into_iter().map(|row| SeedView::new(&app, &cluster, row)).collect();
+    Ok(Json(SeedList { items }))
 }
 
 /// Get a seed
@@ -251,7 +262,8 @@ pub(crate) async fn get(
     State(app): State<App>,
     Path((cluster, name)): Path<(String, String)>,
 ) -> Result<Json<SeedView>, Problem> {
-    Ok(Json(SeedView::new(&app, &cluster, app.service.seed(&cluster, &name)?)))
+    let row = app.service.seed(&cluster, &name)?;
+    Ok(Json(SeedView::new(&app, &cluster, row)))
 }
 
 /// Add or replace a seed
@@ -276,20 +288,23 @@ pub(crate) async fn put(
 ) -> Result<(StatusCode, Json<SeedChanged>), Problem> {
     let new = NewSeed {
         addr: seed_addr(&name, &body.host, body.port)?,
-        declared: network_type(body.network_type.as_deref())?,
-        public_key: body.public_key.as_deref().map(public_key).transpose()?,
+        declared: parse_network_type(body.network_type.as_deref())?,
+        public_key: body.public_key.as_deref().map(parse_public_key).transpose()?,
         approved: body.approved.unwrap_or(true),
         placement: placement(body.region, body.capacity)?,
     };
+
     let baseline = Baseline::read(&app, &cluster).await?;
     if dry_run {
         let (row, effective) = app.service.preview_put_seed(UnixMs::now(), &cluster, new).await?;
         let effect = baseline.effect(effective).with_advice_for(&app, &row);
         return Ok((StatusCode::OK, Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))));
     }
+
     let (row, is_new) = app.service.put_seed(UnixMs::now(), &actor, &cluster, new).await?;
-    let effect = baseline.effect(app.service.cluster(&cluster)?.effective).with_advice_for(&app, &row);
-    Ok((created(is_new), Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))))
+    let effective = app.service.cluster(&cluster)?.effective;
+    let effect = baseline.effect(effective).with_advice_for(&app, &row);
+    Ok((upsert_status(is_new), Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))))
 }
 
 /// Approve a seed or withdraw its approval
@@ -315,6 +330,7 @@ pub(crate) async fn change(
         let row = app.service.approve_seed(UnixMs::now(), &actor, &cluster, &name, change.approved).await?;
         (row, app.service.cluster(&cluster)?.effective)
     };
+
     Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
 }
 
@@ -342,6 +358,7 @@ pub(crate) async fn remove(
         let row = app.service.delete_seed(UnixMs::now(), &actor, &cluster, &name).await?;
         (row, app.service.cluster(&cluster)?.effective)
     };
+
     Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
 }
 
@@ -364,71 +381,85 @@ pub(crate) async fn register(
     Body(body): Body<RegistrationBody>,
 ) -> Result<(StatusCode, Json<SeedView>), Response> {
     app.access.unauthenticated.pass(Instant::now(), source.ip())?;
-    let signed =
-        body.read(&cluster, app.keys.seed_identity.public_key()).map_err(IntoResponse::into_response)?;
-    let done = app.service.register_seed(UnixMs::now(), &cluster, source.ip(), signed).await;
-    let (row, is_new) = done.map_err(|error| Problem::from(error).into_response())?;
-    // The error can name this network's proxy, which is only for operators to see.
+
+    let audience = app.keys.seed_identity.public_key();
+    let signed = body.parse(&cluster, audience).map_err(IntoResponse::into_response)?;
+    let result = app.service.register_seed(UnixMs::now(), &cluster, source.ip(), signed).await;
+    let (row, is_new) = result.map_err(|error| Problem::from(error).into_response())?;
+
+    // A link error can reveal the address of this server's outbound proxy, which only operators
+    // should see.
     let seed = SeedView { link_error: None, ..SeedView::new(&app, &cluster, row) };
-    Ok((created(is_new), Json(seed)))
+    Ok((upsert_status(is_new), Json(seed)))
 }
 
 impl RegistrationBody {
-    fn read(self, cluster: &str, audience: PublicKey) -> Result<SignedRegistration, Problem> {
+    /// Parses the request into a registration addressed to the server with the key `audience`. The
+    /// signatures are verified later, by the service.
+    fn parse(self, cluster: &str, audience: PublicKey) -> Result<SignedRegistration, Problem> {
         let token: TokenId = self.token.parse().map_err(|error| invalid("token", &error))?;
         let registration = Registration {
             cluster: cluster.to_owned(),
             audience,
             seed: seed_addr(&self.name, &self.host, self.port)?,
-            declared: network_type(self.network_type.as_deref())?,
-            public_key: public_key(&self.public_key)?,
+            declared: parse_network_type(self.network_type.as_deref())?,
+            public_key: parse_public_key(&self.public_key)?,
             token,
             issued_unix_ms: self.issued_unix_ms,
         };
+
         let by_seed: Signature = self.signature.parse().map_err(|error| invalid("signature", &error))?;
         let by_token: Signature =
             self.token_signature.parse().map_err(|error| invalid("token_signature", &error))?;
+
         Ok(SignedRegistration { registration, by_seed, by_token })
     }
 }
 
-const fn created(is_new: bool) -> StatusCode {
+const fn upsert_status(is_new: bool) -> StatusCode {
     if is_new { StatusCode::CREATED } else { StatusCode::OK }
 }
 
+/// Parses and validates the name, host and port of a seed.
 pub(crate) fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, Problem> {
     if port == 0 {
         return Err(invalid("port", &"must be between 1 and 65535, got 0"));
     }
-    Ok(SeedAddr {
-        name: name.parse().map_err(|error| invalid("name", &error))?,
-        // An IPv6 address needs no brackets here, because no port follows.
-        host: match host.parse::<std::net::Ipv6Addr>() {
-            Ok(v6) => meetpoint_proto::seed::Host::Ip(v6.into()),
-            Err(_) => host.parse().map_err(|error| invalid("host", &error))?,
-        },
-        port,
-    })
+
+    let name = name.parse().map_err(|error| invalid("name", &error))?;
+    // The port is a separate field, so an IPv6 address is accepted without brackets.
+    let host = match host.parse::<Ipv6Addr>() {
+        Ok(ip) => Host::Ip(ip.into()),
+        Err(_) => host.parse().map_err(|error| invalid("host", &error))?,
+    };
+
+    Ok(SeedAddr { name, host, port })
 }
 
+/// Validates the region, and combines it with the capacity.
 pub(crate) fn placement(region: Option<String>, capacity: Option<u32>) -> Result<Placement, Problem> {
-    // Regions have the syntax of names.
-    if let Some(region) = region.as_deref().filter(|region| !region.is_empty()) {
+    // Regions use the same syntax as seed names. An empty string clears the region.
+    if let Some(region) = &region
+        && !region.is_empty()
+    {
         region.parse::<SeedName>().map_err(|error| invalid("region", &error))?;
     }
+
     Ok(Placement { region, capacity })
 }
 
-fn network_type(text: Option<&str>) -> Result<Option<NetworkType>, Problem> {
+fn parse_network_type(text: Option<&str>) -> Result<Option<NetworkType>, Problem> {
     text.map(|text| text.parse().map_err(|error| invalid("network_type", &error))).transpose()
 }
 
-fn public_key(text: &str) -> Result<PublicKey, Problem> {
+/// Parses a seed key, and checks that it is a valid Ed25519 public key.
+fn parse_public_key(text: &str) -> Result<PublicKey, Problem> {
     let key: PublicKey = text.parse().map_err(|error| invalid("public_key", &error))?;
     key.key().map_err(|error| invalid("public_key", &error))?;
     Ok(key)
 }
 
+/// Builds the error response for a request field with an invalid value.
 pub(crate) fn invalid(field: &str, error: &dyn std::fmt::Display) -> Problem {
     Problem::new(ProblemCode::Invalid, format!("{field}: {error}"))
 }

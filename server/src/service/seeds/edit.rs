@@ -1,7 +1,8 @@
-//! Edits of a cluster's list of seeds, and whether the rules accept them.
+//! Edits a cluster's seeds and validates the result.
 //!
-//! Each edit takes the whole list inside one transaction and is judged by the cluster's effective network type afterwards, for
-//! which only approved seeds count.
+//! Each edit is a synchronous function over the cluster's complete set of seeds. [`apply`] runs it
+//! inside a transaction, and dry runs use the same functions on a copy. An edit is accepted only if
+//! the approved seeds still yield a valid effective network type for the cluster.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,38 +24,44 @@ use crate::store::seeds::{self, Placement, SeedRow};
 use crate::types::seed_host::{Checked, class, describe};
 use crate::util::clock::UnixMs;
 
-/// Seeds of one cluster that wait for approval. They are counted separately, so that the holder of a token can't use up the
-/// operator's share.
+/// The maximum number of seeds per cluster that may be awaiting approval.
+///
+/// They are counted separately from approved seeds, so that someone with a join token cannot
+/// exhaust the operator's quota.
 pub(super) const MAX_PENDING: usize = 32;
 
-/// A cluster's seeds, by name.
+/// A cluster's seeds, keyed by name.
 pub(in crate::service) type Seeds = BTreeMap<SeedName, SeedRow>;
 
 /// The result of an edit.
 pub(in crate::service) struct Edited<T> {
     /// The value that the edit returned.
     pub(in crate::service) value: T,
-    /// The cluster's effective network type now.
+    /// The cluster's effective network type after the edit.
     pub(in crate::service) effective: EffectiveNetwork,
     before: Seeds,
     after: Seeds,
 }
 
 impl<T> Edited<T> {
-    /// A seed after the edit, or before it if it was deleted.
+    /// Returns a seed as it is after the edit, or its last state if the edit deleted it.
     pub(super) fn seed(&self, name: &SeedName) -> Option<&SeedRow> {
-        let of = |seeds: &'_ Seeds| registered_name(seeds, name);
-        self.after.get(&of(&self.after)).or_else(|| self.before.get(&of(&self.before)))
+        [&self.after, &self.before].into_iter().find_map(|seeds| seeds.get(&registered_name(seeds, name)))
     }
 }
 
-/// A seed's name as it is registered, which may differ from the given one in case. A new seed has the given one.
+/// Returns the spelling under which a seed is registered, or `name` itself if there is no such
+/// seed.
+///
+/// Names are compared case-insensitively, but an exact match is preferred.
 pub(in crate::service) fn registered_name(seeds: &Seeds, name: &SeedName) -> SeedName {
-    let namesakes = seeds.keys().filter(|known| is_same_name(known.as_str(), name.as_str()));
-    namesakes.max_by_key(|known| *known == name).unwrap_or(name).clone()
+    let candidates = seeds.keys().filter(|known| is_same_name(known.as_str(), name.as_str()));
+    candidates.max_by_key(|known| *known == name).unwrap_or(name).clone()
 }
 
-/// Edits a cluster's seeds, unless the rules refuse the outcome.
+/// Loads a cluster's seeds, runs `edit` on them, and stores the differences.
+///
+/// Nothing is written if the edit fails or if its result violates the cluster's rules.
 pub(in crate::service) async fn apply<T>(
     tx: &mut Tx,
     cluster: ClusterId,
@@ -64,22 +71,26 @@ pub(in crate::service) async fn apply<T>(
 ) -> Result<Edited<T>, ServiceError> {
     let rows = seeds::all(&mut **tx, cluster).await?;
     let before: Seeds = rows.into_iter().map(|row| (row.addr.name.clone(), row)).collect();
+
     let mut after = before.clone();
     let value = edit(&mut after)?;
     let effective = effective(kind, after.values()).map_err(ServiceError::ClusterRule)?;
+
     for (name, row) in before.iter().filter(|(name, _)| !after.contains_key(*name)) {
         seeds::delete(tx, cluster, name).await?;
         if row.origin == SeedOrigin::Flag {
-            seeds::note_deleted(tx, cluster, name, now.0).await?;
+            seeds::record_deleted(tx, cluster, name, now.0).await?;
         }
     }
+
     for (_, row) in after.iter().filter(|(name, row)| before.get(*name) != Some(*row)) {
         seeds::put(tx, cluster, row).await?;
     }
+
     Ok(Edited { value, effective, before, after })
 }
 
-/// The effective network type of a cluster of this type with these seeds.
+/// Computes a cluster's effective network type from its configured type and its approved seeds.
 pub(in crate::service) fn effective<'a>(
     kind: ClusterNetwork,
     seeds: impl IntoIterator<Item = &'a SeedRow>,
@@ -89,22 +100,30 @@ pub(in crate::service) fn effective<'a>(
     rules::effective(kind, &facts)
 }
 
-/// Checks the outcome against the rules. The error names this seed.
+/// Checks `seeds` against the cluster's rules, and attributes any violation to `seed`.
 fn check_rules(
     kind: ClusterNetwork,
     seeds: &Seeds,
     seed: &SeedAddr,
     reason: impl FnOnce() -> String,
 ) -> Result<(), ServiceError> {
-    let refused = |code| ServiceError::SeedRefused { seed: Box::new(seed.clone()), code, reason: reason() };
-    effective(kind, seeds.values()).map(drop).map_err(refused)
+    match effective(kind, seeds.values()) {
+        Ok(_) => Ok(()),
+        Err(code) => Err(ServiceError::SeedRefused { seed: Box::new(seed.clone()), code, reason: reason() }),
+    }
 }
 
-/// An unverified seed, or the known one if its address is the same.
+/// Returns the initial row for a seed at `addr`, given the existing row with that name, if any.
+///
+/// If the host and port are unchanged, the existing row is reused. Otherwise, the seed starts out
+/// unapproved and unverified, and only the fields that do not depend on its address are kept.
 pub(in crate::service) fn fresh(addr: SeedAddr, before: Option<&SeedRow>, now: UnixMs) -> SeedRow {
-    if let Some(before) = before.filter(|before| is_same_place(&before.addr, &addr)) {
+    if let Some(before) = before
+        && is_same_endpoint(&before.addr, &addr)
+    {
         return SeedRow { addr, ..before.clone() };
     }
+
     SeedRow {
         addr,
         is_public: false,
@@ -123,7 +142,7 @@ pub(in crate::service) fn fresh(addr: SeedAddr, before: Option<&SeedRow>, now: U
     }
 }
 
-/// A placement after a change, as [`NewSeed::placement`] describes it.
+/// Applies a change to a placement, as described at [`NewSeed::placement`].
 pub(super) fn placed(before: Placement, change: Placement) -> Placement {
     Placement {
         region: change.region.or(before.region).filter(|region| !region.is_empty()),
@@ -131,10 +150,19 @@ pub(super) fn placed(before: Placement, change: Placement) -> Placement {
     }
 }
 
-pub(super) fn is_same_place(a: &SeedAddr, b: &SeedAddr) -> bool {
+/// Returns whether two seed addresses have the same host and port, regardless of their names.
+pub(super) fn is_same_endpoint(a: &SeedAddr, b: &SeedAddr) -> bool {
     a.host == b.host && a.port == b.port
 }
 
+/// Discards the result of any earlier verification. This is required when a seed's key changes.
+fn reset_verification(row: &mut SeedRow) {
+    row.status = SeedStatus::Unverified;
+    row.reason = None;
+    row.verified_ms = None;
+}
+
+/// Adds or replaces a seed whose host resolves to `ips`. Returns the seed and whether it is new.
 pub(super) fn put(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
@@ -146,23 +174,27 @@ pub(super) fn put(
     addr.name = registered_name(seeds, &addr.name);
     check_address(seeds, &addr)?;
     let facts = check_seed(&addr, declared, ips)?;
+
     let before = seeds.get(&addr.name);
     let is_new = before.is_none();
     let mut row = fresh(addr, before, now);
     if public_key.is_some() && public_key != row.public_key {
-        (row.public_key, row.status, row.reason, row.verified_ms) =
-            (public_key, SeedStatus::Unverified, None, None);
+        row.public_key = public_key;
+        reset_verification(&mut row);
     }
     row.declared = declared;
     row.is_public = facts.public;
     row.approved = approved;
     row.placement = placed(row.placement, placement);
+
     check_candidate(kind, seeds, &row, ips)?;
     seeds.insert(row.addr.name.clone(), row.clone());
     check_count(seeds)?;
+
     Ok((row, is_new))
 }
 
+/// Approves a seed, or withdraws its approval.
 pub(super) fn approve(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
@@ -172,24 +204,30 @@ pub(super) fn approve(
     let seed = seeds.get_mut(&registered_name(seeds, name)).ok_or(ServiceError::UnknownSeed)?;
     seed.approved = approved;
     let row = seed.clone();
+
     if approved {
         check_address(seeds, &row.addr)?;
     }
     check_count(seeds)?;
-    check_rules(kind, seeds, &row.addr, || network_word(row.is_public).to_owned())?;
+    check_rules(kind, seeds, &row.addr, || describe_visibility(row.is_public).to_owned())?;
+
     Ok(row)
 }
 
+/// Removes a seed and returns its last state.
 pub(super) fn delete(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
     name: &SeedName,
 ) -> Result<SeedRow, ServiceError> {
-    let gone = seeds.remove(&registered_name(seeds, name)).ok_or(ServiceError::UnknownSeed)?;
-    check_rules(kind, seeds, &gone.addr, || "it is the last remaining seed".to_owned())?;
-    Ok(gone)
+    let removed = seeds.remove(&registered_name(seeds, name)).ok_or(ServiceError::UnknownSeed)?;
+    check_rules(kind, seeds, &removed.addr, || "it is the last remaining seed".to_owned())?;
+    Ok(removed)
 }
 
+/// Applies a server's request to register itself. Returns the seed and whether it is new.
+///
+/// The caller must have verified the signatures.
 pub(super) fn register(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
@@ -201,30 +239,38 @@ pub(super) fn register(
     let Registration { seed: mut addr, declared, public_key, issued_unix_ms, .. } = signed.registration;
     addr.name = registered_name(seeds, &addr.name);
     let issued_ms = i64::try_from(issued_unix_ms).unwrap_or(i64::MAX);
+
     let before = seeds.get(&addr.name);
     let is_new = before.is_none();
     if let Some(known) = before {
         if known.public_key != Some(public_key) {
             return Err(ServiceError::SeedNameTaken(addr.name));
         }
+
+        // Timestamps must increase, so that an old registration cannot be replayed.
         if known.issued_ms.is_some_and(|last_ms| last_ms >= issued_ms) {
             return Err(ServiceError::StaleRegistration);
         }
+
         if known.approved || known.origin != SeedOrigin::Own {
-            // Either nothing has changed, or only the operator may change it.
-            if !is_same_place(&known.addr, &addr) || known.declared != declared {
+            // Only an operator may modify this seed. The server may repeat its registration, but
+            // not change it.
+            if !is_same_endpoint(&known.addr, &addr) || known.declared != declared {
                 return Err(ServiceError::SeedApproved(addr.name));
             }
+
             let row = SeedRow { issued_ms: Some(issued_ms), ..known.clone() };
             seeds.insert(addr.name, row.clone());
             return Ok((row, false));
         }
     }
+
     check_address(seeds, &addr)?;
     let facts = check_seed(&addr, declared, ips)?;
+
     let mut row = fresh(addr, before, now);
     if row.public_key != Some(public_key) {
-        (row.status, row.reason, row.verified_ms) = (SeedStatus::Unverified, None, None);
+        reset_verification(&mut row);
     }
     row.origin = SeedOrigin::Own;
     row.public_key = Some(public_key);
@@ -232,14 +278,16 @@ pub(super) fn register(
     row.is_public = facts.public;
     row.registered_from = Some(source);
     row.issued_ms = Some(issued_ms);
+
     check_candidate(kind, seeds, &row, ips)?;
     seeds.insert(row.addr.name.clone(), row.clone());
     check_count(seeds)?;
+
     Ok((row, is_new))
 }
 
-/// The row of a seed after its verification.
-pub(super) fn noted(
+/// Returns a copy of `seed` that is updated with the result of a verification.
+pub(super) fn with_check_result(
     kind: ClusterNetwork,
     seeds: &Seeds,
     seed: &SeedRow,
@@ -247,8 +295,9 @@ pub(super) fn noted(
     now: UnixMs,
 ) -> SeedRow {
     let mut row = seed.clone();
+
     (row.status, row.reason) = match checked {
-        Checked::Proven { key, ips } => match check_found(kind, seeds, seed, &ips) {
+        Checked::Proven { key, ips } => match check_resolved_ips(kind, seeds, seed, &ips) {
             Ok(facts) => {
                 row.is_public |= facts.public;
                 row.public_key = Some(key);
@@ -259,49 +308,58 @@ pub(super) fn noted(
         },
         Checked::Arrived if seed.awaits_arrival() => (SeedStatus::Up, None),
         Checked::Arrived => (seed.status, seed.reason),
-        // Behind a router without hairpinning, the server never reaches its own address.
+        // A server behind a router without hairpinning can never reach its own public address, so
+        // this failure is expected.
         Checked::Failed { code: Code::SeedUnreachable, .. } if seed.is_presumed_own() => (seed.status, None),
         Checked::Failed { code, is_down: true } => (SeedStatus::Down, Some(code)),
-        // A single lost packet does not change the status.
-        Checked::Failed { code, is_down: false } => {
-            (seed.status, Some(code).filter(|_| seed.status != SeedStatus::Up))
-        }
+        // An isolated failure may be due to packet loss, so it does not change the status.
+        Checked::Failed { is_down: false, .. } if seed.status == SeedStatus::Up => (SeedStatus::Up, None),
+        Checked::Failed { code, is_down: false } => (seed.status, Some(code)),
         Checked::Refused(code) => (SeedStatus::Refused, Some(code)),
         Checked::NotAsked(code) => (SeedStatus::Unverified, Some(code)),
     };
+
     row
 }
 
-/// Checks the addresses that a host resolves to now.
-fn check_found(
+/// Checks the addresses that a seed's host currently resolves to against its declared network type
+/// and the cluster's rules.
+fn check_resolved_ips(
     kind: ClusterNetwork,
     seeds: &Seeds,
     seed: &SeedRow,
     ips: &[IpAddr],
 ) -> Result<SeedFacts, Code> {
     let facts = rules::seed_check(seed.declared, class(ips))?;
+
     let mut candidate = seeds.clone();
     let row = SeedRow { is_public: facts.public, approved: true, ..seed.clone() };
     candidate.insert(row.addr.name.clone(), row);
     effective(kind, candidate.values())?;
+
     Ok(facts)
 }
 
-/// Checks a seed's address against its declared network type.
+/// Checks that a seed has no special-purpose addresses, and that its addresses match its declared
+/// network type.
 fn check_seed(
     seed: &SeedAddr,
     declared: Option<NetworkType>,
     ips: &[IpAddr],
 ) -> Result<SeedFacts, ServiceError> {
-    let refused =
+    let rejection =
         |code| ServiceError::SeedRefused { seed: Box::new(seed.clone()), code, reason: describe(ips) };
+
     if ips.iter().any(|ip| meetpoint_proto::addr::classify(*ip) == AddressClass::Special) {
-        return Err(refused(Code::SeedAddressRefused));
+        return Err(rejection(Code::SeedAddressRefused));
     }
-    rules::seed_check(declared, class(ips)).map_err(refused)
+
+    rules::seed_check(declared, class(ips)).map_err(rejection)
 }
 
-/// Checks the cluster's rules with this seed in the list, as if it were approved: otherwise it could never be.
+/// Checks the cluster's rules as if `row` were approved.
+///
+/// This rejects a seed up front if it could never be approved later.
 fn check_candidate(
     kind: ClusterNetwork,
     seeds: &Seeds,
@@ -313,24 +371,30 @@ fn check_candidate(
     check_rules(kind, &candidate, &row.addr, || describe(ips))
 }
 
-/// Two approved seeds can't have the same address: they would be one server. An unapproved seed reserves no address.
+/// Checks that no other approved seed uses the same host and port, because both would refer to the
+/// same server. Unapproved seeds do not reserve an address.
 pub(super) fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), ServiceError> {
-    let is_there =
-        |seed: &&SeedRow| seed.approved && seed.addr.name != addr.name && is_same_place(&seed.addr, addr);
-    match seeds.values().find(is_there) {
+    let conflict = seeds
+        .values()
+        .find(|seed| seed.approved && seed.addr.name != addr.name && is_same_endpoint(&seed.addr, addr));
+
+    match conflict {
         Some(seed) => Err(ServiceError::SeedAddressTaken(seed.addr.name.clone())),
         None => Ok(()),
     }
 }
 
+/// Enforces the limits on the number of approved and pending seeds.
 pub(super) fn check_count(seeds: &Seeds) -> Result<(), ServiceError> {
     let approved = seeds.values().filter(|seed| seed.approved).count();
-    if approved > MAX_SEEDS || seeds.len() - approved > MAX_PENDING {
+    let pending = seeds.len() - approved;
+    if approved > MAX_SEEDS || pending > MAX_PENDING {
         return Err(ServiceError::TooManySeeds);
     }
+
     Ok(())
 }
 
-const fn network_word(is_public: bool) -> &'static str {
+const fn describe_visibility(is_public: bool) -> &'static str {
     if is_public { "it is public" } else { "it is not public" }
 }

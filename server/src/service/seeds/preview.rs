@@ -1,4 +1,7 @@
-//! Dry runs: the operator's edits, applied to a copy of a cluster's seeds. They are refused for the same reasons as the real ones.
+//! Dry runs of seed edits.
+//!
+//! A dry run applies the same edit function as the real operation to a copy of the cluster's seeds,
+//! so it fails for the same reasons.
 
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
 
@@ -9,28 +12,29 @@ use crate::store::seeds::SeedRow;
 use crate::types::seed_host::lookup;
 use crate::util::clock::UnixMs;
 
-/// The edited seed, and the effective network that the cluster would have.
+/// The edited seed, and the effective network type that the cluster would have after the edit.
 type Preview = Result<(SeedRow, EffectiveNetwork), ServiceError>;
 
 impl Service {
-    /// A dry run of [`Self::put_seed`].
+    /// Performs a dry run of [`Self::put_seed`].
     pub(crate) async fn preview_put_seed(&self, now: UnixMs, cluster: &str, new: NewSeed) -> Preview {
         let ips = lookup(&new.addr).await;
         self.preview(cluster, |kind, seeds| put(kind, seeds, new, &ips, now).map(|(row, _)| row))
     }
 
-    /// A dry run of [`Self::approve_seed`].
+    /// Performs a dry run of [`Self::approve_seed`].
     pub(crate) fn preview_approve_seed(&self, cluster: &str, name: &str, approved: bool) -> Preview {
         let name = self.seed(cluster, name)?.addr.name;
         self.preview(cluster, |kind, seeds| approve(kind, seeds, &name, approved))
     }
 
-    /// A dry run of [`Self::delete_seed`].
+    /// Performs a dry run of [`Self::delete_seed`].
     pub(crate) fn preview_delete_seed(&self, cluster: &str, name: &str) -> Preview {
         let name = self.seed(cluster, name)?.addr.name;
         self.preview(cluster, |kind, seeds| delete(kind, seeds, &name))
     }
 
+    /// Applies `edit` to a copy of the cluster's cached seeds, and validates the result.
     fn preview(
         &self,
         cluster: &str,
@@ -38,8 +42,10 @@ impl Service {
     ) -> Preview {
         let cluster = self.cluster(cluster)?;
         let mut seeds: Seeds = cluster.seeds.iter().map(|row| (row.addr.name.clone(), row.clone())).collect();
+
         let row = edit(cluster.kind, &mut seeds)?;
         let effective = effective(cluster.kind, seeds.values()).map_err(ServiceError::ClusterRule)?;
+
         Ok((row, effective))
     }
 }

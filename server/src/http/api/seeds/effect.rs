@@ -16,8 +16,9 @@ use crate::http::middleware::problem::Problem;
 use crate::http::state::missing_relay::has_relay;
 use crate::store::seeds::SeedRow;
 
-/// Nodes that are named for each reason of rejection, in the data and in the sentence.
+/// The maximum number of node names in a [`SeedRejection`].
 const MAX_LISTED_NODES: usize = 1000;
+/// The maximum number of node names in one sentence of the summary.
 const MAX_NODES_IN_SUMMARY: usize = 10;
 
 const NO_RELAY: &str = "This server has no relay. Unless another seed provides one, nodes will be unable to \
@@ -56,42 +57,51 @@ pub(crate) struct SeedRejection {
     nodes: Vec<String>,
 }
 
-/// A cluster before a change. It is read first, because nodes react to the change at once.
+/// The state of a cluster before a seed change.
+///
+/// It must be captured before the change is committed, because nodes react immediately.
 pub(super) struct Baseline {
     effective: EffectiveNetwork,
-    /// The verdicts on the connected nodes, should the effective network change.
+    /// The predicted admission result for each connected node if the effective network type
+    /// changes.
     forecasts: Vec<Forecast>,
     has_relay: bool,
 }
 
 impl Baseline {
+    /// Captures the cluster's current state, and queries the broker for what would happen to each
+    /// node under the opposite network type.
     pub(super) async fn read(app: &App, cluster: &str) -> Result<Self, Problem> {
         let cluster = app.service.cluster(cluster)?;
         let effective = cluster.effective;
         let has_relay = has_relay(app, &cluster.name);
-        let other = match effective {
+
+        let opposite = match effective {
             EffectiveNetwork::Private => EffectiveNetwork::Public,
             EffectiveNetwork::Public => EffectiveNetwork::Private,
         };
-        let mut forecasts = app.broker.query(move |broker| broker.forecast(&cluster.name, other)).await?;
+        let mut forecasts = app.broker.query(move |broker| broker.forecast(&cluster.name, opposite)).await?;
+
         if !app.keys.seed_identity.http.ip().is_loopback() {
-            // A node that came by loopback moves to another address of the listener.
+            // Nodes that are connected over loopback will be redirected to another address of the
+            // listener, so they do not count as rejected.
             for forecast in &mut forecasts {
                 forecast.rejection.take_if(|code| *code == Code::LoopbackInPublicCluster);
             }
         }
+
         Ok(Self { effective, forecasts, has_relay })
     }
 
-    /// The effect of a change after which the cluster has this effective network.
+    /// Describes the effect of a change that leaves the cluster with the network type `effective`.
     pub(super) fn effect(&self, effective: EffectiveNetwork) -> SeedEffect {
-        let changes = effective != self.effective;
+        let is_changed = effective != self.effective;
         let is_public = effective == EffectiveNetwork::Public;
-        let judged = if changes { self.forecasts.as_slice() } else { &[] };
-        let upgraded = judged.iter().filter(|node| is_public && node.rejection.is_none()).count();
-        let rejected = rejections(judged);
+        let affected = if is_changed { self.forecasts.as_slice() } else { &[] };
+        let upgraded = affected.iter().filter(|node| is_public && node.rejection.is_none()).count();
+        let rejected = group_rejections(affected);
 
-        let verb = if changes { "changes to" } else { "remains" };
+        let verb = if is_changed { "changes to" } else { "remains" };
         let mut summary = vec![format!("The cluster's effective network type {verb} {effective}.")];
         if upgraded > 0 {
             summary.push(format!(
@@ -103,6 +113,7 @@ impl Baseline {
         if is_public && !self.has_relay {
             summary.push(NO_RELAY.to_owned());
         }
+
         SeedEffect {
             effective_before: self.effective.as_str(),
             effective: effective.as_str(),
@@ -115,7 +126,8 @@ impl Baseline {
 }
 
 impl SeedEffect {
-    /// Adds advice for a new seed whose address may lead to this server through a router.
+    /// Adds a hint about hairpinning if the seed is not yet verified, because its address may
+    /// belong to a router that forwards to this server.
     pub(super) fn with_advice_for(mut self, app: &App, seed: &SeedRow) -> Self {
         if seed.awaits_arrival() && !app.links.linker.sites.is_here(seed) {
             let host = &seed.addr.host;
@@ -125,16 +137,19 @@ impl SeedEffect {
                  start the server with --external-ip {host}."
             ));
         }
+
         self
     }
 }
 
 impl SeedRejection {
+    /// Formats the rejection as a sentence for the summary.
     fn sentence(&self) -> String {
         let Self { code, hint, count, nodes } = self;
         let names = nodes[..nodes.len().min(MAX_NODES_IN_SUMMARY)].join(", ");
         let more = if *count > MAX_NODES_IN_SUMMARY { ", ..." } else { "" };
         let seconds = PROBATION_MS / 1000;
+
         format!(
             "{} ({names}{more}) will be rejected in {seconds} seconds with error {code}: {hint}.",
             node_count(*count)
@@ -142,7 +157,8 @@ impl SeedRejection {
     }
 }
 
-fn rejections(forecasts: &[Forecast]) -> Vec<SeedRejection> {
+/// Groups the nodes that will be rejected by error code.
+fn group_rejections(forecasts: &[Forecast]) -> Vec<SeedRejection> {
     let mut by_code = BTreeMap::new();
     for forecast in forecasts {
         let Some(code) = forecast.rejection else { continue };
@@ -151,10 +167,12 @@ fn rejections(forecasts: &[Forecast]) -> Vec<SeedRejection> {
         rejection.count += 1;
         rejection.nodes.push(forecast.name.to_string());
     }
+
     for rejection in by_code.values_mut() {
         rejection.nodes.sort_unstable();
         rejection.nodes.truncate(MAX_LISTED_NODES);
     }
+
     by_code.into_values().collect()
 }
 
