@@ -1,22 +1,36 @@
-//! The node's allocations on one relay ([`set`] has several): when one is made, over which transport, and the data that goes through it.
+//! Manages the node's TURN allocations at one relay.
 //!
-//! A node that is likely to be relayed has an allocation before it connects to anybody, and keeps it: a node behind a symmetric
-//! NAT, one that UDP does not reach, one without IPv4. A pair with one such node has relayed addresses in its very
-//! introduction, and channels are asked for with the first checks. So its relayed path works one and a half
-//! relayed round trips after the connect call: half a one to be introduced, one for a check and its answer. For all
-//! others an allocation is asked for with the first reason to need one (a connect call, an introduction), beside the
-//! punch and without waiting for it, and given back a while after the last: the server's ports are limited.
+//! This module decides when to request an allocation and over which transport, and passes
+//! connectivity checks through it. [`set`] combines the allocations at several relays. Path
+//! selection happens in [`crate::path`]. QUIC packets never pass through here, because the driver
+//! wraps them in ChannelData itself.
 //!
-//! Where UDP does not reach the server (no answer to the observation's Binding for one and a half round trips), the
-//! allocation is made over a [stream](streams). A node that connects before that is
-//! known, or hears that a peer wants it, does not wait for it: the stream is opened as well, and closed again if UDP
-//! answers.
+//! # When allocations are requested
 //!
-//! An allocation outlives the control connection: it ends with its own credential, not with the presence. A fresh credential of the
-//! same presence continues the allocation. A credential of another presence can't: see [`replace`].
+//! A node that is likely to be relayed requests an allocation before it connects to any peer, and
+//! keeps it. This applies to nodes behind a symmetric NAT, nodes that cannot use UDP, and nodes
+//! without IPv4. An introduction that involves such a node already contains relayed addresses, and
+//! channels are requested along with the first checks. The relayed path therefore works one and a
+//! half relayed round trips after the connect call: half a round trip for the introduction, and one
+//! for a check and its response.
 //!
-//! Deliberately absent: which path is used ([`crate::path`]), and the bytes of QUIC, which the shell puts into channels
-//! by itself.
+//! Because the server has a limited number of ports, all other nodes allocate on demand, which
+//! means on a connect call or an introduction. The request runs in parallel with hole punching, and
+//! the allocation is released after it has been unused for a while.
+//!
+//! # Falling back from UDP
+//!
+//! If the STUN server does not respond to the node's Binding request within one and a half round
+//! trips, UDP is considered blocked and the allocation is requested over a [stream](streams). A
+//! node that starts connecting earlier, or learns that a peer is trying to reach it, does not wait
+//! for this timeout. It opens the stream in parallel, and closes it again if UDP turns out to work.
+//!
+//! # Lifetime
+//!
+//! An allocation outlives the control connection, because it expires with its own credential rather
+//! than with the session. A fresh credential from the same session extends the allocation. A
+//! credential from a different session cannot, so the allocation has to be replaced (see
+//! [`replace`]).
 
 mod client;
 mod dial;
@@ -46,76 +60,81 @@ pub(crate) use replace::{Demand, Use};
 pub(crate) use set::RelaySet;
 pub(crate) use survey::Survey;
 
-/// Allocations at once: one in use, and those that are ending.
+/// Maximum number of concurrent allocations: the one in use, plus any that are being released.
 const MAX_ALLOCATIONS: usize = 4;
-/// Addresses to which a relay may redirect this node.
+/// Maximum number of addresses that a relay may redirect this node to.
 const MAX_ALTERNATES: usize = 8;
-/// How long an allocation is kept after it was last needed: the next connect call finds it there.
+/// How long an unused allocation is kept, so that the next connect call can reuse it.
 const UNUSED_LIFETIME: Duration = Duration::from_secs(60);
-/// Round trips of the control connection that the Binding may stay unanswered until the server is tried over a
-/// stream. The answer takes one. If it was only late or lost, the stream is not needed, and is closed at once.
-const UDP_TIMEOUT_TRIPS: f64 = 1.5;
-/// Bounds on that time. Within the upper one, a lost datagram has been repeated twice.
-const UDP_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
+/// How long to wait for a Binding response before trying a stream, in round trips of the control
+/// connection. The response normally takes one round trip. If it was only delayed or lost, the
+/// stream is closed as soon as a response arrives.
+const UDP_TIMEOUT_ROUND_TRIPS: f64 = 1.5;
+/// Lower bound on the UDP timeout.
+const MIN_UDP_TIMEOUT: Duration = Duration::from_millis(50);
+/// Upper bound on the UDP timeout. A lost datagram is retransmitted twice within this time.
+const MAX_UDP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A relay, as the newest welcome names it.
+/// A relay, as described in the server's most recent welcome message.
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
-    /// The address to which streams go.
+    /// The address that streams connect to.
     pub(crate) ip: IpAddr,
-    /// The server's STUN servers, with their addresses resolved.
+    /// The relay's STUN servers, with their addresses resolved.
     pub(crate) stun: Vec<StunServer>,
     pub(crate) access: StunAccess,
-    /// Whether an HTTP port is known at which the relay may be reached.
+    /// Whether the node knows an HTTP port on which it can try to reach the relay.
     pub(crate) has_http_port: bool,
-    /// The control connection's round trip.
+    /// The round-trip time of the control connection.
     pub(crate) round_trip: Option<Duration>,
 }
 
 impl Server {
+    /// Returns the public IP address that identifies this relay, if it has one.
     pub(crate) fn key(&self) -> Option<IpAddr> {
         relay_key(&self.access.relay)
     }
 }
 
-/// The state of the rest of the node that relays need.
+/// The parts of the node's state that [`Relays`] needs.
 pub(crate) struct Context<'a> {
     pub(crate) env: &'a mut Env,
     pub(crate) network: &'a Network,
-    /// A server's newest challenge to the main socket.
+    /// Looks up the credential from a server's most recent challenge to the main socket.
     pub(crate) challenged: &'a dyn Fn(SocketAddr) -> Option<&'a Credential>,
 }
 
-/// Changes of the allocations.
+/// An allocation event that the agent has to act on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum News {
-    /// There are relayed addresses.
+    /// An allocation was granted, so its relayed addresses are available.
     Granted(AllocationId),
-    /// The relay works again after a failure. It may have restarted and forgotten the running tickets.
+    /// The relay works again after a failure. If it restarted, it has lost the active tickets.
     Restored,
-    /// An allocation has followed this node to another mapping.
+    /// An allocation has moved to this node's new NAT mapping.
     Moved(AllocationId),
-    /// An allocation is gone, or peers are to leave it.
+    /// An allocation no longer exists, or peers should stop using it.
     Lost(AllocationId),
-    /// Data can go on this pair in this channel, or no longer.
+    /// A channel was bound for this pair (`Some`) or removed (`None`).
     Channel { pair: CandidatePair, channel: Option<Channel> },
-    /// Neither UDP nor a stream reaches the relay.
+    /// The relay is unreachable over both UDP and streams.
     Unreachable,
-    /// The relay for new pairs has no room for this node.
+    /// The home relay, which new pairs use, has no capacity for this node.
     Refused,
-    /// The relayed addresses to offer may be other ones.
+    /// The relayed addresses to advertise may have changed.
     Candidates,
-    /// Peers that are reached through this allocation should be introduced anew: all, or the ones that no other pair reaches.
+    /// Peers that use this allocation need a new introduction. If `all` is false, this only applies
+    /// to peers that cannot be reached through any other pair.
     Leave { id: AllocationId, all: bool },
 }
 
-/// The known state of UDP towards the server.
+/// Whether UDP is known to reach the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Udp {
-    /// Not tried yet.
+    /// UDP has not been tried yet.
     #[default]
     Unknown,
-    /// UDP counts as blocked if nothing comes by then.
+    /// A request is in flight. UDP is considered blocked unless a response arrives by `until`.
     Waiting {
         until: Instant,
     },
@@ -123,55 +142,59 @@ enum Udp {
     Blocked,
 }
 
-/// The node's allocations.
+/// The node's allocations at one relay.
 #[derive(Debug, Default)]
 pub(crate) struct Relays {
     server: Option<Server>,
-    /// The relay is not the one for new pairs, so no allocation is made here in advance.
+    /// Whether this relay is reserved for pairs that chose it. Only the home relay gets an
+    /// allocation in advance.
     is_reserved: bool,
-    /// A path or a request has needed an allocation lately.
+    /// Whether a path or a request has recently needed an allocation.
     is_needed: bool,
-    /// The relay has refused or ended an allocation that nothing needed. No other is made in advance.
+    /// Whether the relay rejected or evicted an allocation that was not needed. If so, the node
+    /// stops allocating in advance.
     is_displaced: bool,
     clients: SmallMap<AllocationId, Client>,
-    /// The allocations, as paths know them.
+    /// The view of the allocations that is shared with the paths.
     allocations: Allocations,
-    /// While there is an allocation: when to see whether anything still needs it.
+    /// When to check whether the allocations are still needed.
     review: Option<Instant>,
-    /// An allocation is wanted, and is requested again at this time.
+    /// When to retry after a failed attempt to allocate.
     retry: Option<Instant>,
     udp: Udp,
     dial: Dial,
     recovery: Recovery,
-    /// The last stream to a TURN port opened but produced no allocation. Some firewalls accept
-    /// every connection and forward only HTTPS.
+    /// Whether the last stream to a TURN port opened but produced no allocation. Some firewalls
+    /// accept every connection and forward only HTTPS.
     is_port_suspect: bool,
-    /// When a suspect port is abandoned for the HTTP port.
+    /// When to abandon a suspect port and switch to the HTTP port.
     suspect_until: Option<Instant>,
-    /// As [`Demand::needs_stream`].
+    /// The most recent value of [`Demand::needs_stream`].
     keeps_stream: bool,
-    /// Allocations that were given up, and until when they still take packets.
+    /// Allocations that are being drained, and the time until which each still accepts packets.
     retiring: SmallMap<AllocationId, Instant>,
-    /// When to go on with replacing.
+    /// When to run the next step of replacing an allocation.
     replace_at: Option<Instant>,
-    /// When peers were last to be introduced anew because of a new allocation.
+    /// When new introductions were last requested to move peers to a new allocation.
     asked_at: Option<Instant>,
-    /// The node's NAT shows another address to each destination, as far as was found out.
+    /// Whether the node's NAT is known to use a different mapping for each destination.
     is_symmetric: bool,
     news: VecDeque<News>,
 }
 
 impl Relays {
-    /// The relay that may be used from now on; `None`: none may, since the cluster is private or its server has none.
+    /// Sets the relay to use from now on. `None` disables relaying, either because the cluster is
+    /// private or because its server has no relay.
     fn set_server(&mut self, server: Option<Server>) {
         let is_same = self.server().zip(server.as_ref()).is_some_and(|(known, new)| {
             known.access.relay == new.access.relay && known.access.username == new.access.username
         });
         if !is_same {
-            // Failures with another relay or another credential are no reason to wait.
+            // Earlier failures involved a different relay or credential, so do not back off.
             self.retry = None;
             self.is_displaced = false;
         }
+
         self.server = server;
     }
 
@@ -179,23 +202,34 @@ impl Relays {
         self.server.as_ref()
     }
 
+    /// Returns the time at which [`Self::handle_timeout`] should next be called.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let clients = self.clients.values().map(Client::deadline);
-        let udp = match self.udp {
+        let udp_deadline = match self.udp {
             Udp::Waiting { until } => Some(until),
             Udp::Unknown | Udp::Works | Udp::Blocked => None,
         };
-        let own =
-            [self.review, self.retry, udp, self.dial.poll_timeout(), self.suspect_until, self.replace_at];
-        clients.chain(own).chain([self.recovery_timeout()]).flatten().min()
+        let timers = [
+            self.review,
+            self.retry,
+            udp_deadline,
+            self.dial.poll_timeout(),
+            self.suspect_until,
+            self.replace_at,
+            self.recovery_timeout(),
+        ];
+
+        self.clients.values().map(Client::deadline).chain(timers).flatten().min()
     }
 
-    /// The next change, oldest first.
+    /// Returns the oldest pending event.
     pub(crate) fn poll_news(&mut self) -> Option<News> {
         self.news.pop_front()
     }
 
-    /// Notes that a path or a request needs an allocation. The refusal of one that was asked for in advance is no reason to wait.
+    /// Records that a path or a request needs an allocation.
+    ///
+    /// If the relay had only turned down an allocation that was requested in advance, this also
+    /// cancels the retry delay.
     pub(crate) fn need(&mut self) {
         self.is_needed = true;
         if std::mem::take(&mut self.is_displaced) {
@@ -207,11 +241,12 @@ impl Relays {
         self.clients.keys().copied()
     }
 
-    /// Something may have to be relayed: has an allocation made, if there is none.
+    /// Requests an allocation unless one exists, because traffic may have to be relayed soon.
     pub(crate) fn want(&mut self, now: Instant, cx: &mut Context<'_>) {
         if self.server.is_none() {
             return;
         }
+
         if !self.has_allocation() && self.may_try(now) {
             self.retry = None;
             self.allocate(now, cx);
@@ -219,30 +254,43 @@ impl Relays {
         self.review = Some(now + UNUSED_LIFETIME);
     }
 
+    /// Returns whether the retry delay, if any, has elapsed.
     fn may_try(&self, now: Instant) -> bool {
         self.retry.is_none_or(|at| at <= now)
     }
 
+    /// Requests an allocation over UDP if possible, and over a stream otherwise.
     fn allocate(&mut self, now: Instant, cx: &mut Context<'_>) {
         if self.clients.len() >= MAX_ALLOCATIONS {
             return;
         }
         if self.udp == Udp::Blocked || self.is_socket_taken() {
-            return self.open_streams(now, cx.env);
+            self.open_streams(now, cx.env);
+            return;
         }
+
         let Some(Server { access, stun, .. }) = &self.server else { return };
         let mut primaries = stun.iter().map(|server| server.primary);
         let server = primaries.find(|server| cx.network.has_uplink(server.is_ipv6()));
-        let Some(server) = server else { return self.open_streams(now, cx.env) };
+        let Some(server) = server else {
+            self.open_streams(now, cx.env);
+            return;
+        };
+
         let credential = (cx.challenged)(server).cloned();
-        let (username, password) = (access.username.clone(), access.password.clone());
-        let others = alternates(access, stun);
-        let access =
-            Access { socket: Socket::Main, server, relay: access.relay.clone(), username, password, others };
+        let access = Access {
+            socket: Socket::Main,
+            server,
+            relay: access.relay.clone(),
+            username: access.username.clone(),
+            password: access.password.clone(),
+            others: redirect_targets(access, stun),
+        };
         self.add_client(now, cx.env, access, credential);
         self.watch_clients(now, cx.env);
+
         if matches!(self.udp, Udp::Waiting { .. }) {
-            // Both at once, in the spirit of RFC 8305.
+            // UDP is still unconfirmed, so race a stream against it, in the spirit of RFC 8305.
             self.open_streams(now, cx.env);
         }
     }
@@ -252,38 +300,45 @@ impl Relays {
         self.clients.insert(id, Client::new(env, now, id, access, credential));
     }
 
-    /// The server was asked over UDP, and is expected to answer.
+    /// Starts the UDP timeout after a request was sent to the server.
     pub(crate) fn await_udp(&mut self, now: Instant) {
-        if let Some(server) = self.server.as_ref().filter(|_| self.udp != Udp::Blocked) {
-            let timeout =
-                server.round_trip.map_or(UDP_TIMEOUT_RANGE.1, |trip| trip.mul_f64(UDP_TIMEOUT_TRIPS));
-            self.udp = Udp::Waiting { until: now + timeout.clamp(UDP_TIMEOUT_RANGE.0, UDP_TIMEOUT_RANGE.1) };
-        }
-    }
-
-    /// The server has answered over UDP. A stream that carries no allocation yet is not needed then.
-    pub(crate) fn udp_works(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
-        self.recovery.udp_until = None;
-        let before = std::mem::replace(&mut self.udp, Udp::Works);
-        if before == Udp::Works {
+        let Some(server) = &self.server else { return };
+        if self.udp == Udp::Blocked {
             return;
         }
+
+        let timeout = server.round_trip.map_or(MAX_UDP_TIMEOUT, |rtt| rtt.mul_f64(UDP_TIMEOUT_ROUND_TRIPS));
+        self.udp = Udp::Waiting { until: now + timeout.clamp(MIN_UDP_TIMEOUT, MAX_UDP_TIMEOUT) };
+    }
+
+    /// Handles a UDP response from the server. Streams that do not carry an allocation yet are no
+    /// longer needed, so they are closed.
+    pub(crate) fn udp_works(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
+        self.recovery.udp_until = None;
+        if self.udp == Udp::Works {
+            return;
+        }
+
+        self.udp = Udp::Works;
         if !self.is_socket_replaced() && !self.keeps_stream {
             self.dial.cancel(cx.env);
             self.end_ungranted_streams(now, cx.env);
         }
+
         if is_needed || self.is_likely(cx.network) {
             self.want(now, cx);
         }
     }
 
-    /// The discovery has found the kind of the NAT's mappings.
+    /// Handles the result of NAT discovery. A node behind a symmetric NAT allocates in advance.
     pub(crate) fn mapping_found(&mut self, now: Instant, cx: &mut Context<'_>, mapping: Mapping) {
         let is_symmetric = match mapping {
             Mapping::AddressDependent | Mapping::AddressAndPortDependent => true,
             Mapping::None | Mapping::EndpointIndependent => false,
         };
-        if !std::mem::replace(&mut self.is_symmetric, is_symmetric) && is_symmetric {
+
+        let was_symmetric = std::mem::replace(&mut self.is_symmetric, is_symmetric);
+        if is_symmetric && !was_symmetric {
             self.want(now, cx);
         }
     }
@@ -293,17 +348,20 @@ impl Relays {
         for client in self.clients.values_mut() {
             client.handle_timeout(cx.env, now);
         }
+
         if matches!(self.udp, Udp::Waiting { until } if until <= now) {
             self.give_up_udp(now, cx);
         }
         self.run_recovery(now, cx, demand.is_idle);
         self.run_streams(now, cx.env);
+
         self.is_needed = demand.is_any;
         let is_needed = demand.is_any || self.is_likely(cx.network);
         if self.retry.take_if(|at| *at <= now).is_some() && is_needed {
             self.want(now, cx);
             self.keep_stream(now, cx.env, demand.needs_stream);
         }
+
         if self.review.take_if(|at| *at <= now).is_some() {
             if is_needed {
                 self.review = Some(now + UNUSED_LIFETIME);
@@ -312,13 +370,14 @@ impl Relays {
                 self.end_all(now, cx.env);
             }
         }
+
         self.take_news(now, cx.env);
         if self.replace_at.take_if(|at| *at <= now).is_some() {
             self.replace(now, cx, demand);
         }
     }
 
-    /// Gives up requests over UDP, and tries the server over a stream instead.
+    /// Marks UDP as blocked, cancels pending UDP allocations and falls back to a stream.
     fn give_up_udp(&mut self, now: Instant, cx: &mut Context<'_>) {
         self.udp = Udp::Blocked;
         for client in self.clients.values_mut() {
@@ -326,19 +385,23 @@ impl Relays {
                 client.end(cx.env, now);
             }
         }
+
         if !self.has_allocation() && !self.may_try(now) {
-            // The streams have failed already.
+            // Streams have already failed, so no transport is left to try.
             self.news.push_back(News::Unreachable);
         }
         self.want(now, cx);
     }
 
-    /// Most paths of this node will be relayed, or relayed at first.
+    /// Returns whether to keep an allocation in advance, because most of this node's paths are
+    /// likely to be relayed, at least initially.
     fn is_likely(&self, network: &Network) -> bool {
         let is_likely = self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false);
-        // The server sends `wanted` only if the relay has a port for streams.
+        // A displaced node can wait for the server's `Wanted` message instead, but the server only
+        // sends that message if the relay has a TCP or TLS port.
         let can_be_wanted =
             self.server().is_some_and(|server| server.access.tcp.or(server.access.tls).is_some());
+
         is_likely && !self.is_reserved && !(self.is_displaced && can_be_wanted)
     }
 
@@ -348,9 +411,14 @@ impl Relays {
             client.end(env, now);
         }
         self.dial.cancel(env);
-        (self.retry, self.review, self.replace_at, self.asked_at) = (None, None, None, None);
+
+        self.retry = None;
+        self.review = None;
+        self.replace_at = None;
+        self.asked_at = None;
         self.retiring.clear();
         self.recovery = Recovery::default();
+
         self.take_news(now, env);
         for id in self.ids().collect::<Vec<AllocationId>>() {
             self.lost(id);
@@ -358,39 +426,46 @@ impl Relays {
         self.news.push_back(News::Candidates);
     }
 
-    /// The network has changed: the server tells whether the allocation is still this node's.
+    /// Handles a network change by checking that the allocations are still valid. If UDP was
+    /// blocked, it is tried again.
     pub(crate) fn probe(&mut self, now: Instant, env: &mut Env) {
         if self.udp == Udp::Blocked {
             self.udp = Udp::Unknown;
             if self.is_home() {
-                // Without a new verdict the node would give up its allocation, and no peer could reach it.
+                // If UDP is still blocked, the node has to detect that again. Otherwise it would
+                // release its allocation and become unreachable.
                 self.await_udp(now);
             }
         }
+
         self.probe_allocations(now, env);
     }
 
-    /// Asks whether the relay still has the allocations.
+    /// Checks that the allocations still exist on the relay.
     pub(crate) fn probe_allocations(&mut self, now: Instant, env: &mut Env) {
         for client in self.clients.values_mut() {
             client.probe(env, now);
         }
     }
 
-    /// The NAT has given this node another mapping: allocations that something depends on are to follow. The server's
-    /// challenge to the new one is known from the observation.
+    /// Moves the allocations that are still needed to the node's new NAT mapping.
+    ///
+    /// The Binding exchange that revealed the mapping also provided a challenge for it, so no
+    /// additional round trip is needed.
     pub(crate) fn follow(&mut self, now: Instant, cx: &mut Context<'_>, is_relayed: bool) {
         let is_needed = is_relayed || self.is_likely(cx.network);
         for client in self.clients.values_mut() {
             let challenged = (cx.challenged)(client.access().server);
             client.moved(cx.env, now, challenged, is_needed);
         }
+
         self.settle();
     }
 
-    /// A fresh credential of the same presence continues the allocation.
+    /// Switches the allocations of the current session to the latest credential.
     pub(crate) fn renew(&mut self) {
         let Some(Server { access, .. }) = &self.server else { return };
+
         for client in self.clients.values_mut() {
             if client.is_of(access) {
                 client.renew(&access.username, &access.password);
@@ -398,12 +473,17 @@ impl Relays {
         }
     }
 
+    /// Returns the allocations that talk to the server at `source` over `socket`.
     fn find(&self, socket: Socket, source: SocketAddr) -> Vec<AllocationId> {
-        let is_its = |client: &&Client| client.access().socket == socket && client.access().server == source;
-        self.clients.values().filter(is_its).map(|client| client.id).collect()
+        self.clients
+            .values()
+            .filter(|client| client.access().socket == socket && client.access().server == source)
+            .map(|client| client.id)
+            .collect()
     }
 
-    /// The content of ChannelData, and its pair, if a relay of this node has sent it.
+    /// Decodes a ChannelData message into its candidate pair and payload. Returns `None` unless the
+    /// message came from this relay on a known channel.
     pub(crate) fn read_channel<'a>(
         &self,
         socket: Socket,
@@ -411,15 +491,16 @@ impl Relays {
         frame: &'a [u8],
     ) -> Option<(CandidatePair, &'a [u8])> {
         self.find(socket, source).into_iter().find_map(|id| {
-            // A newer allocation numbers its channels from the start again.
+            // Skip released allocations, because their successors reuse the channel numbers.
             let client = self.clients.get(&id).filter(|client| !client.is_ending())?;
             let (remote, data) = client.read_channel(frame)?;
             Some((CandidatePair { base: Base::Relay(id), remote }, data))
         })
     }
 
-    /// Takes a relay's response or indication, and returns the peer's data in it, with its pair. Messages from other senders are
-    /// ignored.
+    /// Handles a TURN response or Data indication, ignoring messages from other senders.
+    ///
+    /// For a Data indication, returns the candidate pair and the peer's payload.
     pub(crate) fn handle<'a>(
         &mut self,
         now: Instant,
@@ -434,15 +515,21 @@ impl Relays {
                     self.take_news(now, env);
                     return None;
                 }
-            } else if let Some((remote, data)) = datagram.data().filter(|(to, _)| client.reaches_to(*to)) {
+            } else if let Some((remote, data)) = datagram.data()
+                && client.reaches_to(remote)
+            {
                 return Some((CandidatePair { base: Base::Relay(id), remote: addr::unmap(remote) }, data));
             }
         }
+
         env.counters.unsolicited += 1;
         None
     }
 
-    /// Sends a check, or the answer to one. An allocation that is gone carries nothing: the pair dies of silence.
+    /// Sends a connectivity check, or a response to one, through an allocation.
+    ///
+    /// If the allocation no longer exists, the payload is dropped and the pair eventually times
+    /// out.
     pub(crate) fn send(
         &mut self,
         now: Instant,
@@ -456,14 +543,15 @@ impl Relays {
         }
     }
 
-    /// Lets addresses of a peer in.
+    /// Creates permissions for a peer's addresses.
     pub(crate) fn permit(&mut self, now: Instant, env: &mut Env, id: AllocationId, remotes: &[SocketAddr]) {
         if let Some(client) = self.clients.get_mut(&id) {
             client.permit(env, now, remotes);
         }
     }
 
-    /// Has a channel made for a pair that will carry data, if it goes through an allocation.
+    /// Binds a channel for a pair that is about to carry data. Does nothing unless the pair uses
+    /// one of these allocations.
     pub(crate) fn bind(&mut self, now: Instant, env: &mut Env, pair: CandidatePair) {
         if let Base::Relay(id) = pair.base
             && let Some(client) = self.clients.get_mut(&id)
@@ -472,7 +560,7 @@ impl Relays {
         }
     }
 
-    /// Takes the clients' changes, and drops the clients that have ended.
+    /// Processes the clients' pending events, and removes clients that have closed.
     fn take_news(&mut self, now: Instant, env: &mut Env) {
         for id in self.ids().collect::<Vec<AllocationId>>() {
             while let Some(news) = self.clients.get_mut(&id).and_then(Client::poll_news) {
@@ -482,6 +570,7 @@ impl Relays {
                         env.counters.allocations += 1;
                         self.asked_at = None;
                         self.is_port_suspect = false;
+
                         self.news.push_back(News::Granted(id));
                         if std::mem::take(&mut self.recovery.is_interrupted) {
                             self.news.push_back(News::Restored);
@@ -502,9 +591,10 @@ impl Relays {
                     }
                     client::News::Silent => self.fell_silent(now, id),
                     client::News::Recovered => self.recovered(env, id),
-                    client::News::Over { retry } => self.ended(now, env, id, retry),
+                    client::News::Over { retry } => self.handle_failure(now, env, id, retry),
                 }
             }
+
             if self.clients.get(&id).is_some_and(Client::is_over)
                 && let Some(client) = self.clients.remove(&id)
                 && let Socket::Stream(stream) = client.access().socket
@@ -512,25 +602,29 @@ impl Relays {
                 env.push(Output::CloseStream { stream });
             }
         }
+
         self.settle();
     }
 
-    /// An allocation has failed, and the relay may be asked again after `retry`.
-    fn ended(&mut self, now: Instant, env: &mut Env, id: AllocationId, retry: Duration) {
+    /// Handles a failed allocation and schedules the next attempt, normally after `retry`.
+    fn handle_failure(&mut self, now: Instant, env: &mut Env, id: AllocationId, retry: Duration) {
         self.lost(id);
         self.is_displaced = !self.is_needed && self.clients.get(&id).is_some_and(Client::is_displaced);
-        let is_rejected = self.clients.get(&id).is_some_and(Client::is_rejected);
         if self.is_needed && self.clients.get(&id).is_some_and(Client::was_granted) {
             self.recovery.hurry(now);
         }
+
+        let is_rejected = self.clients.get(&id).is_some_and(Client::is_rejected);
         let delay = if self.fall_back_from_udp(id) { Duration::ZERO } else { retry };
         self.retry = Some(self.recovery.retry_at(now, delay, is_rejected));
         self.news.push_back(News::Candidates);
-        let is_refused = self.clients.get(&id).is_some_and(Client::is_refused);
-        // A refusal shows that the stream carries TURN.
-        self.is_port_suspect &= !is_refused;
-        if is_refused && self.is_home() && !self.has_allocation() {
-            self.news.push_back(News::Refused);
+
+        if self.clients.get(&id).is_some_and(Client::is_refused) {
+            // Even an error response proves that the stream carries TURN.
+            self.is_port_suspect = false;
+            if self.is_home() && !self.has_allocation() {
+                self.news.push_back(News::Refused);
+            }
         }
 
         // An allocation that was abandoned during an outage blocks the socket until it expires.
@@ -547,6 +641,7 @@ impl Relays {
             is_stream: client.is_stream(),
             is_retiring: self.retiring.contains_key(&client.id),
         };
+
         let granted = self.clients.values().filter(|client| client.is_granted());
         self.allocations.granted = granted.map(|client| (client.id, allocation(client))).collect();
     }
@@ -557,36 +652,42 @@ impl Relays {
         Some(Channel { socket, server, number: client.channel(remote)? })
     }
 
-    /// An allocation is gone, and with it all channels.
+    /// Reports the loss of an allocation and all of its channels.
     fn lost(&mut self, id: AllocationId) {
-        let remotes = self.clients.get(&id).map(|client| client.remotes().collect()).unwrap_or_default();
-        let remotes: Vec<SocketAddr> = remotes;
+        let remotes: Vec<SocketAddr> =
+            self.clients.get(&id).map(|client| client.remotes().collect()).unwrap_or_default();
         for remote in remotes {
             let pair = CandidatePair { base: Base::Relay(id), remote };
             self.allocations.channels.remove(&pair);
             self.news.push_back(News::Channel { pair, channel: None });
         }
+
         self.settle();
         self.news.push_back(News::Lost(id));
     }
 
-    /// The relayed addresses to offer: those of an allocation that is being replaced only while there are no others.
+    /// Returns the relayed addresses to advertise. The addresses of an allocation that is being
+    /// replaced are only included if there are no others.
     pub(crate) fn candidates(&self) -> Vec<SocketAddr> {
         let outgoing = self.outgoing();
         let granted = || self.clients.values().filter(|client| client.is_granted());
-        let lasting: Vec<SocketAddr> =
+        let current: Vec<SocketAddr> =
             granted().filter(|client| !outgoing.contains(&client.id)).flat_map(Client::relayed).collect();
-        if lasting.is_empty() { granted().flat_map(Client::relayed).collect() } else { lasting }
+
+        if current.is_empty() { granted().flat_map(Client::relayed).collect() } else { current }
     }
 }
 
-/// The addresses to which a relay may redirect this node: those at which its servers answer and relay. Addresses from which they
-/// send dial-backs are excluded, because the main socket must send nothing there.
-fn alternates(access: &StunAccess, servers: &[StunServer]) -> Vec<IpAddr> {
+/// Returns the addresses that a relay may redirect this node to, which are its relay addresses and
+/// those of its STUN servers.
+///
+/// Addresses that send dial-backs are excluded, because the main socket must never send to them.
+fn redirect_targets(access: &StunAccess, servers: &[StunServer]) -> Vec<IpAddr> {
     let relays = access.relay.iter().map(|ip| ip.to_canonical());
     let known = relays.chain(servers.iter().map(|server| server.primary.ip()));
-    let is_silent = |ip: &IpAddr| servers.iter().any(|server| server.alternate == Some(*ip));
-    known.filter(|ip| !is_silent(ip)).take(MAX_ALTERNATES).collect()
+    let sends_dial_backs = |ip: &IpAddr| servers.iter().any(|server| server.alternate == Some(*ip));
+
+    known.filter(|ip| !sends_dial_backs(ip)).take(MAX_ALTERNATES).collect()
 }
 
 #[cfg(test)]
@@ -601,14 +702,16 @@ mod tests {
             alternate: alternate.map(ip),
             alternate_port: None,
         };
-        let (plain, proving) = (server("20.0.0.1:3478", None), server("20.0.0.1:3478", Some("20.0.0.2")));
-        for (relay, servers, expect) in [
+        let plain = server("20.0.0.1:3478", None);
+        let with_alternate = server("20.0.0.1:3478", Some("20.0.0.2"));
+
+        for (relay, servers, expected) in [
             (vec![], vec![], vec![]),
             (vec![], vec![plain], vec!["20.0.0.1"]),
             (vec!["20.0.0.3"], vec![plain], vec!["20.0.0.3", "20.0.0.1"]),
             (vec!["::ffff:20.0.0.3"], vec![], vec!["20.0.0.3"]),
-            // From there the server proves that the main socket can be reached.
-            (vec!["20.0.0.2", "20.0.0.3"], vec![proving], vec!["20.0.0.3", "20.0.0.1"]),
+            // The server sends dial-backs from 20.0.0.2.
+            (vec!["20.0.0.2", "20.0.0.3"], vec![with_alternate], vec!["20.0.0.3", "20.0.0.1"]),
             (vec!["20.0.0.9"; 100], vec![plain], vec!["20.0.0.9"; MAX_ALTERNATES]),
         ] {
             let access = StunAccess {
@@ -620,8 +723,8 @@ mod tests {
                 tls: None,
                 ..StunAccess::default()
             };
-            let expect: Vec<IpAddr> = expect.into_iter().map(ip).collect();
-            assert_eq!(alternates(&access, &servers), expect, "{relay:?}");
+            let expected: Vec<IpAddr> = expected.into_iter().map(ip).collect();
+            assert_eq!(redirect_targets(&access, &servers), expected, "{relay:?}");
         }
     }
 }

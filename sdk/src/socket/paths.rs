@@ -1,14 +1,19 @@
-//! The path table: which real address, or which channel of a relay, belongs to which peer.
+//! The path table, which maps each peer to its real address or relay channel.
 //!
-//! QUIC knows each peer by one **synthetic address** that never changes: `fd` and the first 15 bytes of the peer's id, with a
-//! fixed port. It is in the unique local range (RFC 4193), is never on a wire, and is the same on every node, so the logs of two
-//! nodes can be compared. The table gives the real route when a datagram leaves, and the synthetic address for the source of one
-//! that arrives. So a path can change, also between relayed and direct, without QUIC noticing.
+//! QUIC addresses each peer by a fixed **synthetic address**, which consists of the byte `fd`, the
+//! first 15 bytes of the peer's ID, and a constant port. The address is in the unique local range
+//! (RFC 4193) and never appears on the wire. It is the same on every node, which makes it easy to
+//! compare the logs of two nodes.
 //!
-//! A path must not be set before a keyed check was answered on it. Synthetic addresses bypass QUIC's own path validation, so
-//! this table alone prevents that a node sends data to a victim, and that datagrams of unknown senders reach QUIC.
+//! The table translates the synthetic address to the real route for outgoing datagrams, and the
+//! real source to the synthetic address for incoming ones. A path can therefore change, even
+//! between relayed and direct, without QUIC noticing.
 //!
-//! Deliberately absent: which path is best, and when to change it. The agent decides that.
+//! A path must not be set until an authenticated connectivity check has succeeded on it. Synthetic
+//! addresses bypass QUIC's own path validation, so this table is all that keeps the node from
+//! sending data to a victim, and keeps datagrams from unknown senders away from QUIC.
+//!
+//! The table does not choose paths. The agent decides which path is best and when to switch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::net::{SocketAddr, SocketAddrV6};
@@ -26,25 +31,29 @@ use tokio::time::timeout;
 
 use super::jumbo;
 
-/// Peers with a path at one time. A cluster may be larger, but a node has connections to few of its members.
+/// Maximum number of peers that can have a path at the same time. A cluster may be larger, but each
+/// node only connects to a few of its members.
 pub(crate) const MAX_PEERS: usize = 4096;
 
-/// Valid pairs of one peer from which datagrams are taken: the selected one, and former ones, since datagrams may be under way
-/// and the peer may select another one at any time. Where ports are guessed, there may be a pair for each socket of the peer.
+/// Maximum number of validated pairs per peer from which datagrams are accepted.
+///
+/// Pairs other than the selected one stay valid, because datagrams may still be in flight on them
+/// and the peer may switch pairs at any time. If hole punching guesses ports, there can be one pair
+/// for each of the peer's sockets.
 const REMOTES_PER_PEER: usize = 128;
 
-/// How a peer's datagrams travel.
+/// How datagrams are sent to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// To this address.
+    /// Directly to this address.
     Direct(SocketAddr),
-    /// In this channel of a relay.
+    /// Through this channel on a relay.
     Relayed(Channel),
-    /// By another peer, the carrier, which forwards them to this one.
+    /// Via another peer, the carrier, which forwards them to `to`.
     Forwarded { carrier: NodeId, to: SyntheticAddr },
 }
 
-/// Why a path was not set. The table is as it was.
+/// An error from setting a path. The table is left unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub(crate) enum PathError {
@@ -56,162 +65,183 @@ pub(crate) enum PathError {
     Collision,
 }
 
-/// A QUIC packet with only a PING and an ACK frame is shorter than this.
+/// Packets of at least this length are assumed to carry data. A QUIC packet that contains only a
+/// PING and an ACK frame is shorter.
 const MIN_DATA_PACKET_LEN: usize = 64;
 
-/// Packets counted since the peer has been known.
+/// A peer's packet counts since it was added to the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Flow {
     pub(crate) sent: u64,
     pub(crate) received: u64,
-    /// Whether a packet that is too long for a keepalive was sent since the peer has been watched.
+    /// Whether a packet longer than a keepalive has been sent since the driver started watching the
+    /// peer.
     pub(crate) has_data: bool,
 }
 
-/// The paths of all peers, shared by the driver, which writes it, and the socket, which reads it.
+/// The paths of all peers. The driver writes to the table, and the socket reads from it.
 #[derive(Debug, Default)]
 pub(crate) struct PathTable {
     table: RwLock<Table>,
-    /// The peers to which a connection loses much of its data.
+    /// Peers with a connection that is experiencing heavy packet loss.
     lossy: parking_lot::Mutex<BTreeSet<NodeId>>,
-    /// Data is sent to a peer whose counts are not read.
-    woken: Notify,
-    /// A peer has got or lost its path, has gone, or is another process.
-    rerouted: Notify,
+    /// Notified when data is sent to a peer that the driver is not watching.
+    activity: Notify,
+    /// Notified when a peer gains or loses its path, departs, or restarts.
+    changed: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Table {
     peers: HashMap<SyntheticAddr, Peer>,
+    /// The peer that was validated on each pair.
     sources: HashMap<CandidatePair, SyntheticAddr>,
-    /// The channels of relayed pairs, in both directions.
+    /// The channel of each relayed pair.
     channels: HashMap<CandidatePair, Channel>,
+    /// The reverse of `channels`.
     pairs: HashMap<Channel, CandidatePair>,
-    /// The number that the server gives for the process of each peer's node. Peers without a path are in it too.
+    /// The process identifier that the server reported for each peer, including peers without a
+    /// path.
     processes: HashMap<NodeId, u32>,
 }
 
-/// The way in which a peer has gone.
+/// Why a peer is offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Departure {
-    /// The peer's node has ended, and may come back.
+    /// The peer has shut down, and may come back.
     Left,
-    /// The peer is no member any more.
+    /// The peer was removed from the cluster.
     Removed,
 }
 
 #[derive(Debug)]
 struct Peer {
     id: NodeId,
-    /// `None` after another peer was verified at the address of this one.
+    /// `None` if the peer has no path, for example because another peer was validated at its
+    /// address.
     route: Option<Route>,
-    /// The route may carry [long packets](jumbo).
+    /// Whether the route may carry [jumbo packets](jumbo).
     is_jumbo: bool,
-    /// How the peer has gone, as the server says; `None`: it is there, or only silent.
+    /// The departure reported by the server. `None` if the peer is online or merely unresponsive.
     departure: Option<Departure>,
-    /// Valid pairs, the newest first; each is a key of `sources`.
+    /// The validated pairs, most recent first. Each is a key in `Table::sources`.
     remotes: VecDeque<CandidatePair>,
-    /// QUIC's sends to it, of one datagram or a batch.
+    /// The number of QUIC transmits to the peer. A batch of datagrams counts as one.
     sent: AtomicU64,
-    /// QUIC's datagrams from it.
+    /// The number of QUIC datagrams received from the peer.
     received: AtomicU64,
-    /// As [`Flow::has_data`].
+    /// See [`Flow::has_data`].
     has_data: AtomicBool,
-    /// The driver reads these counts.
+    /// Whether the driver is polling these counters.
     is_watched: AtomicBool,
 }
 
 impl Peer {
     fn new(id: NodeId) -> Self {
-        let (sent, received) = (AtomicU64::new(0), AtomicU64::new(0));
-        let has_data = AtomicBool::new(false);
-        let is_watched = AtomicBool::new(false);
-        let (route, departure, remotes) = (None, None, VecDeque::new());
-        Self { id, route, is_jumbo: false, departure, remotes, sent, received, has_data, is_watched }
+        Self {
+            id,
+            route: None,
+            is_jumbo: false,
+            departure: None,
+            remotes: VecDeque::new(),
+            sent: AtomicU64::new(0),
+            received: AtomicU64::new(0),
+            has_data: AtomicBool::new(false),
+            is_watched: AtomicBool::new(false),
+        }
     }
 }
 
 impl PathTable {
-    /// From now on data to `peer` goes by `pair`, and is taken from it and from the peer's former pairs. If another peer had the
-    /// pair it loses it: a NAT's mapping belongs to one host at a time, and the newest check tells to which.
+    /// Routes data for `peer` over `pair`. Data is accepted from this pair and from the peer's
+    /// earlier pairs.
+    ///
+    /// If the pair belonged to another peer, that peer loses it. A NAT mapping belongs to one host
+    /// at a time, and the most recent check identifies that host.
     pub(crate) fn set(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
-        let is_jumbo = pair.base == Base::Main && jumbo::is_jumbo(normal(pair).remote);
-        self.table.write().set(peer, normal(pair), is_jumbo)?;
-        self.rerouted.notify_waiters();
+        let is_jumbo = pair.base == Base::Main && jumbo::is_jumbo(normalize(pair).remote);
+
+        self.table.write().set(peer, normalize(pair), is_jumbo)?;
+        self.changed.notify_waiters();
         Ok(())
     }
 
     /// Waits until `peer` has a path.
     pub(crate) async fn routed(&self, peer: &NodeId) {
-        self.until(|| self.route_to(peer).is_some()).await;
+        self.wait_until(|| self.route_to(peer).is_some()).await;
     }
 
     /// Waits until `peer` has no path.
     pub(crate) async fn unrouted(&self, peer: &NodeId) {
-        self.until(|| self.route_to(peer).is_none()).await;
+        self.wait_until(|| self.route_to(peer).is_none()).await;
     }
 
-    /// Waits until `peer` has had no path for so long.
+    /// Waits until `peer` has had no path for `duration`.
     pub(crate) async fn unrouted_for(&self, peer: &NodeId, duration: Duration) {
-        self.lasting(duration, || self.route_to(peer).is_none()).await;
+        self.wait_until_stable(duration, || self.route_to(peer).is_none()).await;
     }
 
-    /// Waits until `peer` has had no path for so long after its node has ended.
+    /// Waits until `peer` has both departed and had no path for `duration`.
     pub(crate) async fn left_for(&self, peer: &NodeId, duration: Duration) {
-        self.lasting(duration, || self.departure(peer).is_some() && self.route_to(peer).is_none()).await;
+        self.wait_until_stable(duration, || self.departure(peer).is_some() && self.route_to(peer).is_none())
+            .await;
     }
 
-    /// Waits until the node of `peer` has left its server.
+    /// Waits until the server reports that `peer` has left.
     pub(crate) async fn left(&self, peer: &NodeId) {
-        self.until(|| self.departure(peer) == Some(Departure::Left)).await;
+        self.wait_until(|| self.departure(peer) == Some(Departure::Left)).await;
     }
 
-    /// Waits until the node of `peer` is at a server.
+    /// Waits until `peer` is back online.
     pub(crate) async fn returned(&self, peer: &NodeId) {
-        self.until(|| self.departure(peer).is_none()).await;
+        self.wait_until(|| self.departure(peer).is_none()).await;
     }
 
-    /// Waits until `peer` is no member any more.
+    /// Waits until `peer` is removed from the cluster.
     pub(crate) async fn removed(&self, peer: &NodeId) {
-        self.until(|| self.departure(peer) == Some(Departure::Removed)).await;
+        self.wait_until(|| self.departure(peer) == Some(Departure::Removed)).await;
     }
 
-    /// Waits until the node of `peer` is another process than `before`, or than the first one that the server tells of.
+    /// Waits until `peer` restarts, which means that its process identifier differs from
+    /// `previous`. If `previous` is `None`, the first identifier that the server reports is used.
     ///
-    /// A machine that lost power says no goodbye, and may as well be asleep: its connections wait for it. When its node is back as another
-    /// process, they have nobody to wait for.
-    pub(crate) async fn restarted(&self, peer: &NodeId, mut before: Option<u32>) {
-        self.until(|| {
-            let now = self.process(peer);
-            let is_restart = before.is_some() && now.is_some() && now != before;
-            before = now.or(before);
+    /// A machine that loses power does not close its connections, and looks the same as one that is
+    /// asleep, so the connections keep waiting. Once the node comes back as a new process, there is
+    /// no point in waiting any longer.
+    pub(crate) async fn restarted(&self, peer: &NodeId, mut previous: Option<u32>) {
+        self.wait_until(|| {
+            let current = self.process(peer);
+            let is_restart = previous.is_some() && current.is_some() && current != previous;
+            previous = current.or(previous);
             is_restart
         })
         .await;
     }
 
-    /// The process of the peer's node, as the server last said.
+    /// Returns the process identifier that the server last reported for `peer`.
     pub(crate) fn process(&self, peer: &NodeId) -> Option<u32> {
         self.table.read().processes.get(peer).copied()
     }
 
-    /// The server says which process the node of `peer` is.
+    /// Records the process identifier that the server reported for `peer`.
     pub(crate) fn set_process(&self, peer: &NodeId, process: u32) {
         let processes = &mut self.table.write().processes;
         if processes.len() >= MAX_PEERS && !processes.contains_key(peer) {
-            // Connections remember the process that they began with, so they still notice a restart.
+            // Each connection remembers the identifier it started with, so it still detects a
+            // restart after the map is cleared.
             processes.clear();
         }
+
         if processes.insert(*peer, process) != Some(process) {
-            self.rerouted.notify_waiters();
+            self.changed.notify_waiters();
         }
     }
 
-    /// Waits until the condition has held for `duration` without a break.
-    async fn lasting(&self, duration: Duration, is_so: impl Fn() -> bool) {
+    /// Waits until `condition` has held continuously for `duration`.
+    async fn wait_until_stable(&self, duration: Duration, condition: impl Fn() -> bool) {
         loop {
-            self.until(&is_so).await;
-            if timeout(duration, self.until(|| !is_so())).await.is_err() {
+            self.wait_until(&condition).await;
+            if timeout(duration, self.wait_until(|| !condition())).await.is_err() {
                 return;
             }
         }
@@ -219,46 +249,54 @@ impl PathTable {
 
     /// Waits until the route to `peer` differs from `from`, and returns the new route.
     pub(crate) async fn moved(&self, peer: &NodeId, from: Option<Route>) -> Option<Route> {
-        self.until(|| self.route_to(peer) != from).await;
+        self.wait_until(|| self.route_to(peer) != from).await;
         self.route_to(peer)
     }
 
-    async fn until(&self, mut is_so: impl FnMut() -> bool) {
+    /// Waits until `condition` holds, checking it again whenever the table changes.
+    async fn wait_until(&self, mut condition: impl FnMut() -> bool) {
         loop {
-            let changed = self.rerouted.notified();
-            if is_so() {
+            // Subscribe before checking, so that a change in between is not missed.
+            let changed = self.changed.notified();
+            if condition() {
                 return;
             }
             changed.await;
         }
     }
 
-    /// Data by this relayed pair goes in this channel; `None`: there is none any more.
+    /// Sets the channel for a relayed pair, or removes it if `channel` is `None`.
     pub(crate) fn set_channel(&self, pair: CandidatePair, channel: Option<Channel>) {
-        self.table.write().set_channel(normal(pair), channel);
+        self.table.write().set_channel(normalize(pair), channel);
     }
 
-    /// Takes data of `peer` from `pair` too, as soon as the peer has a route. Without one QUIC's answer would be lost and repeated
-    /// after a second, while the peer repeats its packet after milliseconds. Nothing is sent to `pair`.
+    /// Accepts data from `peer` on `pair` as well, without sending anything on it.
+    ///
+    /// This only takes effect once the peer has a route. Before that, QUIC's response would be lost
+    /// and only retransmitted after a second, whereas the peer retransmits a dropped packet within
+    /// milliseconds.
     pub(crate) fn accept_from(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
-        self.table.write().accept_from(peer, normal(pair)).map(|_| ())
+        self.table.write().accept_from(peer, normalize(pair))?;
+        Ok(())
     }
 
-    /// Ends a peer's path: nothing is sent to it, nothing heard from it. When it has a path again, data is taken from its former
-    /// pairs too: the peer may still have its end of the former path, and answer by that.
+    /// Removes a peer's path, so that nothing is sent to it or accepted from it.
+    ///
+    /// Its validated pairs are kept, and are accepted again once it has a new path. The peer may
+    /// still consider the old path valid and respond on it.
     pub(crate) fn remove(&self, peer: &NodeId) {
         self.table.write().remove(peer);
-        self.rerouted.notify_waiters();
+        self.changed.notify_waiters();
     }
 
-    /// The server says that the peer has gone, or that it is there.
+    /// Records that the server reported the peer as departed (`Some`) or online (`None`).
     pub(crate) fn set_departure(&self, peer: &NodeId, departure: Option<Departure>) {
         let mut table = self.table.write();
         let entry = table.peers.get_mut(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer);
         if let Some(entry) = entry {
             entry.departure = departure;
             drop(table);
-            self.rerouted.notify_waiters();
+            self.changed.notify_waiters();
         }
     }
 
@@ -267,66 +305,75 @@ impl PathTable {
         table.peers.get(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer)?.departure
     }
 
-    /// The route to `peer`, if it has one.
+    /// Returns the route to `peer`, if it has one.
     pub(crate) fn route_to(&self, peer: &NodeId) -> Option<Route> {
         let table = self.table.read();
         table.peers.get(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer)?.route
     }
 
-    /// Whether the route to `peer` may carry [long packets](jumbo).
+    /// Returns whether the route to `peer` may carry [jumbo packets](jumbo).
     pub(crate) fn is_jumbo(&self, peer: &NodeId) -> bool {
         self.table.read().peers.get(&SyntheticAddr::of(peer)).is_some_and(|peer| peer.is_jumbo)
     }
 
-    /// The peer with this synthetic address.
+    /// Returns the peer with this synthetic address.
     pub(crate) fn peer_at(&self, addr: SocketAddr) -> Option<NodeId> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
         self.table.read().peers.get(&addr).map(|peer| peer.id)
     }
 
-    /// The route for a datagram that QUIC sends to this synthetic address, and whether it may carry [long packets](jumbo).
+    /// Returns the route for an outgoing QUIC datagram to the synthetic address `addr`, and whether
+    /// the route may carry [jumbo packets](jumbo). Also updates the peer's counters.
     pub(crate) fn route(&self, addr: SocketAddr, len: usize) -> Option<(Route, bool)> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
         let table = self.table.read();
         let peer = table.peers.get(&addr)?;
+
         peer.sent.fetch_add(1, Ordering::Relaxed);
         if len >= MIN_DATA_PACKET_LEN {
             peer.has_data.store(true, Ordering::Relaxed);
         }
+
+        // Load first, to avoid an atomic swap for every datagram.
         if !peer.is_watched.load(Ordering::Relaxed) && !peer.is_watched.swap(true, Ordering::Relaxed) {
-            self.woken.notify_one();
+            self.activity.notify_one();
         }
+
         Some((peer.route?, peer.is_jumbo))
     }
 
-    /// Waits until data is sent to a peer whose counters are not watched. The peer is watched from then on.
+    /// Waits until data is sent to an unwatched peer. That peer is watched from then on.
     pub(crate) async fn woken(&self) {
-        self.woken.notified().await;
+        self.activity.notified().await;
     }
 
-    /// The counts of all peers that are watched.
+    /// Returns the packet counts of all watched peers.
     pub(crate) fn flows(&self) -> BTreeMap<NodeId, Flow> {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let table = self.table.read();
         let watched = table.peers.values().filter(|peer| peer.is_watched.load(Ordering::Relaxed));
-        // `collect` would link a sort.
+
+        // Collecting into a `BTreeMap` would pull sorting code into the binary.
         let mut flows = BTreeMap::new();
         for peer in watched {
             let has_data = peer.has_data.load(Ordering::Relaxed);
             flows.insert(peer.id, Flow { sent: read(&peer.sent), received: read(&peer.received), has_data });
         }
+
         flows
     }
 
+    /// Records that a connection to `peer` is experiencing heavy packet loss.
     pub(crate) fn note_lossy(&self, peer: NodeId) {
         self.lossy.lock().insert(peer);
     }
 
+    /// Returns the peers that were recorded as lossy since the last call.
     pub(crate) fn take_lossy(&self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.lossy.lock())
     }
 
-    /// Leaves a peer's counts out, until data is sent to it again.
+    /// Excludes a peer from [`Self::flows`] until data is sent to it again.
     pub(crate) fn unwatch(&self, peer: &NodeId) {
         if let Some(peer) = self.table.read().peers.get(&SyntheticAddr::of(peer)) {
             peer.has_data.store(false, Ordering::Relaxed);
@@ -334,32 +381,32 @@ impl PathTable {
         }
     }
 
-    /// A view for one batch of received datagrams.
+    /// Locks the table for looking up the senders of a batch of received datagrams.
     pub(crate) fn sources(&self) -> Sources<'_> {
         Sources(self.table.read())
     }
 }
 
-/// Looks up the senders of a whole batch under one lock.
+/// A read guard for looking up the senders of a whole batch with a single lock acquisition.
 pub(crate) struct Sources<'a>(RwLockReadGuard<'a, Table>);
 
 impl Sources<'_> {
-    /// The peer verified at `source`, as the main socket sees it.
+    /// Returns the peer that was validated at `source` on the main socket.
     pub(crate) fn verified(&self, source: SocketAddr) -> Option<SyntheticAddr> {
-        self.verified_by(normal(CandidatePair::main(source)))
+        self.peer_for_pair(normalize(CandidatePair::main(source)))
     }
 
-    /// The peer verified behind a channel of a relay.
+    /// Returns the peer that was validated on a relay channel.
     pub(crate) fn relayed(&self, channel: Channel) -> Option<SyntheticAddr> {
-        self.verified_by(*self.0.pairs.get(&channel)?)
+        self.peer_for_pair(*self.0.pairs.get(&channel)?)
     }
 
-    /// The peer behind a carrier, who has this address.
+    /// Returns the peer with the synthetic address `from`, if it was validated via `carrier`.
     pub(crate) fn forwarded(&self, carrier: NodeId, from: SyntheticAddr) -> Option<SyntheticAddr> {
-        self.verified_by(CandidatePair { base: Base::Carrier(carrier), remote: from.socket_addr() })
+        self.peer_for_pair(CandidatePair { base: Base::Carrier(carrier), remote: from.socket_addr() })
     }
 
-    /// The peer with this address, and where datagrams to it go if the path is direct.
+    /// Returns the ID and the real address of the peer at `addr`, if its path is direct.
     pub(crate) fn direct(&self, addr: SyntheticAddr) -> Option<(NodeId, SocketAddr)> {
         let peer = self.0.peers.get(&addr)?;
         match peer.route? {
@@ -368,19 +415,21 @@ impl Sources<'_> {
         }
     }
 
-    /// True for the address of a server that relays for this node by the main socket.
+    /// Returns whether `source` is a relay that this node uses through the main socket.
     pub(crate) fn is_relay(&self, source: SocketAddr) -> bool {
-        // Few peers are relayed, so the list is short.
+        // A linear search is fine, because few peers are relayed.
         !self.0.pairs.is_empty()
             && self.0.pairs.keys().any(|channel| channel.socket == Socket::Main && channel.server == source)
     }
 
-    fn verified_by(&self, pair: CandidatePair) -> Option<SyntheticAddr> {
+    /// Returns the peer that was validated on `pair`, provided that it currently has a route.
+    fn peer_for_pair(&self, pair: CandidatePair) -> Option<SyntheticAddr> {
         let addr = self.0.sources.get(&pair).copied()?;
         self.0.peers.get(&addr)?.route.map(|_| addr)
     }
 
-    /// Counts packets for QUIC from this synthetic address. Checks do not count, because they may pass where data does not.
+    /// Counts a QUIC packet from the synthetic address `sender`. Connectivity checks are not
+    /// counted, because they may get through on a path that drops data.
     pub(crate) fn count_received(&self, sender: SocketAddr) {
         if let Some(peer) = SyntheticAddr::from_socket_addr(sender).and_then(|addr| self.0.peers.get(&addr)) {
             peer.received.fetch_add(1, Ordering::Relaxed);
@@ -390,13 +439,16 @@ impl Sources<'_> {
 
 impl Table {
     fn set(&mut self, id: &NodeId, pair: CandidatePair, is_jumbo: bool) -> Result<(), PathError> {
-        let route = self.route_by(pair);
+        let route = self.route_for(pair);
         let peer = self.accept_from(id, pair)?;
-        (peer.route, peer.is_jumbo) = (route, is_jumbo);
+
+        peer.route = route;
+        peer.is_jumbo = is_jumbo;
         Ok(())
     }
 
-    fn route_by(&self, pair: CandidatePair) -> Option<Route> {
+    /// Returns the route over `pair`. A relayed pair has no route until its channel is bound.
+    fn route_for(&self, pair: CandidatePair) -> Option<Route> {
         match pair.base {
             Base::Main | Base::Extra(_) => Some(Route::Direct(pair.remote)),
             Base::Relay(_) => self.channels.get(&pair).copied().map(Route::Relayed),
@@ -408,47 +460,54 @@ impl Table {
     }
 
     fn set_channel(&mut self, pair: CandidatePair, channel: Option<Channel>) {
-        let before = match channel {
+        let previous = match channel {
             Some(channel) => {
                 self.pairs.insert(channel, pair);
-                self.channels.insert(pair, channel).filter(|before| *before != channel)
+                self.channels.insert(pair, channel).filter(|previous| *previous != channel)
             }
             None => self.channels.remove(&pair),
         };
-        let Some(before) = before else { return };
-        self.pairs.remove(&before);
+        let Some(previous) = previous else { return };
+
+        // Drop the previous channel, and update the peer's route if it was using that channel.
+        self.pairs.remove(&previous);
         if let Some(peer) = self.sources.get(&pair).and_then(|addr| self.peers.get_mut(addr))
-            && peer.route == Some(Route::Relayed(before))
+            && peer.route == Some(Route::Relayed(previous))
         {
             peer.route = channel.map(Route::Relayed);
         }
     }
 
-    fn accept_from(&mut self, id: &NodeId, remote: CandidatePair) -> Result<&mut Peer, PathError> {
+    /// Records `pair` as validated for a peer, adding the peer to the table if necessary.
+    fn accept_from(&mut self, id: &NodeId, pair: CandidatePair) -> Result<&mut Peer, PathError> {
         let addr = SyntheticAddr::of(id);
         match self.peers.get(&addr) {
             Some(peer) if peer.id != *id => return Err(PathError::Collision),
-            None if self.peers.len() >= MAX_PEERS => self.forget_one()?,
+            None if self.peers.len() >= MAX_PEERS => self.evict_unrouted_peer()?,
             Some(_) | None => {}
         }
-        if let Some(before) = self.sources.insert(remote, addr)
-            && before != addr
+
+        if let Some(previous) = self.sources.insert(pair, addr)
+            && previous != addr
         {
-            self.withdraw(before, remote);
+            self.withdraw(previous, pair);
         }
+
         let peer = self.peers.entry(addr).or_insert_with(|| Peer::new(*id));
-        peer.remotes.retain(|known| *known != remote);
-        peer.remotes.push_front(remote);
-        for forgotten in peer.remotes.drain(REMOTES_PER_PEER.min(peer.remotes.len())..) {
-            self.sources.remove(&forgotten);
+        peer.remotes.retain(|known| *known != pair);
+        peer.remotes.push_front(pair);
+        for evicted in peer.remotes.drain(REMOTES_PER_PEER.min(peer.remotes.len())..) {
+            self.sources.remove(&evicted);
         }
+
         Ok(peer)
     }
 
-    fn withdraw(&mut self, addr: SyntheticAddr, remote: CandidatePair) {
-        let route = self.route_by(remote);
+    /// Takes `pair` away from the peer at `addr`, and clears the peer's route if it used that pair.
+    fn withdraw(&mut self, addr: SyntheticAddr, pair: CandidatePair) {
+        let route = self.route_for(pair);
         if let Some(peer) = self.peers.get_mut(&addr) {
-            peer.remotes.retain(|known| *known != remote);
+            peer.remotes.retain(|known| *known != pair);
             if peer.route == route {
                 peer.route = None;
             }
@@ -462,9 +521,10 @@ impl Table {
     }
 
     /// Evicts a peer that has no path.
-    fn forget_one(&mut self) -> Result<(), PathError> {
+    fn evict_unrouted_peer(&mut self) -> Result<(), PathError> {
         let unrouted = self.peers.iter().find(|(_, peer)| peer.route.is_none()).map(|(addr, _)| *addr);
         let peer = unrouted.and_then(|addr| self.peers.remove(&addr)).ok_or(PathError::Full)?;
+
         for remote in peer.remotes {
             self.sources.remove(&remote);
         }
@@ -472,17 +532,21 @@ impl Table {
     }
 }
 
-/// One form for each endpoint: IPv4 addresses not mapped into IPv6, no flow label, and a scope only for link-local addresses
-/// (RFC 4007, section 6).
-fn normal(pair: CandidatePair) -> CandidatePair {
+/// Returns the canonical form of a pair, so that equivalent addresses compare equal.
+///
+/// IPv4-mapped addresses are converted to IPv4, the flow label is cleared, and the scope ID is only
+/// kept for link-local addresses (RFC 4007, section 6).
+fn normalize(pair: CandidatePair) -> CandidatePair {
     let remote = match addr::unmap(pair.remote) {
         SocketAddr::V6(v6) if v6.ip().is_unicast_link_local() => {
             SocketAddrV6::new(*v6.ip(), v6.port(), 0, v6.scope_id()).into()
         }
         other => SocketAddr::new(other.ip(), other.port()),
     };
-    // For direct pairs `PunchSockets` knows which socket is used.
+
+    // `PunchSockets` tracks which socket a direct pair uses, so the table does not need to.
     let base = if matches!(pair.base, Base::Extra(_)) { Base::Main } else { pair.base };
+
     CandidatePair { base, remote }
 }
 

@@ -1,7 +1,11 @@
-//! Relayed data: headers of ChannelData, packets on their way to QUIC, and frames for streams to the relay.
+//! Framing and queues for QUIC packets that travel through a TURN relay.
 //!
-//! Which channel belongs to which peer is in [`crate::socket::paths`]. The agent decides whether a peer is relayed, and makes all
-//! requests to the relay.
+//! Outgoing packets are wrapped in ChannelData messages. If the relay is reached over a stream,
+//! they are then queued in [`Streams`]. Incoming packets that cannot be handed to QUIC in the
+//! socket's receive buffer, such as those from a stream, are queued in [`Relayed`].
+//!
+//! [`crate::socket::paths`] maps channels to peers. The agent decides whether a peer is relayed,
+//! and sends all requests to the relay.
 
 use std::collections::{HashMap, VecDeque};
 use std::io::IoSliceMut;
@@ -15,101 +19,115 @@ use tokio::sync::mpsc;
 
 use super::paths::SyntheticAddr;
 
-/// Packets of relays that wait for QUIC: 1.2 MB, or 6.6 MB of long ones. More are dropped, which QUIC repairs.
-const MAX_WAITING: usize = 1024;
-/// Frames that wait for a stream. More are dropped, as in a full queue of the network.
-const FRAME_QUEUE: usize = 256;
+/// Maximum number of relayed packets waiting for QUIC, which is 1.2 MB, or 6.6 MB of jumbo packets.
+/// When the queue is full, the oldest packet is dropped and QUIC recovers from the loss.
+const MAX_QUEUED_PACKETS: usize = 1024;
+/// Maximum number of frames waiting to be written to a stream. Further frames are dropped, as they
+/// would be by a congested router.
+const MAX_QUEUED_FRAMES: usize = 256;
 
-/// A batch of packets of one size, each behind a header that depends on its length.
+/// Splits `contents` into packets of `segment_size` bytes and prepends a header to each one.
+///
+/// The last packet may be shorter, so `header` is called with the length of each packet.
 pub(crate) fn wrap<const N: usize>(
     contents: &[u8],
-    segment: usize,
+    segment_size: usize,
     header: impl Fn(usize) -> [u8; N],
 ) -> Vec<u8> {
-    let count = contents.len().div_ceil(segment);
+    let count = contents.len().div_ceil(segment_size);
     let mut wrapped = Vec::with_capacity(contents.len() + count * N);
-    for packet in contents.chunks(segment) {
+
+    for packet in contents.chunks(segment_size) {
         wrapped.extend_from_slice(&header(packet.len()));
         wrapped.extend_from_slice(packet);
     }
+
     wrapped
 }
 
-/// A batch of packets, each with the ChannelData header of this channel.
-pub(crate) fn wrap_for_channel(number: u16, contents: &[u8], segment: usize) -> Vec<u8> {
-    // A packet is shorter than 64 KiB, as all datagrams are.
+/// Wraps each packet of a batch in a ChannelData message for channel `number`.
+pub(crate) fn wrap_for_channel(number: u16, contents: &[u8], segment_size: usize) -> Vec<u8> {
+    // The cast cannot truncate, because every datagram is shorter than 64 KiB.
     let header = |len| -> [u8; CHANNEL_HEADER_LEN] { channel_header(number, len as u16) };
-    wrap(contents, segment, header)
+    wrap(contents, segment_size, header)
 }
 
-/// A packet as a frame of a stream, which is padded to a multiple of four (RFC 8656, section 12.5).
+/// Wraps a packet in a ChannelData message for a stream, padded to a multiple of four bytes
+/// (RFC 8656, section 12.5).
 pub(crate) fn frame(number: u16, packet: &[u8]) -> Box<[u8]> {
     let mut frame = wrap_for_channel(number, packet, packet.len().max(1));
     frame.resize(frame.len().next_multiple_of(4), 0);
     frame.into()
 }
 
-/// Packets that came by a relay and wait for QUIC.
+/// A bounded queue of relayed packets that QUIC has not read yet.
 #[derive(Debug, Default)]
-pub(crate) struct Relayed(Mutex<Waiting>);
+pub(crate) struct Relayed(Mutex<Queue>);
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Queue {
     packets: VecDeque<(SyntheticAddr, Box<[u8]>)>,
     waker: Option<Waker>,
 }
 
 impl Relayed {
+    /// Queues a packet and wakes the reader. Drops the oldest packet if the queue is full.
     pub(crate) fn push(&self, sender: SyntheticAddr, packet: &[u8]) {
-        let mut waiting = self.0.lock();
-        if waiting.packets.len() >= MAX_WAITING {
-            waiting.packets.pop_front();
+        let mut queue = self.0.lock();
+        if queue.packets.len() >= MAX_QUEUED_PACKETS {
+            queue.packets.pop_front();
         }
-        waiting.packets.push_back((sender, packet.into()));
-        let waker = waiting.waker.take();
-        drop(waiting);
+        queue.packets.push_back((sender, packet.into()));
+
+        // Release the lock first, so that the woken task does not contend for it.
+        let waker = queue.waker.take();
+        drop(queue);
         if let Some(waker) = waker {
             waker.wake();
         }
     }
 
-    /// Fills as many buffers as there are packets; pending if there are none.
+    /// Copies queued packets into `buffers` and returns how many were filled, or `Poll::Pending` if
+    /// the queue is empty.
     pub(crate) fn poll(
         &self,
         cx: &Context<'_>,
         buffers: &mut [IoSliceMut<'_>],
         metas: &mut [RecvMeta],
     ) -> Poll<usize> {
-        let mut waiting = self.0.lock();
+        let mut queue = self.0.lock();
         let mut filled = 0;
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
-            let Some((sender, packet)) = waiting.packets.pop_front() else { break };
+            let Some((sender, packet)) = queue.packets.pop_front() else { break };
             let len = packet.len().min(buffer.len());
             buffer[..len].copy_from_slice(&packet[..len]);
             *meta = RecvMeta { addr: sender.socket_addr(), len, stride: len, ecn: None, dst_ip: None };
             filled += 1;
         }
+
         if filled > 0 {
             return Poll::Ready(filled);
         }
-        waiting.waker = Some(cx.waker().clone());
+
+        queue.waker = Some(cx.waker().clone());
         Poll::Pending
     }
 }
 
-/// The writing ends of the streams to a relay. Dropping one closes its stream.
+/// The send queues of all open relay streams. Dropping a queue's sender closes its stream.
 #[derive(Debug, Default)]
 pub(crate) struct Streams(Mutex<HashMap<StreamId, mpsc::Sender<Box<[u8]>>>>);
 
 impl Streams {
-    /// Adds a stream. Its frames come out of the receiver.
+    /// Registers a stream, and returns the receiver for the frames to write to it.
     pub(crate) fn open(&self, stream: StreamId) -> mpsc::Receiver<Box<[u8]>> {
-        let (sender, frames) = mpsc::channel(FRAME_QUEUE);
+        let (sender, frames) = mpsc::channel(MAX_QUEUED_FRAMES);
         self.0.lock().insert(stream, sender);
         frames
     }
 
-    /// False if the frame is lost.
+    /// Queues a frame. Returns `false` if it was dropped because the stream is closed or its queue
+    /// is full.
     pub(crate) fn send(&self, stream: StreamId, frame: Box<[u8]>) -> bool {
         self.0.lock().get(&stream).is_some_and(|frames| frames.try_send(frame).is_ok())
     }
@@ -142,9 +160,10 @@ mod tests {
     fn queue_of_relayed_packets_is_bounded() {
         let relayed = Relayed::default();
         let sender = SyntheticAddr::of(&meetpoint_proto::NodeId::from_bytes([1; 32]));
-        for n in 0..2 * MAX_WAITING {
+        for n in 0..2 * MAX_QUEUED_PACKETS {
             relayed.push(sender, &n.to_be_bytes());
         }
-        assert_eq!(relayed.0.lock().packets.len(), MAX_WAITING);
+
+        assert_eq!(relayed.0.lock().packets.len(), MAX_QUEUED_PACKETS);
     }
 }

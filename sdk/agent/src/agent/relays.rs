@@ -1,4 +1,8 @@
-//! Acts on the results of the node's allocations, and takes the checks that arrive through them.
+//! Connects the node's relay allocations to the rest of the agent.
+//!
+//! This module computes how much the paths and requests depend on each relay, passes that demand to
+//! the relay state machine in `crate::relay`, and applies the resulting events to the paths. It
+//! also dispatches the connectivity checks that arrive through an allocation.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -14,18 +18,19 @@ use crate::small::SmallMap;
 use crate::stun::{Class, Datagram, Method};
 
 impl Agent {
-    /// Runs `act` on the relay machine, and acts on the results.
-    fn relays(&mut self, now: Instant, act: impl FnOnce(&mut RelaySet, &mut relay::Context<'_>)) {
+    /// Runs `action` on the relay state machine, then processes the resulting events.
+    fn with_relays(&mut self, now: Instant, action: impl FnOnce(&mut RelaySet, &mut relay::Context<'_>)) {
         let mut cx = relay::Context {
             env: &mut self.env,
             network: &self.network,
             challenged: &|server| self.nat.challenged(server),
         };
-        act(&mut self.relays, &mut cx);
+
+        action(&mut self.relays, &mut cx);
         self.drain_relays(now);
     }
 
-    /// Acts on changes of allocations.
+    /// Processes all pending allocation events.
     fn drain_relays(&mut self, now: Instant) {
         while let Some(news) = self.relays.poll_news() {
             match news {
@@ -34,7 +39,7 @@ impl Agent {
                     self.feed_paths(now, || path::Input::Allocated(id));
                     self.replace_relays(now);
                 }
-                News::Restored => self.repeat_repairs(now),
+                News::Restored => self.resend_repair_requests(now),
                 News::Moved(id) => self.feed_paths(now, || path::Input::AllocationMoved(id)),
                 News::Lost(id) => self.feed_paths(now, || path::Input::AllocationLost(id)),
                 News::Channel { pair, channel } => {
@@ -50,19 +55,27 @@ impl Agent {
                 News::Refused => self.try_next_relay(now),
                 News::Candidates => self.send_candidates(),
                 News::Leave { id, all: false } => {
-                    let peers = self.peers_with(|path| path.depends_on(id));
-                    peers.into_iter().for_each(|peer| self.ask_anew(now, peer));
+                    let peers = self.peers_with_path(|path| path.depends_on(id));
+                    for peer in peers {
+                        self.ask_anew(now, peer);
+                    }
                 }
                 News::Leave { id, all: true } => {
-                    let peers = self.peers_with(|path| path.uses(id));
+                    // Collect the peers first, while their paths still use the allocation.
+                    let peers = self.peers_with_path(|path| path.uses(id));
                     self.feed_paths(now, || path::Input::AllocationLost(id));
-                    peers.into_iter().for_each(|peer| self.ask_anew(now, peer));
+                    for peer in peers {
+                        self.ask_anew(now, peer);
+                    }
                 }
             }
         }
     }
 
-    /// Asks the next relay after a refusal. The server closes a relay only if it is full for everybody, and with a delay.
+    /// Switches to the next relay after the home relay rejected an allocation.
+    ///
+    /// The node cannot wait for the server to mark the relay as closed, because that happens with a
+    /// delay, and only if the relay is full for all nodes.
     fn try_next_relay(&mut self, now: Instant) {
         let Some(key) = self.relays.home.key() else { return };
         if self.sites.note_refusal(now, key, &self.relay_list.closed) {
@@ -74,14 +87,14 @@ impl Agent {
     /// Requests an allocation at a relay that has just become the home relay.
     fn want_home_relay(&mut self, now: Instant) {
         if self.is_idle() {
-            self.relays(now, |relays, cx| relays.home.want(now, cx));
+            self.with_relays(now, |relays, cx| relays.home.want(now, cx));
         } else {
             self.want_relay(now);
         }
     }
 
     /// Requests new tickets for the paths that are being repaired.
-    fn repeat_repairs(&mut self, now: Instant) {
+    fn resend_repair_requests(&mut self, now: Instant) {
         let repairs =
             self.requests.detach(|request| matches!(request.purpose, Purpose::Repair(_) | Purpose::Roam(_)));
         for number in repairs {
@@ -89,6 +102,7 @@ impl Agent {
         }
     }
 
+    /// Returns whether the node has no peers and is not trying to reach any.
     fn is_idle(&self) -> bool {
         self.peers.is_empty()
             && self.requests.is_empty()
@@ -96,58 +110,73 @@ impl Agent {
             && self.stranded.is_empty()
     }
 
-    fn peers_with(&self, is_so: impl Fn(&PathAgent) -> bool) -> Vec<NodeId> {
-        self.peers.iter().filter(|(_, peer)| is_so(&peer.path)).map(|(peer, _)| *peer).collect()
+    /// Returns the peers for which the path satisfies `predicate`.
+    fn peers_with_path(&self, predicate: impl Fn(&PathAgent) -> bool) -> Vec<NodeId> {
+        self.peers.iter().filter(|(_, peer)| predicate(&peer.path)).map(|(peer, _)| *peer).collect()
     }
 
     fn needs_relay(&self) -> bool {
         self.relay_demand(&self.relays.home).is_any
     }
 
-    /// How paths and requests depend on the allocations at one relay.
+    /// Computes how paths and requests depend on the allocations at one relay.
     fn relay_demand(&self, relays: &Relays) -> Demand {
         let mut uses = SmallMap::default();
         for id in relays.ids() {
             for Peer { path, .. } in self.peers.values().filter(|peer| peer.path.uses(id)) {
-                let used = if path.depends_on(id) { Use::Needed } else { Use::Replaceable };
-                let most = uses.get_or_insert(id, used);
-                *most = used.max(*most);
+                let usage = if path.depends_on(id) { Use::Needed } else { Use::Replaceable };
+                let strongest = uses.get_or_insert(id, usage);
+                *strongest = usage.max(*strongest);
             }
         }
+
         let is_chosen =
             |path: &PathAgent| relays.key().is_some_and(|key| path.chosen_relays().contains(&key));
         let mut paths =
             self.peers.values().map(|peer| &peer.path).filter(|path| relays.is_home() || is_chosen(path));
         let needs_stream = paths.clone().any(PathAgent::needs_stream);
-        let is_asked = relays.is_home() && !(self.requests.is_empty() && self.stranded.is_empty());
-        let is_sought = |path: &PathAgent| {
+
+        let has_waiting_requests =
+            relays.is_home() && !(self.requests.is_empty() && self.stranded.is_empty());
+        let wants_this_relay = |path: &PathAgent| {
             (relays.is_home() && path.needs_allocation()) || relays.key().is_some_and(|key| path.seeks(key))
         };
-        let is_any = needs_stream || is_asked || paths.any(is_sought);
+        let is_any = needs_stream || has_waiting_requests || paths.any(wants_this_relay);
+
         let is_idle = self.is_idle();
         Demand { is_any: is_any || (!relays.is_home() && !uses.is_empty()), is_idle, needs_stream, uses }
     }
 
-    /// Runs `act` on each relay, with the demand for it.
-    fn each_relay(&mut self, now: Instant, act: &dyn Fn(&mut Relays, &mut relay::Context<'_>, &Demand)) {
+    /// Runs `action` on each relay with its current demand, then drops relays that are unused.
+    fn for_each_relay(
+        &mut self,
+        now: Instant,
+        action: &dyn Fn(&mut Relays, &mut relay::Context<'_>, &Demand),
+    ) {
         let demands: Vec<Demand> = self.relays.all().map(|relays| self.relay_demand(relays)).collect();
-        self.relays(now, |set, cx| {
-            set.all_mut().zip(&demands).for_each(|(relays, demand)| act(relays, cx, demand));
+        self.with_relays(now, |set, cx| {
+            for (relays, demand) in set.all_mut().zip(&demands) {
+                action(relays, cx, demand);
+            }
             set.sweep(now, cx.env, &demands);
         });
     }
 
-    /// Makes sure that there is a working allocation, because a path may have to be relayed.
+    /// Ensures that there is a working allocation, because a path may have to be relayed.
     pub(super) fn want_relay(&mut self, now: Instant) {
         self.relays.home.need();
-        self.relays(now, |relays, cx| {
-            relays.all_mut().for_each(|relays| relays.verify(now, cx.env));
+        self.with_relays(now, |relays, cx| {
+            for relay in relays.all_mut() {
+                relay.verify(now, cx.env);
+            }
             relays.home.want(now, cx);
         });
     }
 
-    /// Prepares the fallback for a path that may have broken. An idle path only waits for the STUN
-    /// server's response, which the node has requested anyway.
+    /// Prepares the relay fallback for a path that may have failed.
+    ///
+    /// If the path is idle, the node only sets a deadline for the STUN request that it is sending
+    /// anyway.
     pub(super) fn path_in_doubt(&mut self, now: Instant, peer: NodeId) {
         if self.peers.get(&peer).is_some_and(|peer| peer.path.is_busy(now)) {
             self.want_relay(now);
@@ -157,101 +186,121 @@ impl Agent {
         }
     }
 
-    /// Asks for allocations at the relays that were chosen for a peer.
+    /// Requests allocations at the relays that were chosen for a peer.
     pub(super) fn want_chosen_relays(&mut self, now: Instant, peer: NodeId) {
         let chosen = self.peers.get(&peer).into_iter().flat_map(|peer| peer.path.chosen_relays());
         let servers =
             chosen.filter_map(|key| self.sites.relays.iter().find(|relay| relay.key() == Some(*key)));
+
         for server in servers.cloned().collect::<Vec<relay::Server>>() {
-            self.relays(now, |relays, cx| relays.want(now, cx, &server));
-            // The control connection may have died with the relay on the same machine.
+            self.with_relays(now, |relays, cx| relays.want(now, cx, &server));
+
+            // If the relay is down, a control connection to the same host may be dead too.
             if self.is_at_control_address(&server) && self.lacks_pair_through(peer, &server) {
                 self.control.probe(&mut self.env, now);
             }
         }
     }
 
+    /// Returns whether the relay shares an IP address with the node's rendezvous server.
     fn is_at_control_address(&self, relay: &relay::Server) -> bool {
         let control = self.membership.as_ref().map(|membership| membership.server);
         control.is_some_and(|ip| ip == relay.ip || relay.access.relay.contains(&ip))
     }
 
+    /// Returns whether the path to `peer` is still trying to establish a pair through `relay`.
     fn lacks_pair_through(&self, peer: NodeId, relay: &relay::Server) -> bool {
         let mut sought = self.peers.get(&peer).into_iter().flat_map(|peer| peer.path.sought_relays());
         sought.any(|key| Some(key) == relay.key())
     }
 
+    /// Handles the expired timers of all relays.
     pub(super) fn run_relays(&mut self, now: Instant) {
-        self.each_relay(now, &|relays, cx, demand| relays.handle_timeout(now, cx, demand));
+        self.for_each_relay(now, &|relays, cx, demand| relays.handle_timeout(now, cx, demand));
     }
 
-    /// Goes on with allocations that are to be replaced.
+    /// Advances the replacement of outdated allocations at all relays.
     pub(super) fn replace_relays(&mut self, now: Instant) {
-        self.each_relay(now, &|relays, cx, demand| relays.replace(now, cx, demand));
+        self.for_each_relay(now, &|relays, cx, demand| relays.replace(now, cx, demand));
     }
 
-    /// Sets the relay for new pairs.
+    /// Selects the home relay, which new pairs use.
     pub(super) fn choose_relay(&mut self) {
         let home = self.sites.relay(self.nat.server(), &self.relay_list.closed, &self.survey);
         self.relays.set_servers(home, &self.sites.relays);
     }
 
-    /// Notes that a STUN server has answered. Ignored while the relay's own STUN server does not answer.
+    /// Handles a UDP response from a STUN server. It is ignored while the home relay's own STUN
+    /// server is unresponsive.
     pub(super) fn udp_works(&mut self, now: Instant) {
-        let beside_relay = self.relays.home.server().into_iter().flat_map(|relay| &relay.stun);
-        if beside_relay.filter_map(|server| self.nat.answers(server.primary)).max() == Some(false) {
+        let stun_servers = self.relays.home.server().into_iter().flat_map(|relay| &relay.stun);
+        // `Some(false)` means that at least one of them was queried and none has responded.
+        let any_responds = stun_servers.filter_map(|server| self.nat.answers(server.primary)).max();
+        if any_responds == Some(false) {
             return;
         }
+
         let is_needed = self.needs_relay();
         let was_blocked = self.relays.is_udp_blocked();
-        self.relays(now, |relays, cx| relays.udp_works(now, cx, is_needed));
+        self.with_relays(now, |relays, cx| relays.udp_works(now, cx, is_needed));
+
         if was_blocked && is_needed {
             self.replace_relays(now);
         }
     }
 
+    /// Passes the result of NAT discovery to the home relay.
     pub(super) fn mapping_found(&mut self, now: Instant, mapping: Mapping) {
-        self.relays(now, |relays, cx| relays.home.mapping_found(now, cx, mapping));
+        self.with_relays(now, |relays, cx| relays.home.mapping_found(now, cx, mapping));
     }
 
-    /// The NAT has given the node another mapping: allocations follow if some path is relayed.
+    /// Handles a new NAT mapping. The allocations move to it if any path is relayed, or if the node
+    /// is likely to need them.
     pub(super) fn follow_with_relays(&mut self, now: Instant) {
         let is_relayed = self.peers.values().any(|peer| peer.path.is_relayed());
-        self.each_relay(now, &|relays, cx, _| relays.follow(now, cx, is_relayed));
+        self.for_each_relay(now, &|relays, cx, _| relays.follow(now, cx, is_relayed));
     }
 
     /// Releases all allocations.
     pub(super) fn end_relays(&mut self, now: Instant) {
         self.survey.reset(&mut self.env);
-        self.each_relay(now, &|relays, cx, _| relays.end_all(now, cx.env));
+        self.for_each_relay(now, &|relays, cx, _| relays.end_all(now, cx.env));
     }
 
-    /// A stream to the relay is open, or could not be opened, or has ended.
+    /// Handles a stream to a relay that has opened (`is_open`), failed to open, or closed.
     pub(super) fn stream_changed(&mut self, now: Instant, stream: StreamId, is_open: bool) {
         self.survey.stream_changed(now, &mut self.env, stream, is_open);
-        self.each_relay(now, &|relays, cx, _| match is_open {
-            true => relays.stream_opened(now, cx.env, stream),
-            false => relays.stream_closed(now, cx.env, stream),
+        self.for_each_relay(now, &|relays, cx, _| {
+            if is_open {
+                relays.stream_opened(now, cx.env, stream);
+            } else {
+                relays.stream_closed(now, cx.env, stream);
+            }
         });
     }
 
-    /// A relay's answer or indication.
+    /// Handles a TURN response or indication from a relay.
     pub(super) fn turn_message(&mut self, now: Instant, from: (Socket, SocketAddr), datagram: &Datagram<'_>) {
-        let carried = self.relays.at(from.0, from.1).handle(now, &mut self.env, from, datagram);
+        let (socket, source) = from;
+        let relayed = self.relays.at(socket, source).handle(now, &mut self.env, from, datagram);
         self.drain_relays(now);
-        if let Some((pair, data)) = carried {
+
+        if let Some((pair, data)) = relayed {
             self.relayed(now, pair, data);
         }
     }
 
-    /// A check that came through an allocation, or the answer to one. Data that comes before its channel is lost, as any
-    /// may be.
+    /// Handles a connectivity check, or a response to one, that arrived through an allocation.
+    ///
+    /// Application data only ends up here if it arrives before its channel is bound. It is dropped,
+    /// which is equivalent to ordinary packet loss.
     pub(super) fn relayed(&mut self, now: Instant, pair: CandidatePair, data: &[u8]) {
         let datagram = Datagram::parse(data).filter(|datagram| datagram.method() == Some(Method::Binding));
         let Some(datagram) = datagram else {
             self.env.counters.malformed += 1;
             return;
         };
+
         match datagram.class() {
             Class::Request => self.check(now, pair, &datagram),
             Class::Success | Class::Error => self.check_answered(now, pair, &datagram),

@@ -1,16 +1,19 @@
-//! One allocation on a server (RFC 8656): asking for it, keeping it, and its permissions and channels.
+//! A sans-I/O TURN client that requests and maintains one allocation (RFC 8656).
 //!
-//! Each request is a transaction of its own with its own clock, so one that is lost delays no other. An answer counts only from the
-//! server, on the socket that was used, and under our key; without a key only a challenge does (RFC 8489, section 9.2.5), and few
-//! of those in a row. [`answers`] handles the responses.
+//! Each request is a separate transaction with its own retransmission timer, so a lost request
+//! never delays another. A response is only accepted if it comes from the server, arrives on the
+//! socket that sent the request, and is authenticated with the client's key. The exception is a
+//! challenge, which is unauthenticated (RFC 8489, section 9.2.5), so the client only accepts a few
+//! of them in a row. Responses are handled in [`answers`], and permissions and channels in `peers`.
 //!
-//! The allocation follows its client to another address, if the server gives tickets for that (RFC 8016): peers,
-//! permissions and channels stay. A server that gives none tells that there is no allocation here, and another one is
-//! made.
+//! If the server issues mobility tickets (RFC 8016), the allocation can move to the node's new
+//! address and keep its peers, permissions and channels. Otherwise the server reports that the new
+//! address has no allocation, and the node requests a new one.
 //!
-//! The client of the crate `turn` (0.17.2) was measured and not used: its read loop ends on one stray ChannelData from any
-//! address, a lost ChannelBind stalls what is sent to every peer, it has no IPv6 relay, and it brings 76 crates. The
-//! server's tests use it as an independent client.
+//! We evaluated the client in the `turn` crate (0.17.2) and decided against it. A single stray
+//! ChannelData message from any address stops its read loop, and a lost ChannelBind stalls traffic
+//! to all peers. It also does not support IPv6 relaying, and it pulls in 76 crates. The server's
+//! tests use it as an independent client.
 
 mod answers;
 mod peers;
@@ -27,80 +30,106 @@ use crate::small::{SmallMap, SmallTimers};
 use crate::stun::{Ask, Credential, TransactionId};
 use peers::{FIRST_CHANNEL, Peer};
 
-/// First retransmission, as for the observation: a node that connects waits for the answer.
+/// Initial retransmission timeout. It is as short as the one for Binding requests, because a
+/// connect call may be waiting for the response.
 const FIRST_RTO: Duration = Duration::from_millis(200);
-/// Longest retransmission timeout. Each wait is twice the one before (RFC 8489, section 6.2.1).
+/// Maximum retransmission timeout. The timeout doubles after each attempt (RFC 8489, section
+/// 6.2.1).
 const MAX_RTO: Duration = Duration::from_millis(1600);
-/// Transmissions of one request (RFC 8489 calls it Rc): the last wait ends after 7.8 s.
+/// Maximum number of times a request is sent (Rc in RFC 8489). The last attempt times out 7.8 s
+/// after the first was sent.
 const MAX_SENDS: u32 = 7;
-/// Timeout for a request on a stream, which retransmits by itself (RFC 8489, section 6.2.2 has 39.5 s for a stream that is still
-/// being opened; ours is open).
+/// Timeout for a request on a stream, where the transport handles retransmission. RFC 8489, section
+/// 6.2.2 specifies 39.5 s, but that includes opening the connection.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(8);
-/// The lifetime that is asked for. The server may grant more.
+/// The allocation lifetime to request. The server may grant a longer one.
 const REQUESTED_LIFETIME: Duration = Duration::from_secs(600);
-/// Delay after a server had no room, or did not answer.
+/// Retry delay after the server was out of capacity or did not respond.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
-/// Delay after the stream of an allocation has ended. Proxies close connections at a reload, or after a fixed time.
+/// Retry delay after an allocation's stream has closed. It is short because proxies routinely close
+/// connections when they reload, or after a fixed time.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
-/// Delay after an answer that the same request would get again. Also after an alternate server's failure: a client
-/// that is sent there again within that time ignores it (RFC 8489, section 10), so that two servers do not send it to
-/// and fro.
+/// Retry delay after an error that an identical request would run into again.
+///
+/// It also applies after an alternate server has failed. RFC 8489, section 10 requires a client to
+/// ignore redirects to the same server for this long, which prevents redirect loops.
 const REFUSED_RETRY_DELAY: Duration = Duration::from_secs(300);
-/// An allocation that has responded this recently is not verified again.
+/// Verification is skipped if the server has responded within this interval.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(1);
+/// Used in place of a STUN error code when a request times out.
+const TIMED_OUT: u16 = 0;
 
-/// Changes of the allocation.
+/// An event in the life of the allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum News {
-    /// There are relayed addresses now.
+    /// The allocation was granted, so its relayed addresses are available.
     Granted,
-    /// The allocation has followed this node to its new address.
+    /// The allocation has moved to this node's new address.
     Followed,
-    /// Data to and from this peer goes by this channel from now on.
+    /// A channel was bound, and now carries the data to and from this peer.
     Bound { remote: SocketAddr },
-    /// This peer has been forgotten, and its channel with it.
+    /// This peer was idle, so it was removed along with its channel.
     Forgotten { remote: SocketAddr },
-    /// The server has not responded to [`Client::verify`] in time. Requests are still repeated.
+    /// The server did not respond to [`Client::verify`] in time. Retransmission continues.
     Silent,
-    /// The server has responded again.
+    /// The server is responding again.
     Recovered,
-    /// The allocation is over: it was never granted, or the server no longer has it. Another may be tried after `retry`.
+    /// The allocation was never granted, or no longer exists on the server. A new one may be
+    /// requested after `retry`.
     Over { retry: Duration },
 }
 
+/// The lifecycle state of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    Asking,
-    /// An earlier allocation of the same socket (437) is being ended.
+    /// Waiting for the response to Allocate.
+    Allocating,
+    /// Deleting a stale allocation on the same socket, which caused error 437.
     Clearing,
     Granted,
-    Ending,
-    Over,
+    /// Waiting for the server to confirm that the allocation is deleted.
+    Closing,
+    Closed,
 }
 
+/// The client's timers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Due {
+enum Timer {
+    /// Retransmits a request, or fails it after the last attempt.
     Transaction(TransactionId),
+    /// Refreshes the allocation.
     Refresh,
+    /// Expires if the server does not respond to [`Client::verify`].
     Silence,
+    /// Refreshes a peer's permission or channel.
     Peer(SocketAddr),
 }
 
+/// A request that is waiting for its response.
 #[derive(Debug)]
 struct Transaction {
-    ask: Ask,
+    request: Ask,
     started: Instant,
-    sent: u32,
+    /// How many times the request has been sent.
+    attempts: u32,
+    /// How many consecutive challenges preceded this request.
     challenges: u32,
 }
 
-/// How a client reaches its server.
+impl Transaction {
+    /// Returns whether this is a Refresh request, with or without a mobility ticket.
+    fn is_refresh(&self) -> bool {
+        matches!(self.request, Ask::Refresh(_) | Ask::Follow { .. })
+    }
+}
+
+/// The socket, server address and credentials that a client uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Access {
     /// The main socket, or a stream.
     pub(crate) socket: Socket,
     pub(crate) server: SocketAddr,
-    /// The addresses at which the server relays. They tell it from other servers.
+    /// The server's relay addresses, which distinguish it from other servers.
     pub(crate) relay: Vec<IpAddr>,
     pub(crate) username: String,
     pub(crate) password: String,
@@ -108,42 +137,46 @@ pub(crate) struct Access {
     pub(crate) others: Vec<IpAddr>,
 }
 
-/// The client of one allocation.
+/// A TURN client for a single allocation.
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) id: AllocationId,
     access: Access,
     credential: Option<Credential>,
     phase: Phase,
-    /// By family: IPv4, IPv6.
+    /// The relayed IPv4 and IPv6 addresses, in that order.
     relayed: [Option<SocketAddr>; 2],
+    /// Whether the client has already tried to delete a stale allocation. It only tries once.
     has_cleared: bool,
-    /// The allocation has ended because the server was silent.
+    /// Whether the allocation failed because the server did not respond.
     pub(crate) is_unanswered: bool,
     is_silent: bool,
     /// When the server last responded.
-    heard_at: Option<Instant>,
-    /// The shortest time that a request has taken.
+    last_response: Option<Instant>,
+    /// The shortest round-trip time measured so far.
     round_trip: Option<Duration>,
-    /// The error code with which the relay has refused or ended the allocation.
+    /// The error code that closed the allocation, or [`TIMED_OUT`].
     last_error: Option<u16>,
     /// The mobility ticket (RFC 8016).
     ticket: Option<Vec<u8>>,
     /// Servers that have redirected the client.
-    left: Vec<SocketAddr>,
+    redirected_from: Vec<SocketAddr>,
     transactions: SmallMap<TransactionId, Transaction>,
     peers: SmallMap<SocketAddr, Peer>,
+    /// The peer for each channel number in use.
     numbers: SmallMap<u16, SocketAddr>,
     next_number: u16,
-    /// Numbers of forgotten peers, the newest first.
-    past: VecDeque<(SocketAddr, u16)>,
-    due: SmallTimers<Due>,
+    /// The channel numbers of removed peers, most recent first.
+    past_channels: VecDeque<(SocketAddr, u16)>,
+    timers: SmallTimers<Timer>,
     news: VecDeque<News>,
 }
 
 impl Client {
-    /// Asks for an allocation. A credential of an earlier exchange with the server, by the same socket, saves the
-    /// challenge.
+    /// Creates a client and sends its Allocate request.
+    ///
+    /// Passing the `credential` from an earlier exchange with the server on the same socket saves
+    /// the round trip for the challenge.
     pub(crate) fn new(
         env: &mut Env,
         now: Instant,
@@ -155,32 +188,34 @@ impl Client {
             id,
             credential: credential.filter(|credential| credential.username() == access.username),
             access,
-            phase: Phase::Asking,
+            phase: Phase::Allocating,
             relayed: [None; 2],
             has_cleared: false,
             is_unanswered: false,
             is_silent: false,
-            heard_at: None,
+            last_response: None,
             round_trip: None,
             last_error: None,
             ticket: None,
-            left: Vec::new(),
+            redirected_from: Vec::new(),
             transactions: SmallMap::default(),
             peers: SmallMap::default(),
             numbers: SmallMap::default(),
             next_number: FIRST_CHANNEL,
-            past: VecDeque::new(),
-            due: SmallTimers::default(),
+            past_channels: VecDeque::new(),
+            timers: SmallTimers::default(),
             news: VecDeque::new(),
         };
+
         client.allocate(env, now);
         client
     }
 
-    /// Sends Allocate. An allocation on a stream ends with the stream, so it can't be mobile.
+    /// Sends an Allocate request. Mobility is only requested over UDP, because an allocation on a
+    /// stream is deleted when the stream closes.
     fn allocate(&mut self, env: &mut Env, now: Instant) {
         let is_mobile = !self.is_stream();
-        self.ask(env, now, Ask::Allocate { is_mobile }, 0);
+        self.start_request(env, now, Ask::Allocate { is_mobile }, 0);
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -191,30 +226,33 @@ impl Client {
         self.phase == Phase::Granted
     }
 
+    /// Returns whether the client has closed and can be dropped.
     pub(crate) fn is_over(&self) -> bool {
-        self.phase == Phase::Over
+        self.phase == Phase::Closed
     }
 
-    /// Whether the allocation can follow this node to another address.
+    /// Returns whether the allocation can move with this node to a new address.
     pub(crate) fn is_mobile(&self) -> bool {
         self.is_granted() && (self.ticket.is_some() || self.is_stream())
     }
 
-    /// Whether this side has given the allocation up.
+    /// Returns whether the client is closing or has closed.
     pub(crate) fn is_ending(&self) -> bool {
-        matches!(self.phase, Phase::Ending | Phase::Over)
+        matches!(self.phase, Phase::Closing | Phase::Closed)
     }
 
-    /// Whether the server has failed the last [verification](Self::verify), and not responded since.
+    /// Returns whether the server failed the last [verification](Self::verify) and has not
+    /// responded since.
     pub(crate) fn is_silent(&self) -> bool {
         self.is_silent
     }
 
-    /// Whether the allocation works, or may be granted soon.
+    /// Returns whether the allocation works or may be granted soon.
     pub(crate) fn is_alive(&self) -> bool {
         !self.is_ending() && !self.is_silent
     }
 
+    /// Returns whether the allocation was ever granted, even if it has closed since.
     pub(crate) fn was_granted(&self) -> bool {
         self.relayed.iter().any(Option::is_some)
     }
@@ -223,103 +261,113 @@ impl Client {
         self.round_trip
     }
 
-    /// The relayed addresses.
+    /// Returns the relayed addresses, or nothing unless the allocation is currently granted.
     pub(crate) fn relayed(&self) -> impl Iterator<Item = SocketAddr> + '_ {
-        let granted = self.relayed.iter().flatten().copied();
-        granted.filter(|_| self.is_granted())
+        let relayed = if self.is_granted() { self.relayed } else { [None; 2] };
+        relayed.into_iter().flatten()
     }
 
-    /// Whether the allocation can send to IPv4 addresses, and to IPv6 addresses.
+    /// Returns whether the allocation can send to IPv4 and to IPv6 addresses, in that order.
     pub(crate) fn reaches(&self) -> [bool; 2] {
         self.relayed.map(|relayed| self.is_granted() && relayed.is_some())
     }
 
-    /// True if the allocation can send to this address.
+    /// Returns whether the allocation can send to `remote`.
     pub(crate) fn reaches_to(&self, remote: SocketAddr) -> bool {
         self.reaches()[usize::from(remote.is_ipv6())]
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.due.next()
+        self.timers.next()
     }
 
     pub(crate) fn poll_news(&mut self) -> Option<News> {
         self.news.pop_front()
     }
 
-    /// Whether this is the same relay and the same user, whenever the credential expires.
+    /// Returns whether `access` is for the same relay and user, ignoring the expiry time in the
+    /// username.
     pub(crate) fn is_of(&self, access: &StunAccess) -> bool {
         let user = |name: &str| name.split_once(':').map(|(_, user)| user.to_owned());
         self.access.relay == access.relay && user(&self.access.username) == user(&access.username)
     }
 
-    /// Later requests name this user, who must be the same but for the expiry (RFC 8656, section 5).
+    /// Uses a new username and password for future requests. The username may only differ in its
+    /// expiry time (RFC 8656, section 5).
     pub(crate) fn renew(&mut self, username: &str, password: &str) {
         self.credential = self.credential.as_ref().map(|known| known.of_user(username, password));
         username.clone_into(&mut self.access.username);
         password.clone_into(&mut self.access.password);
     }
 
-    /// Ends the allocation, and tells the server if possible.
+    /// Closes the client, and deletes the allocation on the server if possible.
     pub(crate) fn end(&mut self, env: &mut Env, now: Instant) {
         if self.is_ending() {
             return;
         }
-        // A late retransmission to a silent server could delete the socket's next allocation.
-        let was_known = self.is_granted() && !self.is_silent;
+
         self.transactions.clear();
-        self.due = SmallTimers::default();
-        self.phase = if was_known { Phase::Ending } else { Phase::Over };
-        if was_known {
-            self.ask(env, now, Ask::Refresh(Duration::ZERO), 0);
+        self.timers = SmallTimers::default();
+
+        // Send nothing to an unresponsive server: a late retransmission could delete the next
+        // allocation on this socket.
+        if self.is_granted() && !self.is_silent {
+            self.phase = Phase::Closing;
+            self.start_request(env, now, Ask::Refresh(Duration::ZERO), 0);
+        } else {
+            self.phase = Phase::Closed;
         }
     }
 
     /// Handles the loss of the allocation's stream.
     pub(crate) fn broke(&mut self) {
-        self.over(if self.is_granted() { RECONNECT_DELAY } else { RETRY_DELAY });
+        self.fail(if self.is_granted() { RECONNECT_DELAY } else { RETRY_DELAY });
     }
 
-    /// Checks now whether the server still has the allocation, and moves it to this node's current address.
+    /// Checks that the allocation still exists on the server, and moves it to this node's current
+    /// address if there is a mobility ticket.
     pub(crate) fn probe(&mut self, env: &mut Env, now: Instant) {
-        let is_asked = |ask: &Ask| matches!(ask, Ask::Refresh(_) | Ask::Follow { .. });
-        if !self.is_granted() || self.transactions.values().any(|running| is_asked(&running.ask)) {
+        if !self.is_granted() || self.transactions.values().any(Transaction::is_refresh) {
             return;
         }
-        if !self.follow(env, now) {
-            self.ask(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
+
+        if !self.try_move(env, now) {
+            self.start_request(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
         }
     }
 
     /// Reports [`News::Silent`] unless the server responds within `timeout`.
     pub(crate) fn verify(&mut self, env: &mut Env, now: Instant, timeout: Duration) {
-        let is_fresh = self.is_granted() && self.heard_at.is_some_and(|at| now < at + VERIFY_INTERVAL);
-        // A stream that has just opened has shown that it reaches the server.
+        let is_fresh = self.is_granted() && self.last_response.is_some_and(|at| now < at + VERIFY_INTERVAL);
+        // Opening the stream has just proven that the server is reachable.
         let is_new_stream = self.is_stream() && !self.is_granted();
-        if is_fresh || is_new_stream || !self.is_alive() || self.due.get(&Due::Silence).is_some() {
+        if is_fresh || is_new_stream || !self.is_alive() || self.timers.get(&Timer::Silence).is_some() {
             return;
         }
 
-        self.due.set(Due::Silence, Some(now + timeout));
+        self.timers.set(Timer::Silence, Some(now + timeout));
         if self.is_granted() {
-            self.ask(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
+            self.start_request(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
         }
     }
 
-    /// Notes a response to a request that was first sent at `started`.
-    fn heard(&mut self, now: Instant, started: Instant) {
+    /// Records a response to a request that was first sent at `started`.
+    fn record_response(&mut self, now: Instant, started: Instant) {
         let elapsed = now.saturating_duration_since(started);
         self.round_trip = Some(self.round_trip.map_or(elapsed, |known| known.min(elapsed)));
-        self.heard_at = Some(now);
+        self.last_response = Some(now);
 
-        self.due.set(Due::Silence, None);
+        self.timers.set(Timer::Silence, None);
         if std::mem::take(&mut self.is_silent) {
             self.news.push_back(News::Recovered);
         }
     }
 
-    /// The node's NAT shows it at another address, to which the server has given this challenge. An allocation that no path depends
-    /// on does not follow: it would cost an idle node more than it is worth.
+    /// Handles a change of the node's NAT mapping. `challenged` is the credential from the server's
+    /// challenge to the new address.
+    ///
+    /// The allocation is only moved if `is_needed`, because for an idle node the traffic is not
+    /// worth it.
     pub(crate) fn moved(
         &mut self,
         env: &mut Env,
@@ -327,88 +375,104 @@ impl Client {
         challenged: Option<&Credential>,
         is_needed: bool,
     ) {
-        self.ticket.take_if(|_| !is_needed);
-        if let Some(fresh) = challenged.filter(|_| !self.is_stream()) {
+        if !is_needed {
+            self.ticket = None;
+        }
+        if let Some(fresh) = challenged
+            && !self.is_stream()
+        {
             self.credential = Some(fresh.of_user(&self.access.username, &self.access.password));
         }
-        // Requests from the old address are not answered to this one.
-        let is_refresh = |running: &Transaction| matches!(running.ask, Ask::Refresh(_) | Ask::Follow { .. });
-        let stale: Vec<TransactionId> =
-            self.transactions.iter().filter(|(_, running)| is_refresh(running)).map(|(id, _)| *id).collect();
+
+        // Responses to pending refreshes would go to the old address, so stop waiting for them.
         if self.is_granted() {
-            stale.into_iter().for_each(|id| drop(self.take(id)));
+            let refreshes = self.transactions.iter().filter(|(_, transaction)| transaction.is_refresh());
+            let stale: Vec<TransactionId> = refreshes.map(|(id, _)| *id).collect();
+            for id in stale {
+                self.remove_transaction(id);
+            }
         }
+
         self.probe(env, now);
     }
 
-    /// Moves the allocation to the node's current address, if there is a mobility ticket.
-    fn follow(&mut self, env: &mut Env, now: Instant) -> bool {
-        let ticket = self.ticket.clone();
-        let has_one = ticket.is_some();
-        if let Some(ticket) = ticket {
-            self.ask(env, now, Ask::Follow { lifetime: REQUESTED_LIFETIME, ticket }, 0);
-        }
-        has_one
+    /// Asks the server to move the allocation to the node's current address. Returns `false` if
+    /// there is no mobility ticket.
+    fn try_move(&mut self, env: &mut Env, now: Instant) -> bool {
+        let Some(ticket) = self.ticket.clone() else { return false };
+
+        self.start_request(env, now, Ask::Follow { lifetime: REQUESTED_LIFETIME, ticket }, 0);
+        true
     }
 
+    /// Handles expired timers.
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant) {
-        while let Some(due) = self.due.pop_due(now) {
-            match due {
-                Due::Transaction(id) => self.repeat(env, now, id),
-                Due::Refresh => self.ask(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0),
-                Due::Silence => {
+        while let Some(timer) = self.timers.pop_due(now) {
+            match timer {
+                Timer::Transaction(id) => self.send_attempt(env, now, id),
+                Timer::Refresh => self.start_request(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0),
+                Timer::Silence => {
                     self.is_silent = true;
                     self.news.push_back(News::Silent);
                 }
-                Due::Peer(remote) => self.refresh_peer(env, now, remote),
+                Timer::Peer(remote) => self.refresh_peer(env, now, remote),
             }
         }
     }
 
-    /// Schedules the refresh after half of the lifetime, which leaves the other half for failures.
-    fn refresh_in(&mut self, env: &Env, now: Instant, lifetime: Option<Duration>) {
+    /// Schedules a refresh halfway through the lifetime, which leaves time to recover from
+    /// failures.
+    fn schedule_refresh(&mut self, env: &Env, now: Instant, lifetime: Option<Duration>) {
         let lifetime =
             lifetime.unwrap_or(REQUESTED_LIFETIME).clamp(REQUESTED_LIFETIME / 10, 6 * REQUESTED_LIFETIME);
         let due = now + lifetime / 2;
-        self.due.set(Due::Refresh, env.keepalive.beat_for(due).or(Some(due)));
+
+        // An idle node sends the refresh together with a keepalive.
+        self.timers.set(Timer::Refresh, env.keepalive.beat_for(due).or(Some(due)));
     }
 
-    fn over(&mut self, retry: Duration) {
-        let retry = if self.left.is_empty() { retry } else { retry.max(REFUSED_RETRY_DELAY) };
-        if self.phase != Phase::Over {
+    /// Closes the client and reports that a new allocation may be requested after `retry`.
+    fn fail(&mut self, retry: Duration) {
+        let retry = if self.redirected_from.is_empty() { retry } else { retry.max(REFUSED_RETRY_DELAY) };
+        if self.phase != Phase::Closed {
             self.news.push_back(News::Over { retry });
         }
-        self.phase = Phase::Over;
+
+        self.phase = Phase::Closed;
         self.transactions.clear();
-        self.due = SmallTimers::default();
+        self.timers = SmallTimers::default();
     }
 
-    fn take(&mut self, id: TransactionId) -> Option<Transaction> {
-        self.due.set(Due::Transaction(id), None);
+    fn remove_transaction(&mut self, id: TransactionId) -> Option<Transaction> {
+        self.timers.set(Timer::Transaction(id), None);
         self.transactions.remove(&id)
     }
 
-    fn ask(&mut self, env: &mut Env, now: Instant, ask: Ask, challenges: u32) {
+    /// Starts a transaction. `challenges` is the number of consecutive challenges that led to it.
+    fn start_request(&mut self, env: &mut Env, now: Instant, request: Ask, challenges: u32) {
         let id = env.transaction_id();
-        self.transactions.insert(id, Transaction { ask, started: now, sent: 0, challenges });
-        self.repeat(env, now, id);
+        self.transactions.insert(id, Transaction { request, started: now, attempts: 0, challenges });
+        self.send_attempt(env, now, id);
     }
 
-    fn repeat(&mut self, env: &mut Env, now: Instant, id: TransactionId) {
+    /// Sends or retransmits a request, or fails it if no attempts remain.
+    fn send_attempt(&mut self, env: &mut Env, now: Instant, id: TransactionId) {
         let is_stream = self.is_stream();
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
-        let most = if is_stream { 1 } else { MAX_SENDS };
-        if transaction.sent >= most {
-            self.is_unanswered = !matches!(transaction.ask, Ask::Permit(_) | Ask::Bind { .. });
-            return self.refused(env, now, id, 0);
+
+        let max_attempts = if is_stream { 1 } else { MAX_SENDS };
+        if transaction.attempts >= max_attempts {
+            self.is_unanswered = !matches!(transaction.request, Ask::Permit(_) | Ask::Bind { .. });
+            self.handle_error(env, now, id, TIMED_OUT);
+            return;
         }
-        let wait = match is_stream {
-            true => STREAM_TIMEOUT,
-            false => (FIRST_RTO * (1 << transaction.sent)).min(MAX_RTO),
-        };
-        transaction.sent += 1;
-        let payload = transaction.ask.write(id, self.credential.as_ref());
-        self.due.set(Due::Transaction(id), Some(now + wait));
+
+        let timeout =
+            if is_stream { STREAM_TIMEOUT } else { (FIRST_RTO * (1 << transaction.attempts)).min(MAX_RTO) };
+        transaction.attempts += 1;
+        let payload = transaction.request.write(id, self.credential.as_ref());
+
+        self.timers.set(Timer::Transaction(id), Some(now + timeout));
         self.transmit(env, now, payload);
     }
 

@@ -1,4 +1,9 @@
-//! The Allocate request (RFC 8656, section 7.2).
+//! Handles the TURN Allocate request (RFC 8656, section 7.2).
+//!
+//! The request is validated and charged to the quotas, and the allocation is inserted into the
+//! table. The response is usually deferred until the driver has opened the relay sockets, or until
+//! another shard has handed over a reserved port. It is only sent immediately if the client redeems
+//! a port that is reserved on this shard.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -25,13 +30,14 @@ use crate::response::{Request, TurnError, protect};
 use crate::server::StunServer;
 use crate::shared::ShardId;
 
-/// UDP's protocol number, the only transport towards peers (RFC 8656, section 18.8).
-const UDP: u8 = 17;
-/// The reserve bit of EVEN-PORT (RFC 8656, section 18.7).
-const RESERVE: u8 = 0x80;
+/// The protocol number of UDP, the only supported transport to peers (RFC 8656, section 18.8).
+const PROTOCOL_UDP: u8 = 17;
+/// The bit in EVEN-PORT that also reserves the next port (RFC 8656, section 18.7).
+const RESERVE_BIT: u8 = 0x80;
 
 impl StunServer {
-    /// A relay socket is open. If its allocation has all of its sockets now, the Allocate gets its response.
+    /// Handles a relay socket that has opened. Sends the Allocate response once all of the
+    /// allocation's sockets are open.
     pub(crate) fn relay_opened(&mut self, now: Instant, id: RelayId) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(key) = relay.opened(now, id, &mut self.random) {
@@ -39,80 +45,92 @@ impl StunServer {
         }
     }
 
-    /// A relay socket could not be opened. If there is no other port to try, the Allocate is refused.
+    /// Handles a relay socket that failed to open. Rejects the Allocate request if there is no
+    /// other port to try.
     pub(crate) fn relay_failed(&mut self, now: Instant, id: RelayId, is_port_taken: bool) {
         let Some(relay) = &mut self.relay else { return };
-        let refused = relay.failed(now, id, is_port_taken, &mut self.random);
-        self.refuse_for_ports(refused);
-    }
-
-    /// No file descriptor was left for a relay socket. If no allocation can be evicted, the Allocate is refused.
-    pub(crate) fn out_of_descriptors(&mut self, now: Instant, id: RelayId) {
-        let refused = self.relay.as_mut().and_then(|relay| relay.out_of_descriptors(now, id));
-        self.refuse_for_ports(refused);
-    }
-
-    /// Goes on opening sockets for an allocation.
-    pub(crate) fn open_sockets(&mut self, now: Instant, key: Key) {
-        let Some(relay) = &mut self.relay else { return };
-        let refused = relay.try_again(now, key, &mut self.random);
-        self.refuse_for_ports(refused);
-    }
-
-    fn refuse_for_ports(&mut self, refused: Option<Allocation>) {
-        if let Some(allocation) = refused {
-            self.refused(Quota::Ports, allocation.credential.user(), allocation.tuple.client);
-            self.refuse_allocate(&allocation, Quota::Ports.error());
+        if let Some(allocation) = relay.failed(now, id, is_port_taken, &mut self.random) {
+            self.reject_out_of_ports(&allocation);
         }
     }
 
-    /// Counts a request that a quota does not allow, and remembers its user and source.
+    /// Handles running out of file descriptors while opening a relay socket. Rejects the Allocate
+    /// request if no other allocation can be evicted.
+    pub(crate) fn out_of_descriptors(&mut self, now: Instant, id: RelayId) {
+        let Some(relay) = &mut self.relay else { return };
+        if let Some(allocation) = relay.out_of_descriptors(now, id) {
+            self.reject_out_of_ports(&allocation);
+        }
+    }
+
+    /// Resumes opening the sockets of a pending allocation.
+    pub(crate) fn open_sockets(&mut self, now: Instant, key: Key) {
+        let Some(relay) = &mut self.relay else { return };
+        if let Some(allocation) = relay.try_again(now, key, &mut self.random) {
+            self.reject_out_of_ports(&allocation);
+        }
+    }
+
+    /// Rejects the Allocate request of an allocation that could not get a port.
+    fn reject_out_of_ports(&mut self, allocation: &Allocation) {
+        self.refused(Quota::Ports, allocation.credential.user(), allocation.tuple.client);
+        self.refuse_allocate(allocation, Quota::Ports.error());
+    }
+
+    /// Counts a request that exceeded a quota, and records its user and source address.
     pub(super) fn refused(&mut self, quota: Quota, user: &str, source: SocketAddr) {
         self.counters.relay.refused.count(quota);
         self.last_refusal = Some(QuotaRefusal { quota, user: user.to_owned(), source });
     }
 
-    /// Sends the response to an Allocate that waited for its sockets.
+    /// Sends the deferred success response to an Allocate request.
     pub(crate) fn answer_allocate(&mut self, key: Key) {
         let Some(relay) = &self.relay else { return };
-        let (Some(mut writer), Some(allocation)) = (relay.allocate_response(key), relay.slab.get(key)) else {
-            return;
-        };
+        let Some(mut writer) = relay.allocate_response(key) else { return };
+        let Some(allocation) = relay.slab.get(key) else { return };
+
         self.counters.relay.allocate += 1;
         protect(&mut writer, Some(allocation.credential.key()), allocation.has_fingerprint);
-        let (tuple, holder) = (allocation.tuple, allocation.holder);
+
+        let tuple = allocation.tuple;
+        let holder = allocation.holder;
         let relayed = relay.relayed_addresses(allocation);
         self.transmit(tuple, writer.finish());
+
         if let Holder::Node(presence) = holder {
             self.push(Output::Allocated { presence, relayed });
         }
     }
 
-    /// Sends an error response to an Allocate that waited for its sockets.
+    /// Sends a deferred error response to an Allocate request.
     pub(crate) fn refuse_allocate(&mut self, allocation: &Allocation, error: TurnError) {
         let mut writer = Writer::new(Class::Error, ALLOCATE, allocation.transaction_id);
         writer.error_code(error.code());
         protect(&mut writer, Some(allocation.credential.key()), allocation.has_fingerprint);
+
         self.counters.errors.count(error.code());
         self.counters.errors_by_method.allocate.count(error.code());
         self.transmit(allocation.tuple, writer.finish());
     }
 }
 
-/// The ports that an Allocate requests.
-enum Requested {
-    NewPorts { wanted: WantedPorts, address_error: Option<(Family, TurnError)> },
-    ReservedPort([u8; 8]),
+/// The ports that an Allocate request asks for.
+enum RequestedPorts {
+    /// Ports from the pool. `address_error` reports a requested family that is unavailable.
+    New { wanted: WantedPorts, address_error: Option<(Family, TurnError)> },
+    /// The port that was reserved under this RESERVATION-TOKEN.
+    Reserved([u8; 8]),
 }
 
-/// The shard at which a reserved port is: this one or another.
-enum Reserved {
-    Here(RelayId),
-    AtShard(ShardId),
+/// The shard that holds a reserved port.
+enum ReservationOwner {
+    ThisShard(RelayId),
+    OtherShard(ShardId),
 }
 
 impl AllocationTable {
-    /// Makes an allocation. The response follows when its sockets are open.
+    /// Handles an authenticated Allocate request. The response is deferred until the allocation's
+    /// sockets are open.
     pub(super) fn allocate(
         &mut self,
         request: &Request<'_>,
@@ -121,20 +139,22 @@ impl AllocationTable {
     ) -> Result<Outcome, Denial> {
         let message = &request.message;
         if let Some(key) = self.find(&request.tuple) {
-            return Ok(self.allocate_again(key, message, &credential)?);
+            return Ok(self.handle_duplicate_allocate(key, message, &credential)?);
         }
+
         let lifetime = read_lifetime(message)?.unwrap_or(DEFAULT_LIFETIME);
         let mobility = MobilitySecret::requested(message, request.listener.transport, random)?;
-        let requested = self.read_allocate(message)?;
+        let requested = self.parse_allocate(message)?;
         let holder = Holder::of(credential.user())
             .filter(|holder| !self.is_removed(*holder))
             .ok_or(TurnError::Forbidden)?;
         let reserved = match requested {
-            Requested::ReservedPort(token) => Some(self.find_reserved(token, credential.user())?),
-            Requested::NewPorts { .. } => None,
+            RequestedPorts::Reserved(token) => Some(self.find_reserved(token, credential.user())?),
+            RequestedPorts::New { .. } => None,
         };
+
         let share = self.take_share(request, credential.named_user())?;
-        let new = NewAllocation {
+        let params = NewAllocation {
             tuple: request.tuple,
             transport: request.listener.transport,
             credential,
@@ -145,9 +165,10 @@ impl AllocationTable {
             lifetime_s: lifetime.clamp(DEFAULT_LIFETIME, MAX_LIFETIME).as_secs() as u32,
             mobility,
         };
-        let mut allocation = Allocation::new(new, share, Self::opening_ends(request.now));
+        let mut allocation = Allocation::new(params, share, Self::opening_ends(request.now));
+
         match (requested, reserved) {
-            (Requested::NewPorts { wanted, address_error }, _) => {
+            (RequestedPorts::New { wanted, address_error }, _) => {
                 allocation.address_error = address_error;
                 let key = self.insert(allocation);
                 if let Err(quota) = self.open(request.now, key, wanted, random) {
@@ -156,118 +177,147 @@ impl AllocationTable {
                 }
                 Ok(Outcome::Later)
             }
-            (Requested::ReservedPort(token), Some(Reserved::Here(socket))) => {
+            (RequestedPorts::Reserved(token), Some(ReservationOwner::ThisShard(socket))) => {
                 let key = self.insert(allocation);
                 self.redeem(token, socket, key);
                 self.activate(request.now, key);
                 Ok(self.allocate_response(key).map_or(Outcome::Later, Outcome::Response))
             }
-            (Requested::ReservedPort(token), Some(Reserved::AtShard(shard))) => {
+            (RequestedPorts::Reserved(token), Some(ReservationOwner::OtherShard(shard))) => {
                 let user = allocation.credential.user().into();
                 allocation.opening = Some(Opening::Claim);
                 let claim = self.insert(allocation);
                 let message = ToShard::Claim { by: self.shard, claim, token, user };
                 Ok(Outcome::AskShard(shard, ShardMessage(message)))
             }
-            (Requested::ReservedPort(_), None) => Err(TurnError::InsufficientCapacity.into()),
+            (RequestedPorts::Reserved(_), None) => Err(TurnError::InsufficientCapacity.into()),
         }
     }
 
-    /// Finds the port that was reserved under a token. If it is at another shard, only that shard knows whether it exists.
-    fn find_reserved(&self, token: [u8; 8], user: &str) -> Result<Reserved, TurnError> {
+    /// Locates the port that was reserved under `token`.
+    ///
+    /// The token's first byte identifies the shard. If that is another shard, the reservation
+    /// cannot be verified here.
+    fn find_reserved(&self, token: [u8; 8], user: &str) -> Result<ReservationOwner, TurnError> {
         let shard = ShardId(token[0]);
         if shard == self.shard {
             let socket = self.reserved(token, user);
-            return socket.map(Reserved::Here).ok_or(TurnError::InsufficientCapacity);
+            return socket.map(ReservationOwner::ThisShard).ok_or(TurnError::InsufficientCapacity);
         }
-        let exists = shard.0 < self.shared.shards();
-        exists.then_some(Reserved::AtShard(shard)).ok_or(TurnError::InsufficientCapacity)
+        if shard.0 >= self.shared.shards() {
+            return Err(TurnError::InsufficientCapacity);
+        }
+
+        Ok(ReservationOwner::OtherShard(shard))
     }
 
-    /// An Allocate at a 5-tuple that has an allocation. A retransmission gets the same response again, once there is one.
-    /// Everything else is a mismatch.
-    fn allocate_again(
+    /// Handles an Allocate request for a 5-tuple that already has an allocation.
+    ///
+    /// A retransmission gets the original response, as soon as that is ready. Any other request
+    /// fails with 437 (Allocation Mismatch).
+    fn handle_duplicate_allocate(
         &self,
         key: Key,
         message: &Message<'_>,
         credential: &Credential,
     ) -> Result<Outcome, TurnError> {
         let allocation = self.slab.get(key).ok_or(TurnError::AllocationMismatch)?;
-        let is_repeated = allocation.transaction_id == message.transaction_id()
+        let is_retransmission = allocation.transaction_id == message.transaction_id()
             && allocation.credential.user() == credential.user();
-        if !is_repeated {
+        if !is_retransmission {
             return Err(TurnError::AllocationMismatch);
         }
+
         match self.allocate_response(key) {
             Some(response) if allocation.opening.is_none() => Ok(Outcome::Response(response)),
             _ => Ok(Outcome::Later),
         }
     }
 
-    fn read_allocate(&self, message: &Message<'_>) -> Result<Requested, TurnError> {
+    /// Parses and validates the attributes that select the transport, address families and ports.
+    fn parse_allocate(&self, message: &Message<'_>) -> Result<RequestedPorts, TurnError> {
         match message.attribute(attr::REQUESTED_TRANSPORT) {
-            Some([UDP, _, _, _]) => {}
+            Some([PROTOCOL_UDP, _, _, _]) => {}
             Some([_, _, _, _]) => return Err(TurnError::UnsupportedTransport),
             _ => return Err(TurnError::BadRequest),
         }
+
         let family = message.attribute(attr::REQUESTED_ADDRESS_FAMILY);
         let additional = message.attribute(attr::ADDITIONAL_ADDRESS_FAMILY);
         let parity = match message.attribute(attr::EVEN_PORT) {
             None => Parity::Any,
-            Some([flags]) if flags & RESERVE != 0 => Parity::EvenWithNext,
+            Some([flags]) if flags & RESERVE_BIT != 0 => Parity::EvenWithNext,
             Some([_]) => Parity::Even,
             Some(_) => return Err(TurnError::BadRequest),
         };
+
         if let Some(token) = message.attribute(attr::RESERVATION_TOKEN) {
-            let is_alone = family.is_none() && additional.is_none() && parity == Parity::Any;
-            let token = token.try_into().ok().filter(|_| is_alone);
-            return token.map(Requested::ReservedPort).ok_or(TurnError::BadRequest);
+            // A reserved port already determines the address family and the parity.
+            if family.is_some() || additional.is_some() || parity != Parity::Any {
+                return Err(TurnError::BadRequest);
+            }
+            let token = token.try_into().map_err(|_| TurnError::BadRequest)?;
+            return Ok(RequestedPorts::Reserved(token));
         }
+
         match (family, additional) {
             (Some(_), Some(_)) => Err(TurnError::BadRequest),
             (None, Some(value)) => {
-                // Only IPv6 can be requested in addition, and not together with a reserved port.
-                let is_good = read_family(value)? == Some(Family::V6) && parity != Parity::EvenWithNext;
-                if is_good { Ok(self.both_families(parity)) } else { Err(TurnError::BadRequest) }
+                // The additional family must be IPv6, and cannot be combined with a reservation.
+                if read_family(value)? != Some(Family::V6) || parity == Parity::EvenWithNext {
+                    return Err(TurnError::BadRequest);
+                }
+                Ok(self.dual_stack_ports(parity))
             }
             (family, None) => {
-                let family = family.map_or(Ok(Some(Family::V4)), read_family)?;
+                let family = match family {
+                    Some(value) => read_family(value)?,
+                    None => Some(Family::V4),
+                };
                 let family = family
                     .filter(|family| self.ports.has(*family))
                     .ok_or(TurnError::AddressFamilyNotSupported)?;
+
                 let families = Family::BOTH.map(|each| each == family);
                 let wanted = WantedPorts { families, parity };
-                Ok(Requested::NewPorts { wanted, address_error: None })
+                Ok(RequestedPorts::New { wanted, address_error: None })
             }
         }
     }
 
-    /// Both address families, or the one that the relay has and an error for the other.
-    fn both_families(&self, parity: Parity) -> Requested {
+    /// Requests ports in both address families. If the relay supports only one of them, the other
+    /// is reported as an address error.
+    fn dual_stack_ports(&self, parity: Parity) -> RequestedPorts {
         let families = Family::BOTH.map(|family| self.ports.has(family));
         let missing = Family::BOTH.into_iter().find(|family| !self.ports.has(*family));
         let address_error = missing.map(|family| (family, TurnError::AddressFamilyNotSupported));
-        Requested::NewPorts { wanted: WantedPorts { families, parity }, address_error }
+
+        RequestedPorts::New { wanted: WantedPorts { families, parity }, address_error }
     }
 
-    /// The success response to Allocate, without integrity and fingerprint.
+    /// Builds the success response to an Allocate request, without the integrity and fingerprint
+    /// attributes.
     fn allocate_response(&self, key: Key) -> Option<Writer> {
         let allocation = self.slab.get(key)?;
         let mut writer = Writer::new(Class::Success, ALLOCATE, allocation.transaction_id);
+
         for id in allocation.sockets.into_iter().flatten() {
             writer.xor_address(attr::XOR_RELAYED_ADDRESS, self.ports.get(id)?.lease.seen());
         }
         if let Some((family, error)) = allocation.address_error {
             writer.address_error_code(family, error.code());
         }
+
         writer.attribute(attr::LIFETIME, &allocation.lifetime_s.to_be_bytes());
         if let Some(token) = allocation.reservation_token {
             writer.attribute(attr::RESERVATION_TOKEN, &token);
         }
         self.write_ticket(&mut writer, key);
+
         let client = allocation.tuple.client;
-        let seen = SocketAddr::new(client.ip().to_canonical(), client.port());
-        writer.xor_address(attr::XOR_MAPPED_ADDRESS, seen);
+        let mapped = SocketAddr::new(client.ip().to_canonical(), client.port());
+        writer.xor_address(attr::XOR_MAPPED_ADDRESS, mapped);
+
         Some(writer)
     }
 }

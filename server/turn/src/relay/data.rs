@@ -1,5 +1,11 @@
-//! Relays packets: from a client to a peer, from a peer to a client, and from client to client inside the server. Nothing
-//! here allocates memory or copies the payload.
+//! The relay's data path, which forwards packets between clients and peers.
+//!
+//! A packet travels from a client to a peer, from a peer to a client, or between two clients of
+//! this server without passing through a relay socket. Each entry point checks permissions and rate
+//! limits, and returns a [`Relay`] that describes where the driver should send the packet. If the
+//! packet is dropped, it returns `None` and counts the reason.
+//!
+//! This code runs for every relayed packet, so it never allocates memory or copies the payload.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -19,12 +25,13 @@ use crate::relay::slab::Key;
 use crate::relay::table::AllocationTable;
 use crate::relay::{Head, MAX_HEAD_LEN, Relay, RelayId};
 
-/// The longest payload that fits a UDP datagram together with the longest head and tail.
-const MAX_RELAYED_LEN: usize = 65_507 - MAX_HEAD_LEN - ZEROS.len();
-/// Padding of a DATA attribute or of ChannelData.
-static ZEROS: [u8; 3] = [0; 3];
+/// The largest payload that fits in a UDP datagram along with the largest header and padding.
+const MAX_RELAYED_LEN: usize = 65_507 - MAX_HEAD_LEN - PADDING.len();
+/// Padding for a DATA attribute or a ChannelData message.
+static PADDING: [u8; 3] = [0; 3];
 
-fn dropped<T>(counter: &mut u64) -> Option<T> {
+/// Counts a dropped packet and returns `None`.
+fn drop_packet<T>(counter: &mut u64) -> Option<T> {
     *counter += 1;
     None
 }
@@ -39,19 +46,22 @@ impl AllocationTable {
         counters: &mut RelayCounters,
     ) -> Option<Relay<'a>> {
         let Some(key) = self.find(&tuple) else {
-            return dropped(&mut counters.dropped.no_allocation);
+            return drop_packet(&mut counters.dropped.no_allocation);
         };
         let Some((number, payload)) = read_channel_data(datagram) else {
-            return dropped(&mut counters.dropped.malformed);
+            return drop_packet(&mut counters.dropped.malformed);
         };
         let Some(peer) = self.slab.get(key).and_then(|allocation| allocation.peer_of(now, number)) else {
-            return dropped(&mut counters.dropped.no_channel);
+            return drop_packet(&mut counters.dropped.no_channel);
         };
-        // The channel may have led to another client, whose allocation has ended. Then the port is this machine's again.
-        let is_judged = self.rules.is_relayed(peer) || !self.rules.is_relay_ip(peer.ip());
-        if !is_judged && self.rules.judge(peer) == Peer::Forbidden {
-            return dropped(&mut counters.dropped.forbidden);
+
+        // The peer was checked when the channel was bound. But if it was another client's relayed
+        // address and that allocation is gone, it is now an ordinary port on this host.
+        let is_still_valid = self.rules.is_relayed(peer) || !self.rules.is_relay_ip(peer.ip());
+        if !is_still_valid && self.rules.judge(peer) == Peer::Forbidden {
+            return drop_packet(&mut counters.dropped.forbidden);
         }
+
         self.forward(now, key, peer, payload, false, counters)
     }
 
@@ -64,9 +74,12 @@ impl AllocationTable {
         counters: &mut RelayCounters,
     ) -> Option<Relay<'a>> {
         let Some(key) = self.find(&tuple) else {
-            return dropped(&mut counters.dropped.no_allocation);
+            return drop_packet(&mut counters.dropped.no_allocation);
         };
-        let (mut peer, mut payload, mut dont_fragment) = (None, None, false);
+
+        let mut peer = None;
+        let mut payload = None;
+        let mut dont_fragment = false;
         let mut is_understood = true;
         for attribute in message.attributes() {
             match attribute.kind {
@@ -81,20 +94,28 @@ impl AllocationTable {
                 }
             }
         }
-        is_understood &= !dont_fragment || self.can_refuse_fragments;
-        let (Some(peer), Some(payload), true) = (peer, payload, is_understood) else {
-            return dropped(&mut counters.dropped.malformed);
-        };
-        // The client may set DONT-FRAGMENT for any peer; where it has no meaning it is ignored.
-        let obeys = |allocation: &Allocation| allocation.obeys_dont_fragment(peer);
-        let dont_fragment = dont_fragment && self.slab.get(key).is_some_and(obeys);
-        // A permission is for all ports of an address, and this machine has ports that are forbidden.
-        if self.rules.is_here(peer.ip()) && self.rules.judge(peer) == Peer::Forbidden {
-            return dropped(&mut counters.dropped.forbidden);
+
+        if !is_understood || (dont_fragment && !self.can_refuse_fragments) {
+            return drop_packet(&mut counters.dropped.malformed);
         }
+        let (Some(peer), Some(payload)) = (peer, payload) else {
+            return drop_packet(&mut counters.dropped.malformed);
+        };
+
+        // A client may set DONT-FRAGMENT for any peer. It is ignored where it does not apply.
+        let applies = |allocation: &Allocation| allocation.obeys_dont_fragment(peer);
+        let dont_fragment = dont_fragment && self.slab.get(key).is_some_and(applies);
+
+        // A permission covers every port of an IP address, but some of this host's ports are
+        // forbidden.
+        if self.rules.is_here(peer.ip()) && self.rules.judge(peer) == Peer::Forbidden {
+            return drop_packet(&mut counters.dropped.forbidden);
+        }
+
         self.forward(now, key, peer, payload, dont_fragment, counters)
     }
 
+    /// Forwards a client's payload to a peer, after checking the permission and the rate limits.
     fn forward<'a>(
         &mut self,
         now: Instant,
@@ -107,26 +128,30 @@ impl AllocationTable {
         let now_ns = self.shared.nanos(now);
         let allocation = self.slab.get_mut(key)?;
         if !allocation.permits(now, peer.ip()) {
-            return dropped(&mut counters.dropped.no_permission);
+            return drop_packet(&mut counters.dropped.no_permission);
         }
         let Some(from) = allocation.sockets[Family::of(peer.ip()).index()] else {
-            return dropped(&mut counters.dropped.forbidden);
+            return drop_packet(&mut counters.dropped.forbidden);
         };
-        if let Err(spent) = allocation.take(&mut self.meters, now_ns, payload.len()) {
-            return dropped(counters.dropped.by_rate(spent));
+        if let Err(exceeded) = allocation.take(&mut self.meters, now_ns, payload.len()) {
+            return drop_packet(counters.dropped.by_rate(exceeded));
         }
+
         let holder = allocation.holder;
         allocation.to_peer.count(payload.len());
         counters.to_peer.count(payload.len());
         if self.offloads.is_enabled() && allocation.is_sampled() {
             self.sample(now, key, Sample { peer, sender: None, len: payload.len() });
         }
+
         if !self.rules.is_relayed(peer) {
             return Some(Relay::ToPeer { from, to: peer, payload, dont_fragment });
         }
+
+        // The peer is another client of this server, so the packet bypasses the relay sockets.
         if !self.rules.is_seen(peer.ip()) {
-            // Behind a 1:1 NAT relayed addresses are known by the outer address alone.
-            return dropped(&mut counters.dropped.no_allocation);
+            // Behind a 1:1 NAT, relayed addresses are only valid with the external IP address.
+            return drop_packet(&mut counters.dropped.no_allocation);
         }
         let from = self.ports.get(from)?.lease.seen();
         match self.shared.shard_of(peer) {
@@ -137,7 +162,7 @@ impl AllocationTable {
         }
     }
 
-    /// Delivers a packet from one relayed address to another, `to`, which is this shard's.
+    /// Delivers a packet from one relayed address to another. `to` must belong to this shard.
     pub(crate) fn inside<'a>(
         &mut self,
         now: Instant,
@@ -147,8 +172,9 @@ impl AllocationTable {
         counters: &mut RelayCounters,
     ) -> Option<Relay<'a>> {
         let Some(client) = self.ports.owner_of(to) else {
-            return dropped(&mut counters.dropped.no_allocation);
+            return drop_packet(&mut counters.dropped.no_allocation);
         };
+
         let relay = self.deliver(now, client, from, Some(holder), payload, counters)?;
         counters.inside.count(payload.len());
         Some(relay)
@@ -164,18 +190,23 @@ impl AllocationTable {
         counters: &mut RelayCounters,
     ) -> Option<Relay<'a>> {
         let Some(key) = self.ports.get(at).and_then(|port| port.owner) else {
-            return dropped(&mut counters.dropped.no_allocation);
+            return drop_packet(&mut counters.dropped.no_allocation);
         };
-        // Without flow label and scope, which the addresses of permissions and channels do not have.
+
+        // Strip the flow label and scope ID, because permissions and channels are stored without
+        // them.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
         if !self.rules.is_outside(peer) {
-            return dropped(&mut counters.dropped.forbidden);
+            return drop_packet(&mut counters.dropped.forbidden);
         }
+
         self.deliver(now, key, peer, None, payload, counters)
     }
 
-    /// Delivers a peer's datagram to the client of an allocation. If the peer is a client of this server too, `sender` is the
-    /// holder of its relayed address.
+    /// Delivers a peer's datagram to an allocation's client.
+    ///
+    /// If the peer is also a client of this server, `sender` is the holder of the peer's
+    /// allocation.
     fn deliver<'a>(
         &mut self,
         now: Instant,
@@ -187,61 +218,78 @@ impl AllocationTable {
     ) -> Option<Relay<'a>> {
         let now_ns = self.shared.nanos(now);
         let Some(allocation) = self.slab.get_mut(key) else {
-            return dropped(&mut counters.dropped.no_allocation);
+            return drop_packet(&mut counters.dropped.no_allocation);
         };
         if !allocation.permits(now, peer.ip()) {
-            return dropped(&mut counters.dropped.no_permission);
+            return drop_packet(&mut counters.dropped.no_permission);
         }
-        let may_meet = |sender| self.introductions.may_meet(now, sender, allocation.holder);
-        if !sender.is_none_or(may_meet) {
-            return dropped(&mut counters.dropped.not_introduced);
+        if let Some(sender) = sender
+            && !self.introductions.may_meet(now, sender, allocation.holder)
+        {
+            return drop_packet(&mut counters.dropped.not_introduced);
         }
         if payload.len() > MAX_RELAYED_LEN {
-            return dropped(&mut counters.dropped.malformed);
+            return drop_packet(&mut counters.dropped.malformed);
         }
-        if let Err(spent) = allocation.take(&mut self.meters, now_ns, payload.len()) {
-            return dropped(counters.dropped.by_rate(spent));
+        if let Err(exceeded) = allocation.take(&mut self.meters, now_ns, payload.len()) {
+            return drop_packet(counters.dropped.by_rate(exceeded));
         }
+
         allocation.to_client.count(payload.len());
         counters.to_client.count(payload.len());
-        let (channel, transport) = (allocation.channel_of(now, peer), allocation.transport);
+
+        let channel = allocation.channel_of(now, peer);
+        let transport = allocation.transport;
         let FiveTuple { listener, local, client } = allocation.tuple;
-        // Sample before building the header, which would otherwise be copied around this call.
+
+        // Sample before building the header. Otherwise the header would have to be copied to
+        // preserve it across this call.
         if self.offloads.is_enabled() && allocation.is_sampled() {
             self.sample(now, key, Sample { peer, sender, len: payload.len() });
         }
+
         let (head, tail) = match channel {
-            Some(number) => channel_head(number, payload.len(), transport),
+            Some(number) => channel_data_head(number, payload.len(), transport),
             None => {
                 self.indications = self.indications.wrapping_add(1);
-                data_head(self.indications, peer, payload.len())
+                data_indication_head(self.indications, peer, payload.len())
             }
         };
         Some(Relay::ToClient { listener, local, to: client, head, payload, tail })
     }
 }
 
-/// A ChannelData header and its padding. In a stream the next message has to start at a multiple of four (RFC 8656,
-/// section 12.5).
-fn channel_head(number: u16, len: usize, transport: Transport) -> (Head, &'static [u8]) {
-    let tail_len = if transport.is_stream() { len.next_multiple_of(4) - len } else { 0 };
+/// Returns the header and the padding of a ChannelData message.
+///
+/// Padding is only needed on a stream, where each message must start at a multiple of four bytes
+/// (RFC 8656, section 12.5).
+fn channel_data_head(number: u16, len: usize, transport: Transport) -> (Head, &'static [u8]) {
+    let padding_len = if transport.is_stream() { len.next_multiple_of(4) - len } else { 0 };
+
     let mut bytes = [0; MAX_HEAD_LEN];
     bytes[..2].copy_from_slice(&number.to_be_bytes());
     bytes[2..4].copy_from_slice(&(len as u16).to_be_bytes());
-    (Head { bytes, len: CHANNEL_HEADER_LEN as u8 }, &ZEROS[..tail_len])
+
+    (Head { bytes, len: CHANNEL_HEADER_LEN as u8 }, &PADDING[..padding_len])
 }
 
-/// A Data indication up to the value of DATA, and the padding behind it.
-fn data_head(indication: u64, peer: SocketAddr, len: usize) -> (Head, &'static [u8]) {
-    let tail = &ZEROS[..len.next_multiple_of(4) - len];
+/// Returns the bytes of a Data indication that precede the payload, and the padding that follows
+/// it. `indication` becomes the low 64 bits of the transaction ID.
+fn data_indication_head(indication: u64, peer: SocketAddr, len: usize) -> (Head, &'static [u8]) {
+    let tail = &PADDING[..len.next_multiple_of(4) - len];
+
+    // The STUN header. Its length field is filled in last.
     let mut bytes = [0; MAX_HEAD_LEN];
     bytes[..2].copy_from_slice(&message_type(Class::Indication, DATA).to_be_bytes());
     bytes[4..8].copy_from_slice(&MAGIC_COOKIE);
     bytes[12..HEADER_LEN].copy_from_slice(&indication.to_be_bytes());
-    // An address is masked by the cookie, followed by the transaction id (RFC 8489, section 14.2).
+
+    // Addresses are XORed with the magic cookie followed by the transaction ID (RFC 8489,
+    // section 14.2).
     let cookie = u32::from_be_bytes(MAGIC_COOKIE);
     let mask = u128::from(cookie) << 96 | u128::from(indication);
 
+    // The XOR-PEER-ADDRESS attribute.
     let family = Family::of(peer.ip());
     let ip_len = match family {
         Family::V4 => 4,
@@ -258,11 +306,14 @@ fn data_head(indication: u64, peer: SocketAddr, len: usize) -> (Head, &'static [
         IpAddr::V6(peer) => ip.copy_from_slice(&(peer.to_bits() ^ mask).to_be_bytes()),
     }
 
+    // The header of the DATA attribute. The payload is its value.
     let data = address + 4 + ip_len;
     bytes[data..data + 2].copy_from_slice(&attr::DATA.to_be_bytes());
     bytes[data + 2..data + 4].copy_from_slice(&(len as u16).to_be_bytes());
+
     let head_len = data + 4;
     let body_len = (head_len - HEADER_LEN + len + tail.len()) as u16;
     bytes[2..4].copy_from_slice(&body_len.to_be_bytes());
+
     (Head { bytes, len: head_len as u8 }, tail)
 }

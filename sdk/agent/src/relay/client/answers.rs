@@ -1,8 +1,10 @@
-//! Handles the server's responses to a TURN client, and their absence.
+//! Handles the TURN client's responses and request timeouts.
 //!
-//! A server may redirect the client to another one (300, Try Alternate; RFC 8489, section 10). The client follows if the response
-//! is authenticated with its key, only to addresses that the welcome names, and to each once. On a stream it does not follow: the
-//! shell opens streams, and checks the server's identity there.
+//! A server may redirect the client to another server with error 300 (Try Alternate, RFC 8489,
+//! section 10). The client only follows a redirect if the response is authenticated, the target was
+//! listed in the welcome message, and the target has not been tried before. Redirects are never
+//! followed on a stream, because it is the driver that opens streams and verifies the server's
+//! identity.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -10,193 +12,233 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::addr;
 
 use super::peers::{PEER_RETRY_DELAY, PERMISSION_REFRESH_INTERVAL};
-use super::{Client, FIRST_RTO, News, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, Transaction};
+use super::{Client, FIRST_RTO, News, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, TIMED_OUT, Transaction};
 use crate::env::Env;
 use crate::stun::{Ask, Class, Datagram, TransactionId};
 
-/// Challenges answered in a row; more means that the credential is not accepted.
+/// Maximum number of consecutive challenges. Any more mean that the server rejects the credential.
 const MAX_CHALLENGES: u32 = 3;
-/// Alternate servers that are followed for one allocation.
+/// Maximum number of redirects to follow for one allocation.
 pub(super) const MAX_REDIRECTIONS: usize = 2;
-/// Retry delay after 441: the user of another presence has an allocation on the same socket.
+/// Retry delay after error 441 (Wrong Credentials), which means that an allocation from another
+/// session still occupies the socket.
 pub(super) const MISMATCH_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Retry delay after a quota was reached (486): other allocations of this user have to end first.
+/// Retry delay after error 486 (Allocation Quota Reached). Some of this user's other allocations
+/// have to be released first.
 pub(super) const QUOTA_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 impl Client {
-    /// True if the datagram answers one of our requests, whatever it says.
-    pub(crate) fn handle(&mut self, env: &mut Env, now: Instant, answer: &Datagram<'_>) -> bool {
-        let Some(transaction) = self.transactions.get(&answer.id()) else { return false };
+    /// Handles a response. Returns `true` if its transaction ID matches a pending request, even if
+    /// the response is an error or fails authentication.
+    pub(crate) fn handle(&mut self, env: &mut Env, now: Instant, response: &Datagram<'_>) -> bool {
+        let Some(transaction) = self.transactions.get(&response.id()) else { return false };
         let challenges = transaction.challenges;
-        self.heard(now, transaction.started);
+        self.record_response(now, transaction.started);
 
-        let is_ours = self.credential.as_ref().is_some_and(|credential| answer.verify(credential.key()));
-        match (answer.class(), answer.error_code()) {
-            (Class::Success, _) if is_ours => {
-                if let Some(transaction) = self.take(answer.id()) {
-                    self.granted(env, now, &transaction.ask, answer);
+        let is_authenticated =
+            self.credential.as_ref().is_some_and(|credential| response.verify(credential.key()));
+        match (response.class(), response.error_code()) {
+            (Class::Success, _) if is_authenticated => {
+                if let Some(transaction) = self.remove_transaction(response.id()) {
+                    self.handle_success(env, now, &transaction.request, response);
                 }
             }
-            (Class::Error, Some(401 | 438)) => {
-                let known = self.credential.as_ref();
-                let fresh = answer.challenge(&self.access.username, &self.access.password);
-                let Some(fresh) = fresh.filter(|_| challenges < MAX_CHALLENGES) else {
-                    // An unauthenticated error may come from anybody who saw the request. With a key, the next attempt will tell.
-                    if known.is_none() || challenges >= MAX_CHALLENGES {
-                        self.refused(env, now, answer.id(), 401);
-                    }
-                    return true;
-                };
-                self.credential = Some(fresh);
-                if let Some(transaction) = self.take(answer.id()) {
-                    self.ask(env, now, transaction.ask, challenges + 1);
-                }
+            (Class::Error, Some(401 | 438)) => self.handle_challenge(env, now, response, challenges),
+            (Class::Error, Some(300)) if is_authenticated => self.handle_redirect(env, now, response),
+            (Class::Error, Some(code)) if is_authenticated => {
+                self.handle_error(env, now, response.id(), code);
             }
-            (Class::Error, Some(300)) if is_ours => self.sent_on(env, now, answer),
-            (Class::Error, Some(code)) if is_ours => self.refused(env, now, answer.id(), code),
-            // Forged, or damaged: the real answer may still come.
+            // The response is forged or corrupted, so keep waiting for the real one.
             _ => env.counters.unsolicited += 1,
         }
+
         true
     }
 
-    fn granted(&mut self, env: &mut Env, now: Instant, ask: &Ask, answer: &Datagram<'_>) {
-        match (ask, self.phase) {
-            (Ask::Allocate { .. }, Phase::Asking) => {
-                for relayed in answer.relayed() {
+    /// Handles error 401 (Unauthenticated) or 438 (Stale Nonce) by retrying the request with the
+    /// new nonce. `challenges` is the number of consecutive challenges before this one.
+    fn handle_challenge(&mut self, env: &mut Env, now: Instant, response: &Datagram<'_>, challenges: u32) {
+        if challenges >= MAX_CHALLENGES {
+            self.handle_error(env, now, response.id(), 401);
+            return;
+        }
+
+        let Some(credential) = response.challenge(&self.access.username, &self.access.password) else {
+            // Anyone who saw the request can forge an unauthenticated error. A client that has a
+            // key therefore ignores it, and waits for the response to the next retransmission.
+            if self.credential.is_none() {
+                self.handle_error(env, now, response.id(), 401);
+            }
+            return;
+        };
+
+        self.credential = Some(credential);
+        if let Some(transaction) = self.remove_transaction(response.id()) {
+            self.start_request(env, now, transaction.request, challenges + 1);
+        }
+    }
+
+    /// Handles an authenticated success response to `request`.
+    fn handle_success(&mut self, env: &mut Env, now: Instant, request: &Ask, response: &Datagram<'_>) {
+        match (request, self.phase) {
+            (Ask::Allocate { .. }, Phase::Allocating) => {
+                for relayed in response.relayed() {
                     self.relayed[usize::from(relayed.is_ipv6())].get_or_insert(relayed);
                 }
                 if self.relayed.iter().all(Option::is_none) {
-                    return self.over(REFUSED_RETRY_DELAY);
+                    self.fail(REFUSED_RETRY_DELAY);
+                    return;
                 }
+
                 self.phase = Phase::Granted;
-                self.ticket = answer.mobility_ticket().map(<[u8]>::to_vec);
-                self.refresh_in(env, now, answer.lifetime());
+                self.ticket = response.mobility_ticket().map(<[u8]>::to_vec);
+                self.schedule_refresh(env, now, response.lifetime());
                 self.news.push_back(News::Granted);
             }
             (Ask::Refresh(_), Phase::Clearing) => {
-                self.phase = Phase::Asking;
+                self.phase = Phase::Allocating;
                 self.allocate(env, now);
             }
-            (Ask::Refresh(_), Phase::Ending) => self.phase = Phase::Over,
-            (Ask::Refresh(_), Phase::Granted) => self.refresh_in(env, now, answer.lifetime()),
+            (Ask::Refresh(_), Phase::Closing) => self.phase = Phase::Closed,
+            (Ask::Refresh(_), Phase::Granted) => self.schedule_refresh(env, now, response.lifetime()),
             (Ask::Follow { .. }, Phase::Granted) => {
-                self.ticket = answer.mobility_ticket().map(<[u8]>::to_vec);
-                self.refresh_in(env, now, answer.lifetime());
+                self.ticket = response.mobility_ticket().map(<[u8]>::to_vec);
+                self.schedule_refresh(env, now, response.lifetime());
                 self.news.push_back(News::Followed);
             }
             (Ask::Permit(peers), Phase::Granted) => {
-                peers.iter().for_each(|peer| self.peer_asked(*peer, now + PERMISSION_REFRESH_INTERVAL));
+                for &peer in peers {
+                    self.schedule_peer_refresh(peer, now + PERMISSION_REFRESH_INTERVAL);
+                }
             }
             (Ask::Bind { peer, .. }, Phase::Granted) => {
-                self.peer_asked(*peer, now + PERMISSION_REFRESH_INTERVAL);
-                self.channel_made(*peer);
+                self.schedule_peer_refresh(*peer, now + PERMISSION_REFRESH_INTERVAL);
+                self.handle_channel_bound(*peer);
             }
             _ => {}
         }
     }
 
-    /// Follows a redirection. The other server challenges anew, because the nonce belongs to this one.
-    fn sent_on(&mut self, env: &mut Env, now: Instant, answer: &Datagram<'_>) {
-        let to = answer.alternate_server().map(addr::unmap).filter(|to| self.may_follow(*to));
-        let is_allocate = self
-            .transactions
-            .get(&answer.id())
-            .is_some_and(|running| matches!(running.ask, Ask::Allocate { .. }));
-        let Some(to) = to.filter(|_| is_allocate) else {
-            return self.refused(env, now, answer.id(), 300);
+    /// Follows a redirect if it is allowed, and treats it as an error otherwise.
+    fn handle_redirect(&mut self, env: &mut Env, now: Instant, response: &Datagram<'_>) {
+        let transaction = self.transactions.get(&response.id());
+        let is_allocate = transaction.is_some_and(|pending| matches!(pending.request, Ask::Allocate { .. }));
+        let to = match response.alternate_server().map(addr::unmap) {
+            Some(to) if is_allocate && self.may_redirect_to(to) => to,
+            _ => {
+                self.handle_error(env, now, response.id(), 300);
+                return;
+            }
         };
-        self.take(answer.id());
-        self.left.push(std::mem::replace(&mut self.access.server, to));
+
+        self.remove_transaction(response.id());
+        self.redirected_from.push(self.access.server);
+        self.access.server = to;
+
+        // The nonce is only valid on the previous server, so the new one sends its own challenge.
         self.credential = None;
         self.allocate(env, now);
     }
 
-    /// RFC 8489, section 14.15, wants the same family; the other conditions are in the module's text.
-    fn may_follow(&self, to: SocketAddr) -> bool {
-        let is_named = self.access.others.contains(&to.ip()) && to.port() != 0;
-        let is_new = to != self.access.server && !self.left.contains(&to);
-        let is_like = to.is_ipv6() == self.access.server.is_ipv6() && !self.is_stream();
-        is_named && is_new && is_like && self.left.len() < MAX_REDIRECTIONS
+    /// Returns whether the client may follow a redirect to `to`. In addition to the conditions in
+    /// the module documentation, the address family must not change (RFC 8489, section 14.15).
+    fn may_redirect_to(&self, to: SocketAddr) -> bool {
+        let is_listed = self.access.others.contains(&to.ip()) && to.port() != 0;
+        let is_new = to != self.access.server && !self.redirected_from.contains(&to);
+        let is_same_family = to.is_ipv6() == self.access.server.is_ipv6();
+
+        is_listed
+            && is_new
+            && is_same_family
+            && !self.is_stream()
+            && self.redirected_from.len() < MAX_REDIRECTIONS
     }
 
-    /// Handles an error response, or a timeout (code 0).
-    pub(super) fn refused(&mut self, env: &mut Env, now: Instant, id: TransactionId, code: u16) {
-        let Some(Transaction { ask, .. }) = self.take(id) else { return };
-        match (ask, code) {
+    /// Handles an error response, or a timeout if `code` is [`TIMED_OUT`].
+    pub(super) fn handle_error(&mut self, env: &mut Env, now: Instant, id: TransactionId, code: u16) {
+        let Some(Transaction { request, .. }) = self.remove_transaction(id) else { return };
+
+        match (request, code) {
+            // 437 (Allocation Mismatch): delete the stale allocation on this socket, then retry.
             (Ask::Allocate { .. }, 437) if !self.has_cleared => {
                 self.has_cleared = true;
                 self.phase = Phase::Clearing;
-                self.ask(env, now, Ask::Refresh(Duration::ZERO), 0);
+                self.start_request(env, now, Ask::Refresh(Duration::ZERO), 0);
             }
-            // The allocation was gone already, which was the aim.
+            // The stale allocation was already gone.
             (Ask::Refresh(_), 437) if self.phase == Phase::Clearing => {
-                self.phase = Phase::Asking;
+                self.phase = Phase::Allocating;
                 self.allocate(env, now);
             }
-            // The server supports mobility tickets, but refuses this client one.
+            // 405 (Mobility Forbidden): the server supports mobility, but not for this client.
             (Ask::Allocate { is_mobile: true }, 405) => {
-                self.ask(env, now, Ask::Allocate { is_mobile: false }, 0);
+                self.start_request(env, now, Ask::Allocate { is_mobile: false }, 0);
             }
-            // The server has no allocation for this address. It may be at the node's previous one.
-            (Ask::Refresh(_), 437) if self.phase == Phase::Granted && self.follow(env, now) => {}
+            // The server has no allocation for this address. The node's address may have changed,
+            // so these three arms try to move the allocation with the mobility ticket.
+            (Ask::Refresh(_), 437) if self.phase == Phase::Granted && self.try_move(env, now) => {}
             (Ask::Permit(peers), 437) if self.phase == Phase::Granted && self.ticket.is_some() => {
-                peers.iter().for_each(|peer| self.peer_asked(*peer, now + FIRST_RTO));
+                for peer in peers {
+                    self.schedule_peer_refresh(peer, now + FIRST_RTO);
+                }
                 self.probe(env, now);
             }
             (Ask::Bind { peer, .. }, 437) if self.phase == Phase::Granted && self.ticket.is_some() => {
-                self.peer_asked(peer, now + FIRST_RTO);
+                self.schedule_peer_refresh(peer, now + FIRST_RTO);
                 self.probe(env, now);
             }
-            (Ask::Refresh(_), _) if self.phase == Phase::Ending => self.phase = Phase::Over,
-            // The allocation is gone, and a new one can be requested at once.
-            (Ask::Follow { .. }, 405 | 437) | (Ask::Refresh(_), 437) => self.over(Duration::ZERO),
+            (Ask::Refresh(_), _) if self.phase == Phase::Closing => self.phase = Phase::Closed,
+            // The allocation is gone, and a new one can be requested immediately.
+            (Ask::Follow { .. }, 405 | 437) | (Ask::Refresh(_), 437) => self.fail(Duration::ZERO),
             (Ask::Allocate { .. } | Ask::Refresh(_) | Ask::Follow { .. }, code) => {
-                self.over(retry_after(code));
+                self.fail(retry_delay(code));
             }
-            // The allocation is gone, whichever request tells.
-            (Ask::Permit(_) | Ask::Bind { .. }, 437) => self.over(Duration::ZERO),
-            // The error may concern another peer of the same request.
+            // Without a mobility ticket, 437 means that the allocation is gone.
+            (Ask::Permit(_) | Ask::Bind { .. }, 437) => self.fail(Duration::ZERO),
+            // A single peer may have caused the error, so retry each one separately.
             (Ask::Permit(peers), _) if peers.len() > 1 => {
                 for peer in peers {
-                    self.ask(env, now, Ask::Permit(vec![peer]), 0);
+                    self.start_request(env, now, Ask::Permit(vec![peer]), 0);
                 }
             }
             (Ask::Permit(peers), _) => {
-                peers.iter().for_each(|peer| self.peer_asked(*peer, now + PEER_RETRY_DELAY));
+                for peer in peers {
+                    self.schedule_peer_refresh(peer, now + PEER_RETRY_DELAY);
+                }
             }
-            (Ask::Bind { peer, .. }, _) => self.peer_asked(peer, now + PEER_RETRY_DELAY),
+            (Ask::Bind { peer, .. }, _) => self.schedule_peer_refresh(peer, now + PEER_RETRY_DELAY),
         }
+
         self.last_error = self.is_over().then_some(code);
     }
 
-    /// The relay has responded with an error, as opposed to being unreachable.
+    /// Returns whether the relay responded with an error, as opposed to being unreachable.
     pub(crate) fn is_rejected(&self) -> bool {
-        self.last_error.is_some_and(|code| code != 0)
+        self.last_error.is_some_and(|code| code != TIMED_OUT)
     }
 
-    /// The relay still has an allocation of an earlier session for this socket.
+    /// Returns whether an allocation from an earlier session still occupies this socket.
     pub(crate) fn is_socket_occupied(&self) -> bool {
         self.last_error == Some(441)
     }
 
-    /// The relay has no room for the allocation.
+    /// Returns whether the relay rejected the allocation because of a quota or a lack of capacity.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self.last_error, Some(486 | 508))
     }
 
-    /// The relay has no room for the allocation, or has ended it.
+    /// Returns whether the relay had no room for the allocation or has deleted it.
     pub(crate) fn is_displaced(&self) -> bool {
         self.is_refused() || self.last_error == Some(437)
     }
 }
 
-/// The delay before a server that answered with this code is asked again. Code 0 stands for a timeout.
-const fn retry_after(code: u16) -> Duration {
+/// Returns how long to wait before requesting a new allocation after the error `code`.
+const fn retry_delay(code: u16) -> Duration {
     match code {
-        0 | 437 | 508 => RETRY_DELAY,
+        TIMED_OUT | 437 | 508 => RETRY_DELAY,
         486 => QUOTA_RETRY_DELAY,
-        // An allocation of an earlier session is there, and is being ended.
+        // An allocation from an earlier session is still being released.
         441 => MISMATCH_RETRY_DELAY,
         _ => REFUSED_RETRY_DELAY,
     }

@@ -1,178 +1,204 @@
-//! The peers of an allocation: permissions, channels, and the data sent through them.
+//! Manages an allocation's permissions and channels, and sends data to its peers.
 //!
-//! Before a peer's packets are let in, the node names it: that is a permission. A pair that carries more than checks gets a
-//! channel, which renews the permission as well (section 12). Peers that nothing was sent to for a while are
-//! forgotten.
+//! The relay only forwards a peer's packets after the node has created a permission for that peer.
+//! A pair that carries more than connectivity checks also gets a channel, and refreshing the
+//! channel refreshes the permission too (RFC 8656, section 12). A peer is removed if nothing has
+//! been sent to it for a while.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_stun::{channel_header, read_channel_data};
 
-use super::{Client, Due, News};
+use super::{Client, News, Timer};
 use crate::env::Env;
 use crate::stun::{self, Ask};
 
-/// Time between two renewals of a permission, which lasts 300 s (RFC 8656, section 9); a channel lasts longer.
+/// How often a permission or channel is refreshed. A permission lasts 300 s (RFC 8656, section 9),
+/// and a channel lasts longer.
 pub(super) const PERMISSION_REFRESH_INTERVAL: Duration = Duration::from_secs(200);
-/// Peers that nothing was sent to for this long are not renewed but forgotten: a pair that is in use has a check on it more often
-/// than three times in that time.
+/// A peer is removed instead of refreshed if nothing has been sent to it for this long. A pair that
+/// is in use sends more than three checks in this time.
 const PEER_IDLE_TIMEOUT: Duration = Duration::from_secs(80);
-/// Forgotten peers whose channel numbers are known: the server keeps a peer's channel for ten minutes, and in that time
-/// gives the peer no other number.
+/// Maximum number of removed peers to remember channel numbers for. The server keeps a channel for
+/// ten minutes, and rejects a different number for the same peer during that time.
 const MAX_PAST_CHANNELS: usize = 64;
-/// Delay before a permission or a channel that was not granted is asked for again.
+/// Retry delay after a request for a permission or channel has failed.
 pub(super) const PEER_RETRY_DELAY: Duration = Duration::from_secs(10);
-/// Peers of one allocation; a server gives 128 permissions.
+/// Maximum number of peers per allocation. The server allows 128 permissions.
 pub(super) const MAX_PEERS: usize = 96;
-/// RFC 8656, section 12: the first of the channel numbers, and all of them.
+/// The lowest valid channel number.
 pub(super) const FIRST_CHANNEL: u16 = 0x4000;
-const CHANNELS: std::ops::RangeInclusive<u16> = FIRST_CHANNEL..=0x4FFF;
+/// The range of valid channel numbers (RFC 8656, section 12).
+const CHANNEL_NUMBERS: std::ops::RangeInclusive<u16> = FIRST_CHANNEL..=0x4FFF;
 
+/// A remote address for which the client has requested a permission or a channel.
 #[derive(Debug)]
 pub(super) struct Peer {
     /// When something was last sent to the peer.
-    used: Instant,
-    /// A request about the peer is under way.
-    asking: bool,
+    last_sent: Instant,
+    /// Whether a CreatePermission or ChannelBind request for the peer is in flight.
+    has_pending_request: bool,
     channel: Option<Channel>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Channel {
     number: u16,
+    /// Whether the server has confirmed the binding.
     is_bound: bool,
 }
 
 impl Client {
-    /// Creates permissions for peers, all by one request. Peers that don't fit into the table are left out: their checks stay
-    /// unanswered.
+    /// Creates permissions for new peers in a single request.
+    ///
+    /// Peers that do not fit in the table are skipped, so their checks get no response.
     pub(crate) fn permit(&mut self, env: &mut Env, now: Instant, remotes: &[SocketAddr]) {
-        let mut fresh = Vec::new();
+        let mut new_peers = Vec::new();
         for &remote in remotes {
             if !self.reaches_to(remote) || self.peers.contains_key(&remote) || self.peers.len() >= MAX_PEERS {
                 continue;
             }
-            self.peers.insert(remote, Peer { used: now, asking: true, channel: None });
-            fresh.push(remote);
+            self.peers.insert(remote, Peer { last_sent: now, has_pending_request: true, channel: None });
+            new_peers.push(remote);
         }
-        if !fresh.is_empty() {
-            self.ask(env, now, Ask::Permit(fresh), 0);
+
+        if !new_peers.is_empty() {
+            self.start_request(env, now, Ask::Permit(new_peers), 0);
         }
     }
 
-    /// Wants a channel for a peer; [`News::Bound`] tells when there is one.
+    /// Requests a channel to a peer. [`News::Bound`] is reported once the server confirms it.
     pub(crate) fn bind(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) {
         if !self.reaches_to(remote) || (self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&remote)) {
             return;
         }
-        let peer = self.peers.get_or_insert(remote, Peer { used: now, asking: false, channel: None });
-        peer.used = now;
+
+        let peer = self
+            .peers
+            .get_or_insert(remote, Peer { last_sent: now, has_pending_request: false, channel: None });
+        peer.last_sent = now;
         if peer.channel.is_some() {
             return;
         }
-        let Some(number) = self.past_number(remote).or_else(|| self.free_number()) else { return };
+
+        let Some(number) = self.take_past_number(remote).or_else(|| self.next_free_number()) else { return };
         if let Some(peer) = self.peers.get_mut(&remote) {
             peer.channel = Some(Channel { number, is_bound: false });
-            peer.asking = true;
+            peer.has_pending_request = true;
         }
         self.numbers.insert(number, remote);
-        self.ask(env, now, Ask::Bind { number, peer: remote }, 0);
+
+        self.start_request(env, now, Ask::Bind { number, peer: remote }, 0);
     }
 
-    /// The channel that carries data to this peer.
+    /// Returns the number of the channel to this peer, if one is bound.
     pub(crate) fn channel(&self, remote: SocketAddr) -> Option<u16> {
         let channel = self.peers.get(&remote)?.channel.filter(|channel| channel.is_bound)?;
         Some(channel.number)
     }
 
-    /// The peers that have a channel.
+    /// Returns the peers that have been assigned a channel number.
     pub(crate) fn remotes(&self) -> impl Iterator<Item = SocketAddr> + '_ {
         self.numbers.values().copied()
     }
 
-    /// The number that the peer had before it was forgotten.
-    fn past_number(&mut self, remote: SocketAddr) -> Option<u16> {
-        let at = self.past.iter().position(|(peer, _)| *peer == remote)?;
-        let (_, number) = self.past.remove(at)?;
-        (!self.numbers.contains_key(&number)).then_some(number)
+    /// Takes the channel number that the peer had before it was removed, unless it has been reused.
+    fn take_past_number(&mut self, remote: SocketAddr) -> Option<u16> {
+        let index = self.past_channels.iter().position(|(peer, _)| *peer == remote)?;
+        let (_, number) = self.past_channels.remove(index)?;
+        if self.numbers.contains_key(&number) { None } else { Some(number) }
     }
 
-    /// The next free channel number. Numbers are used in rotation, because a server reserves a number for its peer for ten
-    /// minutes, plus five after expiry (RFC 8656, section 12).
-    fn free_number(&mut self) -> Option<u16> {
-        for _ in CHANNELS {
+    /// Returns the next unused channel number.
+    ///
+    /// Numbers are assigned round-robin, because the server reserves a number for its peer for ten
+    /// minutes, plus five more after the channel expires (RFC 8656, section 12).
+    fn next_free_number(&mut self) -> Option<u16> {
+        for _ in CHANNEL_NUMBERS {
             let number = self.next_number;
-            self.next_number = if number == *CHANNELS.end() { FIRST_CHANNEL } else { number + 1 };
+            self.next_number = if number == *CHANNEL_NUMBERS.end() { FIRST_CHANNEL } else { number + 1 };
             if !self.numbers.contains_key(&number) {
                 return Some(number);
             }
         }
+
         None
     }
 
-    /// Sends bytes to a peer, who was permitted before.
+    /// Sends data to a peer, as ChannelData if a channel is bound and as a Send indication
+    /// otherwise. Requests a permission first if the peer is new.
     pub(crate) fn send(&mut self, env: &mut Env, now: Instant, remote: SocketAddr, data: &[u8]) {
         if !self.is_granted() {
             return;
         }
+
         self.permit(env, now, &[remote]);
         let Some(peer) = self.peers.get_mut(&remote) else { return };
-        peer.used = now;
-        let bound = peer.channel.filter(|channel| channel.is_bound);
-        let payload = match (bound, u16::try_from(data.len())) {
+        peer.last_sent = now;
+
+        let bound_channel = peer.channel.filter(|channel| channel.is_bound);
+        let payload = match (bound_channel, u16::try_from(data.len())) {
             (Some(channel), Ok(len)) => {
+                // On a stream, ChannelData is padded to a multiple of four bytes.
                 let padding = if self.is_stream() { data.len().next_multiple_of(4) - data.len() } else { 0 };
                 [&channel_header(channel.number, len)[..], data, &[0; 3][..padding]].concat()
             }
-            (_, _) => stun::send(env.transaction_id(), remote, data),
+            _ => stun::send(env.transaction_id(), remote, data),
         };
+
         self.transmit(env, now, payload);
     }
 
-    /// The sender and the payload of a ChannelData message from the server.
+    /// Returns the sender and the payload of a ChannelData message from the server.
     pub(crate) fn read_channel<'a>(&self, frame: &'a [u8]) -> Option<(SocketAddr, &'a [u8])> {
         let (number, data) = read_channel_data(frame)?;
         Some((*self.numbers.get(&number)?, data))
     }
 
-    pub(super) fn peer_asked(&mut self, remote: SocketAddr, again: Instant) {
+    /// Marks the peer's pending request as complete, and schedules the next one for `refresh_at`.
+    pub(super) fn schedule_peer_refresh(&mut self, remote: SocketAddr, refresh_at: Instant) {
         if let Some(peer) = self.peers.get_mut(&remote) {
-            peer.asking = false;
-            self.due.set(Due::Peer(remote), Some(again));
+            peer.has_pending_request = false;
+            self.timers.set(Timer::Peer(remote), Some(refresh_at));
         }
     }
 
-    /// The server has made the channel that was asked for.
-    pub(super) fn channel_made(&mut self, remote: SocketAddr) {
-        let channel = self.peers.get_mut(&remote).and_then(|peer| peer.channel.as_mut());
-        if channel.is_some_and(|channel| !std::mem::replace(&mut channel.is_bound, true)) {
+    /// Handles a successful ChannelBind. Refreshing an existing channel produces no event.
+    pub(super) fn handle_channel_bound(&mut self, remote: SocketAddr) {
+        if let Some(peer) = self.peers.get_mut(&remote)
+            && let Some(channel) = &mut peer.channel
+            && !channel.is_bound
+        {
+            channel.is_bound = true;
             self.news.push_back(News::Bound { remote });
         }
     }
 
-    /// Renews a peer's permission or channel, or forgets a peer that nothing was sent to since the last time.
+    /// Refreshes a peer's permission or channel, or removes the peer if it is idle.
     pub(super) fn refresh_peer(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&remote) else { return };
-        if now >= peer.used + PEER_IDLE_TIMEOUT {
-            self.forget(remote);
+        if now >= peer.last_sent + PEER_IDLE_TIMEOUT {
+            self.remove_peer(remote);
             return;
         }
-        if std::mem::replace(&mut peer.asking, true) {
+        if peer.has_pending_request {
             return;
         }
-        let ask = match peer.channel {
+
+        peer.has_pending_request = true;
+        let request = match peer.channel {
             Some(Channel { number, .. }) => Ask::Bind { number, peer: remote },
             None => Ask::Permit(vec![remote]),
         };
-        self.ask(env, now, ask, 0);
+        self.start_request(env, now, request, 0);
     }
 
-    fn forget(&mut self, remote: SocketAddr) {
+    fn remove_peer(&mut self, remote: SocketAddr) {
         if let Some(Peer { channel: Some(channel), .. }) = self.peers.remove(&remote) {
             self.numbers.remove(&channel.number);
-            self.past.push_front((remote, channel.number));
-            self.past.truncate(MAX_PAST_CHANNELS);
+            self.past_channels.push_front((remote, channel.number));
+            self.past_channels.truncate(MAX_PAST_CHANNELS);
             self.news.push_back(News::Forgotten { remote });
         }
     }
