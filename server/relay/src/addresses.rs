@@ -1,4 +1,5 @@
-//! The server's own addresses: those of the machine, those that listeners bind, and those that clients see.
+//! Determines the server's own IP addresses, both the local ones that it binds and the public ones
+//! that clients see.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

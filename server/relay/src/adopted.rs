@@ -1,4 +1,4 @@
-//! STUN and TURN connections that the HTTP listener has accepted and handed over.
+//! STUN and TURN connections that were accepted by the HTTP listener and handed over to the relay.
 
 use std::net::SocketAddr;
 

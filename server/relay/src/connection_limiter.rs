@@ -1,8 +1,8 @@
-//! Limits how many connections are open at once, in total and from one source. Every listener
-//! uses it.
+//! Limits the number of concurrent connections, in total and per source.
 //!
-//! An IPv6 /48 contains 65,536 sources. It may belong to one attacker or to a crowd, so it can use
-//! most of the total, but never all of it.
+//! All of the server's listeners use this limiter. A source is an IPv4 address or an IPv6 /64, so
+//! an IPv6 /48 contains 65,536 sources. Because a /48 could belong to a single attacker or to many
+//! legitimate users, it may use most of the total limit, but never all of it.
 
 use std::collections::HashMap;
 use std::hash::Hash;

@@ -1,11 +1,11 @@
-//! Paces the TLS handshakes of a listener.
+//! Limits how many TLS handshakes a listener computes concurrently.
 //!
-//! The expensive step of a handshake is the response to the ClientHello. Only a few of these steps
-//! are runnable at a time, so a burst of new clients cannot starve the established connections.
+//! The expensive step of a handshake is responding to the `ClientHello`. Only a few handshakes may
+//! run this step at a time, so a burst of new clients cannot starve established connections.
 //!
-//! A handshake never holds its turn while it waits for the client. Stalled handshakes therefore
-//! delay nobody, however many addresses they come from. The listener's
-//! [`ConnectionLimiter`](crate::ConnectionLimiter) bounds their number.
+//! A handshake never holds its slot while it waits for the client, so stalled handshakes do not
+//! delay others, no matter how many addresses they come from. The listener's
+//! [`ConnectionLimiter`](crate::ConnectionLimiter) limits how many of them there can be.
 
 use std::future::poll_fn;
 use std::io;

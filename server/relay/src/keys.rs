@@ -1,4 +1,5 @@
-//! The credentials that the STUN and TURN server accepts.
+//! The secrets, static users and restrictions that the STUN and TURN server checks credentials
+//! against.
 
 use std::sync::Arc;
 

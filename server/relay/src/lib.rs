@@ -1,18 +1,23 @@
-//! Relays packets and answers STUN: the sockets, threads and connections around the state machine of
-//! [`meetpoint_turn`], which makes the decisions.
+//! The I/O layer of the STUN and TURN server, which drives the state machine in [`meetpoint_turn`].
 //!
-//! 1. [`Sockets::bind`] binds the listeners.
-//! 2. [`RelayServer::new`] makes a server of them and a [`Config`], and returns the [`StunChannels`] for the broker.
-//! 3. [`RelayServer::run`] serves. Meanwhile a [`RelayHandle`] lists and ends allocations, reads counters and changes quotas.
+//! This crate owns the sockets, threads and connections, while the state machine makes all protocol
+//! decisions. To run a server:
 //!
-//! `udp` has the shards, one thread for each core; `udp/shard.rs` is where a packet is relayed. `stream` accepts TCP and TLS connections,
-//! and passes their frames to the shards.
+//! 1. Bind the listeners with [`Sockets::bind`].
+//! 2. Pass them and a [`Config`] to [`RelayServer::new`], which also returns the [`StunChannels`]
+//!    for the broker.
+//! 3. Call [`RelayServer::run`]. While it runs, you can use a [`RelayHandle`] to list and delete
+//!    allocations, read counters and change quotas.
+//!
+//! The `udp` module contains the shards, with one thread per core. Packets are relayed in
+//! `udp/shard.rs`. The `stream` module accepts TCP and TLS connections and forwards their frames to
+//! the shards.
 //!
 //! [`ConnectionLimiter`], [`HandshakeQueue`], [`next_connection`], [`proxy_protocol`] and the
-//! functions on addresses are public because all listeners of a server follow the same rules.
+//! address helpers are public so that all of a server's listeners can follow the same rules.
 //!
-//! Deliberately absent: storage, HTTP and flags. Credentials and addresses arrive through watch channels, so no packet waits for a
-//! database.
+//! This crate does not deal with storage, HTTP or command-line flags. Credentials and addresses
+//! arrive through watch channels, so a packet never waits for a database.
 
 mod addresses;
 mod adopted;

@@ -1,4 +1,4 @@
-//! Accepts TCP connections, with the error handling that all listeners share.
+//! Accepts TCP connections, with error handling that is shared by all listeners.
 
 use std::io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
 use std::net::SocketAddr;

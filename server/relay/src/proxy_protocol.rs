@@ -1,8 +1,10 @@
-//! The PROXY protocol, versions 1 and 2, by which a proxy that forwards TCP without terminating TLS names the client
-//! (<https://www.haproxy.org/download/2.6/doc/proxy-protocol.txt>).
+//! Parses the header of the PROXY protocol, versions 1 and 2.
 //!
-//! Such a proxy may begin each connection with a header. A header is accepted only from a trusted proxy; anybody else who sends one is
-//! refused.
+//! A proxy that forwards TCP without terminating TLS may send this header at the start of each
+//! connection to report the client's address. The header is only accepted from trusted proxies, and
+//! any other connection that sends one is rejected.
+//!
+//! See <https://www.haproxy.org/download/2.6/doc/proxy-protocol.txt> for the specification.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! The STUN and TURN server as a whole: its configuration, its start, and the parts that run side by side.
+//! Configures and starts the STUN and TURN server, and runs its components concurrently.
 
 use std::convert::Infallible;
 use std::io;

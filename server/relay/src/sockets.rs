@@ -1,7 +1,10 @@
-//! Binds the listeners of the STUN and TURN server. Binding is a step of its own, so that a program can fail on a wrong address before it
-//! stores anything.
+//! Binds the listeners of the STUN and TURN server.
 //!
-//! Each address family has its own sockets. `[::]:PORT` also stands for `0.0.0.0:PORT`, unless IPv4 addresses are given as well.
+//! Binding is a separate step, so that the caller can fail on a bad address before it writes
+//! anything to disk.
+//!
+//! Each address family uses separate sockets. `[::]:PORT` also implies `0.0.0.0:PORT`, unless IPv4
+//! addresses are specified explicitly.
 
 mod tcp;
 mod udp;

@@ -1,4 +1,4 @@
-//! Groups client addresses into the sources to which limits apply.
+//! Groups client addresses into sources (an IPv4 address or an IPv6 /64) for per-source limits.
 
 use std::net::IpAddr;
 

@@ -1,25 +1,29 @@
 //! STUN and TURN over TCP and TLS (RFC 8489, sections 6.2.2 and 6.2.3; RFC 8656, section 3.1).
 //!
-//! The machine of `meetpoint_turn` handles datagrams. This module cuts the bytes of a connection into frames, each of which is one datagram
-//! for the machine. The frames go to the inbox of the connection's shard, and the shard's responses are written back in batches.
+//! The state machine in `meetpoint_turn` works with datagrams, so this module splits each
+//! connection into frames and treats every frame as one datagram. The frames are sent to the inbox
+//! of the connection's shard, and the shard's responses are written back in batches.
 //!
-//! Each port accepts connections with and without TLS, as those of coturn do: some clients speak plain TCP to the port for TLS, or the
-//! reverse. The first byte tells them apart. A transport that is switched off has no port, and is refused on the other one's port.
+//! As in coturn, every port accepts both plain and TLS connections, because some clients use plain
+//! TCP on the TLS port or vice versa. The first byte distinguishes the two. If a transport is
+//! disabled, its port is not opened and it is rejected on the other port too.
 //!
-//! * `accept` accepts connections, with a TLS handshake if the client begins one;
-//! * `limiter` counts connections and limits them;
-//! * `connection` reads and writes;
-//! * `frames` finds where a frame ends.
+//! * `accept` accepts connections, and performs a TLS handshake if the client starts one.
+//! * `limiter` enforces the connection limits.
+//! * `connection` reads from and writes to a connection.
+//! * `frames` finds the frame boundaries.
+//!
+//! Apart from frame boundaries, this module knows nothing about STUN. In particular, it does not
+//! track whether a client has an allocation.
 //!
 //! # Invariants
 //!
-//! * The shard never waits for a connection. If a connection's queue is full, responses and relayed data are lost, as
-//!   datagrams would be.
-//! * A connection waits for the shard: it does not read while the inbox is full, and so TCP slows the client down.
-//! * Each `Opened` is followed by exactly one `Closed`, whatever ends the connection.
-//! * Everything that an unauthenticated client can keep open is limited in number and time.
-//!
-//! Deliberately absent: anything about STUN except where a frame ends, and whether the client has an allocation.
+//! * A shard never waits for a connection. If a connection's queue is full, responses and relayed
+//!   data are dropped, just as datagrams would be.
+//! * A connection does wait for its shard. It stops reading while the inbox is full, so TCP flow
+//!   control slows the client down.
+//! * Each `Opened` is followed by exactly one `Closed`, regardless of why the connection closes.
+//! * Every resource that an unauthenticated client can hold is limited in both number and duration.
 
 mod accept;
 mod connection;

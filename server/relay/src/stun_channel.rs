@@ -1,4 +1,4 @@
-//! The messages and channels between the STUN and TURN server and the broker.
+//! The channels and messages that connect the STUN and TURN server to the broker.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,10 +1,14 @@
-//! The shards: one thread for each core, each with its own STUN machine and sockets ([`shard`]). The rest of the server sends messages to
-//! the threads through their inboxes ([`inbox`]).
+//! Runs the server's shards, with one thread per core.
 //!
-//! The system calls are in [`system`]: those of Linux, which move many datagrams at once, or portable ones.
+//! Each [`shard`] has its own STUN state machine and sockets, and receives messages from the rest
+//! of the server through its [`inbox`].
 //!
-//! Observations go to the broker by a bounded channel, and are dropped if that is full: a node repeats its Bindings anyway, and a flood of
-//! them must not fill memory.
+//! The system calls are in [`system`]. On Linux they transfer many datagrams per call, and other
+//! platforms use a portable fallback.
+//!
+//! Observed client addresses are sent to the broker over a bounded channel, and are dropped if it
+//! is full. Nodes repeat their Binding requests anyway, and a flood of requests must not exhaust
+//! memory.
 
 mod batch;
 mod cross_shard;

@@ -1,13 +1,18 @@
 //! The long-term credential mechanism (RFC 8489, section 9.2.4).
 //!
-//! One order differs from the RFC's on purpose: the nonce is checked before the credentials, not after. A stranger
-//! without a nonce for its source then costs one short HMAC, learns nothing about credentials, and cannot spend the
-//! budget of sources that have proven themselves. A client that is wrong in both gets 438 first and 401 on its next try.
+//! The nonce is deliberately checked before the credentials, which is the reverse of the order in
+//! the RFC. A sender without a valid nonce for its source address then costs only one short HMAC,
+//! learns nothing about credentials, and cannot use up the response budget of verified sources. If
+//! both the nonce and the credentials are wrong, the client gets error 438 first and 401 on its
+//! next attempt.
 //!
-//! There are two kinds of users: those with time-limited credentials ([`crate::credentials`]), about whom nothing is
-//! stored, and static ones ([`crate::users`]). A username with a colon is time-limited. One without is a static user's,
-//! or else a bare timestamp. Only static users can be named by USERHASH. The hash of a time-limited username gets the
-//! response of an unknown user, so username anonymity is announced only if the operator wants it
+//! There are two kinds of users. The server stores nothing about users with time-limited
+//! credentials ([`crate::credentials`]), whereas static users ([`crate::users`]) are configured in
+//! advance. A username that contains a colon is time-limited. Any other username is either a static
+//! user's name or, failing that, a bare timestamp.
+//!
+//! USERHASH can only identify static users. A hashed time-limited username is treated as an unknown
+//! user, so the server only advertises username anonymity if the operator enables it
 //! ([`Users::announcing_hashes`]).
 
 use std::sync::Arc;

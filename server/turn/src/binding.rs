@@ -1,4 +1,5 @@
-//! Responds to Binding requests (RFC 8489), with the options of NAT behavior discovery (RFC 5780).
+//! Responds to STUN Binding requests (RFC 8489), including the extensions for NAT behavior
+//! discovery (RFC 5780).
 
 use meetpoint_stun::Writer;
 

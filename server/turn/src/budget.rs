@@ -1,24 +1,31 @@
-//! Bounds on the responses that the server sends, so that it cannot be used to flood somebody.
+//! Rate limits on responses, which prevent the server from being used in reflection attacks.
 //!
-//! A STUN server responds to strangers, and the source address of a stranger's request may be spoofed: the response then
-//! goes to a victim. Three budgets bound what a victim can get:
+//! A STUN server responds to unauthenticated requests. If the source address of a request is
+//! spoofed, the response goes to a victim. Three budgets limit how much traffic a victim can
+//! receive:
 //!
-//! * **source**: responses to one source. The default is 200 a second with a burst of 400. That is 6.4 kB/s of plain responses:
-//!   too little for an attack, and enough for 4,000 nodes behind one carrier NAT that refresh every 20 s. A source is an IPv4
-//!   address or an IPv6 /64, since somebody who has one address of a /64 usually has all of them. A request with a valid nonce
-//!   has proven its source. It is counted by address and port and apart from unproven requests, so a flood that is spoofed in a
-//!   client's name does not cut that client off. Nobody is blocked: a budget that is spent goes on refilling.
-//! * **amplified**: responses that are longer than their request, except the plain Binding response, which has 1.6 times
-//!   the length of the shortest request (2.2 times over IPv6). When this budget is spent, Binding responses are reduced to
-//!   the plain one and challenges are not sent. It does not concern clients whose request is as long as the response,
-//!   which is any request with a username that this server mints.
-//! * **redirected**: responses to another port or from another listener than the request's (RFC 5780). When this budget is
-//!   spent, such requests get no response, since a plain response would be a wrong measurement.
+//! * The **source** budget limits responses to a single source. The default is 200 per second with
+//!   a burst of 400, or 6.4 kB/s of plain responses. That is too little for an attack, but enough
+//!   for 4,000 nodes behind one carrier-grade NAT that each refresh every 20 s. A source is an IPv4
+//!   address or an IPv6 /64, because anyone who controls one address in a /64 usually controls all
+//!   of them. A request with a valid nonce has proven its source address, so it is counted
+//!   separately, per address and port. A flood that spoofs a client's address therefore cannot lock
+//!   that client out. Sources are never banned, and an exhausted budget keeps refilling.
+//! * The **amplified** budget limits responses that are larger than their request. The plain
+//!   Binding response is exempt, and is 1.6 times the size of the smallest request (2.2 times over
+//!   IPv6). When this budget is exhausted, Binding responses are reduced to the plain form and
+//!   challenges are dropped. Requests that are at least as large as their response are unaffected,
+//!   which includes any request with a username issued by this server.
+//! * The **redirected** budget limits responses that go to a different port, or are sent from a
+//!   different listener than the request arrived on (RFC 5780). When this budget is exhausted, such
+//!   requests are dropped, because a plain response would give the client a false result.
 //!
-//! The table of sources has a fixed size and contains no addresses. It is a count-min sketch of two rows. Each slot is the time
-//! at which a bucket that drains at the rate would be empty (GCRA), and a source gets a response while at least one of its two
-//! slots allows it. To cut off somebody else, an attacker has to fill both of that source's slots. The attacker cannot compute
-//! which ones they are, because the hash is keyed: with h saturated sources the chance is (h / slots) squared.
+//! Sources are tracked in a fixed-size count-min sketch with two rows, which stores no addresses.
+//! Each slot holds the time at which a leaky bucket would be empty (GCRA), and a source gets a
+//! response as long as at least one of its two slots allows it. To lock out another source, an
+//! attacker has to saturate both of its slots. The hash is keyed, so the attacker cannot compute
+//! which slots those are. With `h` saturated sources, the probability of success is
+//! `(h / slots)^2`.
 
 use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};

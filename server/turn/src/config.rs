@@ -1,4 +1,4 @@
-//! The configuration of a server, and its validation errors.
+//! Configuration of the STUN and TURN server, and the errors from validating it.
 
 use std::net::SocketAddr;
 

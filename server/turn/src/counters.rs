@@ -1,4 +1,4 @@
-//! The server's counters: plain numbers that only grow. The shell turns them into metrics.
+//! Monotonic counters for the server's activity, which the driver exports as metrics.
 
 use crate::auth::LoginFault;
 use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, REFRESH};

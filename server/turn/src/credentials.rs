@@ -1,13 +1,18 @@
-//! Time-limited credentials in the widely used REST form: the username is `<unix seconds of expiry>:<user>`, the
-//! password `base64(HMAC-SHA1(secret, username))`. The user can be left out, as Prosody and Jitsi do: a username that is
-//! only a timestamp names nobody, and what it allocates is counted by address alone. As with coturn, the user can also come
-//! first, if it is not only digits: `<user>:<unix seconds of expiry>`.
+//! Time-limited credentials in the widely used TURN REST API format.
 //!
-//! That form does not say when a credential was made. So after a revocation a user needs `<expiry>.<unix milliseconds of issue>:<user>`.
+//! The username is `<unix seconds of expiry>:<user>`, and the password is
+//! `base64(HMAC-SHA1(secret, username))`. The user may be omitted, as Prosody and Jitsi do. A
+//! username that is only a timestamp identifies no user, so its allocations are only counted by
+//! address. As in coturn, the user may also come first, provided that it is not all digits:
+//! `<user>:<unix seconds of expiry>`.
 //!
-//! Any holder of a secret can mint and check such credentials, so the server stores nothing about these users; the users that it
-//! does store are in [`crate::users`]. Secrets are replaced with an overlap: new credentials are minted with the first of
-//! [`Secrets`], and credentials of the others are accepted until their secret is dropped from the list.
+//! This format does not record when a credential was issued. Once a user's credentials have been
+//! revoked, new ones must therefore use the form `<expiry>.<unix milliseconds of issue>:<user>`.
+//!
+//! Anyone who knows a secret can issue and verify these credentials, so the server stores nothing
+//! about their users. For users that it does store, see [`crate::users`]. Secrets can be rotated
+//! without downtime. New credentials are issued with the first entry in [`Secrets`], and
+//! credentials from the other entries are accepted until their secret is removed from the list.
 
 use std::sync::Arc;
 use std::time::Duration;

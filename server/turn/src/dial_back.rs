@@ -1,13 +1,16 @@
-//! Dial-backs: probes from an address and a port that the target has never sent to. If one arrives, the target is publicly reachable.
+//! Dial-backs, which are probes that test whether a node is publicly reachable.
 //!
-//! A probe is a STUN Binding indication with a nonce ([`crate::attr::MEETPOINT_NONCE`]) that the node reports to the
-//! broker. An indication gets no response, and any other program that listens at the target ignores it. Since datagrams
-//! get lost, a probe is sent three times within 600 ms.
+//! A probe is sent from an address and port that the target has never contacted, so it only arrives
+//! if the target accepts unsolicited traffic. It is a STUN Binding indication with a nonce
+//! ([`crate::attr::MEETPOINT_NONCE`]), which the node reports to the broker. Indications get no
+//! response, and any other program that is listening at the target address ignores it. To tolerate
+//! packet loss, each probe is sent three times within 600 ms.
 //!
-//! Dial-backs cannot be used to scan ports or to flood somebody: the caller names only observed addresses, each target
-//! has one dial-back at a time, and their number is bounded. A refused dial-back is only counted; to the broker it looks
-//! like one that got lost. A new dial-back to a target that is being probed replaces the nonce of the running one,
-//! because the broker waits for the newest nonce.
+//! Dial-backs cannot be abused for port scans or floods. The caller only passes addresses that the
+//! server has observed, each target has at most one dial-back at a time, and the total number is
+//! limited. A rejected dial-back is only counted, so to the broker it looks like packet loss. If a
+//! target is already being probed, a new dial-back replaces the nonce of the existing one, because
+//! the broker waits for the latest nonce.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! The 5-tuple by which TURN knows an allocation (RFC 8656, section 3.2).
+//! The 5-tuple that identifies a TURN allocation (RFC 8656, section 3.2).
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,7 +1,9 @@
-//! The holder of an allocation: a node, or a user of the operator's.
+//! Identifies the holder of an allocation, which is either a node or a client with credentials from
+//! the operator.
 //!
-//! The user of a node's credentials, which are minted for its welcome, is `node:<presence>`. Credentials for others are
-//! never minted for a user that begins like this ([`is_node_user`]), so neither can pass for the other.
+//! A node receives its credentials in the welcome message, and their user is `node:<presence>`,
+//! where `<presence>` is the ID of the node's session. Credentials for other clients are never
+//! issued with this prefix ([`is_node_user`]), so neither kind of holder can impersonate the other.
 
 use meetpoint_proto::PresenceId;
 

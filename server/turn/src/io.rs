@@ -1,4 +1,4 @@
-//! The inputs and outputs of the server.
+//! The inputs and outputs of the server's state machine.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,69 +1,89 @@
-//! A STUN and TURN server as a pure state machine.
+//! A STUN and TURN server, implemented as a sans-I/O state machine.
 //!
-//! # The model
+//! # Driving the server
 //!
-//! A [`StunServer`] owns no socket, reads no clock and has no source of randomness. The program around it, its
-//! **shell**, has one UDP socket for each [`Listener`] and does four things:
+//! A [`StunServer`] does not own sockets, read the clock or obtain randomness itself. The code that
+//! embeds it, called the **driver**, opens one UDP socket for each [`Listener`] and does four
+//! things:
 //!
-//! 1. It gives each datagram, and about every second the wall time, to [`StunServer::handle`].
-//! 2. It calls [`StunServer::handle_timeout`] at the time that [`StunServer::poll_timeout`] names.
-//! 3. After either call it takes outputs from [`StunServer::poll_output`] until there are none, and carries them out.
-//! 4. It reads [`StunServer::counters`] and [`StunServer::allocations`] for metrics and the operator.
+//! 1. It passes each datagram to [`StunServer::handle`], and the wall-clock time about once per
+//!    second.
+//! 2. It calls [`StunServer::handle_timeout`] at the time returned by [`StunServer::poll_timeout`].
+//! 3. After either call, it drains [`StunServer::poll_output`] and acts on each output.
+//! 4. It reads [`StunServer::counters`] and [`StunServer::allocations`] to provide metrics and
+//!    status information to the operator.
 //!
-//! A connection of a [`StreamListener`] is cut into frames ([`frame`]). Each frame is given like a datagram, a response
-//! is written to the connection, and its end is reported by [`Input::Disconnected`].
+//! For a [`StreamListener`], the driver splits each connection into frames ([`frame`]) and passes
+//! each frame to the server as if it were a datagram. It writes responses back to the connection,
+//! and reports a closed connection with [`Input::Disconnected`].
 //!
-//! If the server relays ([`Config::relay`]), the shell also opens a UDP socket for each [`Output::OpenRelay`] and passes on the
-//! datagrams that arrive there. For relayed packets there are [`StunServer::datagram`] and [`StunServer::relayed`], which return
-//! a [`Relay`] that borrows the packet; the two inputs of the same names copy it.
+//! If relaying is enabled ([`Config::relay`]), the driver also opens a UDP socket for each
+//! [`Output::OpenRelay`] and passes the datagrams that arrive on it to the server. For relayed
+//! packets, [`StunServer::datagram`] and [`StunServer::relayed`] return a [`Relay`] that borrows
+//! the packet. The two inputs with the same names copy the packet instead.
 //!
-//! A shell that has a faster way for packets sets [`RelayConfig::max_offloads`]. It then gets an [`Output::StartOffload`] for each busy
-//! channel, and calls [`StunServer::renew_offload`] for each of them every [`RENEWAL_INTERVAL`].
+//! A driver that has a faster way to forward packets sets [`RelayConfig::max_offloads`]. It then
+//! receives an [`Output::StartOffload`] for each busy channel, and calls
+//! [`StunServer::renew_offload`] for each of these channels every [`RENEWAL_INTERVAL`].
 //!
-//! So a simulator runs the same server in virtual time, and one seed always gives the same run.
+//! This design lets a simulator run the same server in virtual time, where a given seed always
+//! produces the same run.
 //!
 //! # How a datagram is handled
 //!
-//! ChannelData is recognised by its first byte and relayed. Everything else is parsed by [`message`] without copying. A message
-//! that is neither a request nor a Send indication is dropped without a response and counted (RFC 8489, section 6.3). Then
-//! `response` finds out who sent the request:
+//! ChannelData is recognized by its first byte and relayed. Everything else is parsed by
+//! [`message`] without copying. A message that is neither a request nor a Send indication is
+//! counted and silently dropped (RFC 8489, section 6.3). For a request, the `response` module then
+//! identifies the sender:
 //!
-//! * A Binding request without username and integrity is **anonymous** and gets a plain response.
-//! * All others need the long-term credential mechanism (`auth`), which checks the nonce, the budget and the credentials, in this
-//!   order. The nonce (`nonce`) is a MAC over the source's address and port, so the server stores nothing about the clients it
-//!   challenged, and a valid nonce proves that its sender receives at its source address. A response has the same integrity
-//!   protection as its request. An authenticated Binding is reported as [`Output::Observed`]: by that the broker learns to which
-//!   addresses nodes may punch.
+//! * A Binding request without a username or message integrity is **anonymous**, and gets a plain
+//!   response.
+//! * All other requests must use the long-term credential mechanism (`auth`), which checks the
+//!   nonce, the response budget and the credentials, in that order. The nonce (`nonce`) is a MAC
+//!   over the source address and port. The server therefore stores nothing about the clients it has
+//!   challenged, and a valid nonce proves that the sender can receive at its source address. A
+//!   response uses the same integrity protection as its request. An authenticated Binding request
+//!   is reported as [`Output::Observed`], which is how the broker learns which addresses nodes may
+//!   use as hole punching targets.
 //!
-//! `binding` may respond from another listener or to another port (RFC 5780; `listeners` knows which). `relay` grants
-//! allocations, permissions and channels (RFC 8656). Every response is paid from a [`budget`]. Probes that show whether
-//! a node is publicly reachable (`dial_back`) leave from the alternate address.
+//! The `binding` module may respond from another listener or to another port (RFC 5780), and
+//! `listeners` selects that listener. The `relay` module grants allocations, permissions and
+//! channels (RFC 8656). Every response is charged to a [`budget`]. The probes that test whether a
+//! node is publicly reachable (`dial_back`) are sent from the alternate address.
 //!
-//! # Several cores
+//! # Using multiple cores
 //!
-//! A server can have several shards, each a [`StunServer`] of its own for the clients that the kernel gives it. Their shared
-//! state is in [`Shared`]: budgets, quotas, and which shard has which relay port. A packet from a client of one shard to a client
-//! of another is handed over by [`Relay::ToShard`]; whatever else a shard has to tell another is an [`Output::ToShard`] or an
-//! [`Output::HandOver`].
+//! A server can be split into shards. Each shard is a separate [`StunServer`] that serves the
+//! clients that the kernel assigns to it. [`Shared`] holds their common state, which consists of
+//! the budgets, the quotas and the owner of each relay port. A packet between clients on different
+//! shards is handed over with [`Relay::ToShard`]. All other communication between shards uses
+//! [`Output::ToShard`] or [`Output::HandOver`].
 //!
 //! # Invariants
 //!
-//! * A datagram causes at most one response, which goes to the source address of the request. Dial-backs go to the
-//!   address that the caller names, at most three times.
-//! * Nothing is relayed without a permission, to a peer that the rules forbid, or between two nodes that were not
-//!   introduced.
-//! * Nobody gets an allocation without credentials, and no configuration allows that.
-//! * Packets from strangers cannot make the server use more memory: the table of sources has a fixed size, nonces are
-//!   not stored, the output queue and the dial-backs are bounded. Quotas bound the allocations and what each of them holds.
-//! * More shards do not make any limit larger.
-//! * No response carries SOFTWARE or a reason phrase. FINGERPRINT is in a response only if it was in the request.
-//! * Neither an anonymous Binding nor a relayed packet allocates memory or takes a lock, except the packet that starts an offload.
-//! * Nothing received from the network can panic.
+//! * A datagram causes at most one response, which is sent to the request's source address. A
+//!   dial-back is sent at most three times, to the address that the caller specifies.
+//! * Nothing is relayed without a permission, to a forbidden peer, or between two nodes that have
+//!   not been introduced.
+//! * An allocation always requires credentials, regardless of the configuration.
+//! * Unauthenticated packets cannot increase memory usage. The source table has a fixed size,
+//!   nonces are not stored, and the output queue and the number of dial-backs are bounded. Quotas
+//!   limit the number of allocations and the resources that each one holds.
+//! * Adding shards does not raise any limit.
+//! * Responses never include SOFTWARE or a reason phrase, and only include FINGERPRINT if the
+//!   request did.
+//! * Anonymous Binding requests and relayed packets never allocate memory or take a lock, except
+//!   for the packet that starts an offload.
+//! * No input from the network can cause a panic.
 //!
-//! Deliberately absent: TLS, TCP towards peers (RFC 6062), and every decision about clusters.
+//! # Scope
 //!
-//! The server of the crate `turn` (0.17.2) was no alternative: it stores a nonce for each spoofed packet, relays to loopback
-//! addresses, has no hook for quotas, and takes one lock for all clients at each packet.
+//! This crate does not implement TLS or TCP connections to peers (RFC 6062), and it makes no
+//! decisions about clusters.
+//!
+//! The server in the `turn` crate (0.17.2) was not suitable. It stores a nonce for every spoofed
+//! packet, relays to loopback addresses, has no hook for quotas, and takes a global lock for every
+//! packet.
 
 mod auth;
 mod binding;

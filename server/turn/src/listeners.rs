@@ -1,11 +1,14 @@
-//! The listeners, and which of them responds to a request of NAT behavior discovery (RFC 5780).
+//! Tracks the server's listeners, and selects the one that responds to a NAT behavior discovery
+//! request (RFC 5780).
 //!
-//! Discovery needs two addresses with the same two ports each. With fewer listeners a CHANGE-REQUEST is still served if
-//! the wanted listener exists: a second port alone shows whether a NAT filters by address or also by port. Otherwise the
-//! response is 420. OTHER-ADDRESS is sent only if all four listeners exist, as sections 6 and 7.4 demand.
+//! Full discovery requires two IP addresses that listen on the same two ports. With fewer
+//! listeners, a CHANGE-REQUEST is still honored if the requested listener exists, because a second
+//! port is enough to show whether a NAT filters only by address or also by port. If the listener
+//! does not exist, the response is error 420. OTHER-ADDRESS is only sent if all four listeners
+//! exist, as sections 6 and 7.4 require.
 //!
-//! All this is for datagrams. The response to a message on a stream can only go back by that stream, so a stream listener
-//! is treated like a server without an alternate address (section 6).
+//! This only applies to UDP. A request on a stream must get its response on the same stream, so a
+//! stream listener behaves like a server without an alternate address (section 6).
 
 use std::net::SocketAddr;
 

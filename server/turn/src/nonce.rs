@@ -1,7 +1,9 @@
-//! Nonces that the server need not store: a MAC over the source's address and port and the current epoch.
+//! Stateless nonces, computed as a MAC over the source address, the source port and the current
+//! epoch.
 //!
-//! So a flood of requests with spoofed sources takes no memory. And a valid nonce proves that its sender receives at its source
-//! address, on which the broker relies when it lets other nodes send there.
+//! Because nonces are not stored, a flood of spoofed requests uses no memory. A valid nonce also
+//! proves that the sender can receive at its source address. The broker relies on this before it
+//! lets other nodes send to that address.
 
 use std::net::{IpAddr, SocketAddr};
 

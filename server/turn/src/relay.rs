@@ -1,32 +1,43 @@
-//! Relaying over UDP (TURN, RFC 8656): allocations, permissions and channels, and the packets between them.
+//! The TURN relay (RFC 8656), which manages allocations, permissions and channels and forwards UDP
+//! packets.
 //!
-//! * `allocate` handles Allocate, `request` handles Refresh, CreatePermission and ChannelBind;
-//! * `table` has a shard's allocations and their timers, `allocation` one allocation with its permissions and channels;
-//! * `opening` orders the sockets of new allocations and reserves ports;
-//! * `eviction` ends idle allocations of nodes when the relay is full;
-//! * `quota` counts allocations, permissions and channels, and `rate` counts bytes, over all shards;
-//! * `port_pool` knows which ports are free and which shard has which, `ports` the relay sockets of one shard;
-//! * `peers` decides which addresses may be peers;
-//! * `introductions` knows which nodes may exchange packets between their relayed addresses;
-//! * `data` relays packets. It looks up one hash table and two short lists, takes no lock and allocates nothing;
-//! * `offload` lets the shell relay busy channels by itself;
-//! * `usage` sums relayed bytes by user, and `guests` keeps other services apart;
-//! * `icmp` passes ICMP messages on;
-//! * `shard_messages` has the messages between shards, for example to hand over a reserved port;
-//! * `mobility` lets an allocation follow its client to another address (RFC 8016).
+//! * `allocate` handles Allocate requests, and `request` handles Refresh, CreatePermission and
+//!   ChannelBind.
+//! * `table` holds a shard's allocations and their timers. `allocation` represents a single
+//!   allocation with its permissions and channels.
+//! * `opening` requests sockets for new allocations and reserves ports.
+//! * `eviction` deletes idle node allocations when the relay is full.
+//! * `quota` counts allocations, permissions and channels across all shards, and `rate` does the
+//!   same for bytes.
+//! * `port_pool` tracks which ports are free and which shard owns each of the others. `ports`
+//!   tracks the relay sockets of one shard.
+//! * `peers` decides which addresses are allowed as peers.
+//! * `introductions` tracks which nodes may exchange packets between their relayed addresses.
+//! * `data` relays packets. It searches one hash table and two short lists, without locking or
+//!   allocating.
+//! * `offload` lets the driver relay busy channels by itself.
+//! * `usage` totals the relayed bytes per user, and `guests` isolates other services that share the
+//!   relay.
+//! * `icmp` forwards ICMP errors to clients.
+//! * `shard_messages` defines the messages between shards, such as the handover of a reserved port.
+//! * `mobility` moves an allocation to its client's new address (RFC 8016).
 //!
 //! # When a packet is relayed
 //!
-//! The client needs a permission for the peer's IP address, the rules have to allow the peer, and the rates must not be
-//! used up. If the peer is itself one of the server's relayed addresses, the packet goes directly to that address's client,
-//! without a socket, and only if this client has a permission for the server's relay address too. If one of the two
-//! clients is a node, both have to be, and the broker must have introduced them. If they are at different shards, the
-//! sender's shard checks the sender's side and the receiver's shard the other ([`Relay::ToShard`]).
+//! A packet is relayed if the client has a permission for the peer's IP address, the peer rules
+//! allow the peer, and no rate limit is exceeded.
 //!
-//! One thing is stricter than the RFC: a channel carries data towards a peer only while there is also a permission.
-//! Section 12 asks for a permission only in the other direction.
+//! If the peer is one of this server's own relayed addresses, the packet is delivered directly to
+//! that allocation's client without passing through a relay socket. The receiving client must also
+//! have a permission for the server's relay address. If either client is a node, both must be
+//! nodes, and the broker must have introduced them. If the two are on different shards, each shard
+//! checks its own client's side ([`Relay::ToShard`]).
 //!
-//! Deliberately absent: TCP allocations (RFC 6062).
+//! This implementation is stricter than the RFC in one respect: a channel only carries data to a
+//! peer while there is also a permission for that peer. Section 12 only requires a permission in
+//! the other direction.
+//!
+//! TCP allocations (RFC 6062) are not supported.
 
 mod allocate;
 mod allocation;

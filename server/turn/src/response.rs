@@ -1,4 +1,7 @@
-//! The steps that the responses to all methods share: identifying the sender, checking credentials, charging budgets, and writing errors.
+//! Request handling that is common to all STUN and TURN methods.
+//!
+//! This module identifies the sender, checks its credentials, charges the response budgets and
+//! writes error responses.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -1,4 +1,6 @@
-//! The users whom the relay refuses although their credentials are genuine. Requests are checked, and packets are not.
+//! Rejects users who have authentic credentials, but were revoked or have exhausted their quota.
+//!
+//! Restrictions are checked for requests, not for each relayed packet.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! The server itself: its input and output functions, its clock and its output queue. Responses are written in [`crate::binding`]
-//! and [`crate::relay`].
+//! The server's state machine, with its input and output methods, its clock and its output queue.
+//!
+//! Responses are built in [`crate::binding`] and [`crate::relay`].
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};

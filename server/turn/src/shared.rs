@@ -1,16 +1,18 @@
-//! The state that the shards of one server share.
+//! State that is shared by all shards of a server.
 //!
-//! A server that uses several cores has one [`StunServer`](crate::StunServer) for each, and the kernel spreads the clients over
-//! them by a hash of their address and port. A client always reaches the same shard. But an attacker who spoofs source addresses
-//! and ports chooses which shards the packets reach. So everything that a source, a user or all together may have is counted
-//! here, over all shards:
+//! A multi-core server runs one [`StunServer`](crate::StunServer) per core, and the kernel assigns
+//! clients to them by hashing their address and port. A legitimate client always reaches the same
+//! shard, but an attacker who spoofs source addresses and ports can choose any shard. All
+//! per-source, per-user and global limits are therefore counted here, across all shards:
 //!
-//! * responses: the table of sources and the two common budgets ([`crate::budget`]);
-//! * allocations, permissions, channels and bytes per second ([`crate::RelayLimits`]);
-//! * relay ports: which shard has which, so that a small range can be used completely.
+//! * The response budgets, which are the source table and the two global budgets
+//!   ([`crate::budget`]).
+//! * The quotas on allocations, permissions, channels and bytes per second
+//!   ([`crate::RelayLimits`]).
+//! * The owner of each relay port, so that even a small port range can be fully used.
 //!
-//! For a packet only atomics are read and written. There is one lock, on the numbers of allocations by user and source. It
-//! is taken when an allocation is made and when it ends.
+//! Handling a packet only touches atomics. A lock protects the allocation counts per user and
+//! source, and is taken when an allocation is created or deleted.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;

@@ -1,17 +1,20 @@
-//! Nonces that a node gets together with its credentials, for its first request on a stream.
+//! Nonces that are issued with a node's credentials, so that its first request on a stream needs no
+//! challenge.
 //!
-//! A challenge costs a client on a stream one round trip, and only gives it a nonce that is bound to its source address.
-//! A node that has just been welcomed has already proven more, on its control channel. So the welcome brings a nonce
-//! along that is bound to the username and valid as long as other nonces.
+//! On a stream, a challenge costs a round trip and only yields a nonce that is bound to the source
+//! address. A node that has just joined has already provided stronger proof on its control channel.
+//! The welcome message therefore includes a nonce that is bound to the username, with the same
+//! lifetime as other nonces.
 //!
-//! Since it is not bound to an address, somebody who reads such a request on its way could repeat it from elsewhere.
-//! Therefore it is valid only on streams, only for that username, and for an Allocate only while the user has no
-//! allocation ([`crate::relay::AllocationTable::has_allocation`]). Repeating any other request gains nothing, because it
-//! concerns the allocation of the connection that it comes by.
+//! Because this nonce is not bound to an address, an eavesdropper could replay the request from
+//! elsewhere. To prevent that, the nonce is only valid on streams and only for that username. For
+//! an Allocate request, it is also only valid while the user has no allocation
+//! ([`crate::relay::AllocationTable::has_allocation`]). Replaying any other request is useless,
+//! because a request only affects the allocation of the connection that it arrives on.
 //!
-//! The nonce is a MAC under the credential secret, as the password is. The input of this MAC has a letter at its start and a
-//! zero byte after its first colon. A username has its expiry, a digit, in one of these places, so neither can be used as
-//! the other.
+//! Like the password, the nonce is a MAC keyed with the credential secret, so their inputs must
+//! never collide. The input for a nonce starts with a letter and has a zero byte after its first
+//! colon. A username always has a digit of its expiry time in one of these two positions.
 
 use hmac::Mac;
 use subtle::ConstantTimeEq;

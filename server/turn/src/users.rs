@@ -1,15 +1,17 @@
-//! Static users: the server knows their names, and their credentials are valid until they are removed.
+//! Static users, which are configured by name and remain valid until they are removed.
 //!
-//! Only the two long-term keys of a password are stored (RFC 8489, section 18.5). They are **password equivalents**: with them
-//! one can sign as the user in this realm, though they do not reveal the password, which the user may have elsewhere too. Store
-//! them as carefully as passwords.
+//! Only the two long-term keys derived from a password are stored (RFC 8489, section 18.5). They do
+//! not reveal the password, which the user may also use elsewhere. However, they are **password
+//! equivalents**: anyone who has them can authenticate as the user in this realm. Protect them as
+//! you would passwords.
 //!
-//! A static user can be named by USERHASH (section 14.4), because the hash of each name is computed beforehand. The name
-//! of a static user has no colon, so it cannot be mistaken for a time-limited username with a user
-//! ([`crate::credentials`]), or for a node's.
+//! A static user can be identified by USERHASH (section 14.4), because the hash of each name is
+//! computed in advance. Static usernames cannot contain a colon, so they cannot be confused with a
+//! node's username or with a time-limited username that includes a user ([`crate::credentials`]).
 //!
-//! Static and time-limited credentials with the same name are the same user, and quotas count them together. If people
-//! choose the names that you mint time-limited credentials for, give these names another form than your static users'.
+//! Static and time-limited credentials with the same name belong to the same user and share its
+//! quotas. If you issue time-limited credentials for names that people choose themselves, make sure
+//! that those names cannot match your static users.
 
 use std::sync::Arc;
 

@@ -1,17 +1,21 @@
-//! Relays the busy TURN channels of a server in the Linux kernel: a packet is rewritten in the network driver (XDP), and leaves by the
-//! device on which it arrived.
+//! Relays busy TURN channels inside the Linux kernel using XDP.
 //!
-//! [`meetpoint_turn`] decides which channels are offloaded, for how long and for how many bytes. This crate carries that out:
+//! Each packet is rewritten in the network driver and sent back out of the device that it arrived
+//! on. [`meetpoint_turn`] decides which channels are offloaded, for how long and for how many
+//! bytes. This crate carries out those decisions:
 //!
-//! * `bpf/relay.c` is the program in the kernel. It has *rules*, one for each direction of a channel, and *slots*, one for each channel,
-//!   with its allowance and its counters.
-//! * [`KernelChannels`] is one shard's part of the slots. They are shared memory, so renewing or stopping a channel takes no system call.
-//! * One thread attaches the program to the devices that have a relay address, and stores the rules with their next hops.
+//! * `bpf/relay.c` is the XDP program. It uses one *rule* for each direction of a channel, and one
+//!   *slot* per channel, which holds the channel's allowance and counters.
+//! * [`KernelChannels`] manages one shard's share of the slots. The slots are in shared memory, so
+//!   renewing or stopping a channel requires no system call.
+//! * A dedicated thread attaches the program to the devices that have a relay address, and installs
+//!   the rules along with their next hops.
 //!
-//! Whatever the program does not relay reaches the server's sockets. So the server takes over for any packet, and nothing depends on the
-//! program. The kernel detaches it when the process ends.
+//! Any packet that the program does not relay is delivered to the server's sockets as usual, so
+//! relaying never depends on the program. The kernel detaches the program when the process exits.
 //!
-//! Deliberately absent: `bpf_fib_lookup`, which works only on devices that forward IP packets, and redirection to other devices.
+//! The program does not use `bpf_fib_lookup`, which only works on devices with IP forwarding
+//! enabled, and it does not redirect packets to other devices.
 
 #[cfg_attr(target_os = "linux", path = "linux/mod.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]

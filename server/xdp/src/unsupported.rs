@@ -1,4 +1,4 @@
-//! The same interface on systems without XDP, where nothing starts.
+//! A stub with the same API for platforms without XDP, on which `start` always fails.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Binds the TCP listeners, for STUN and TURN with and without TLS.
+//! Binds the listeners for STUN and TURN over TCP and TLS.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};

@@ -1,4 +1,4 @@
-//! Binds the UDP sockets: the listeners, and those of relayed addresses.
+//! Binds the UDP sockets for listeners and for relayed addresses.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

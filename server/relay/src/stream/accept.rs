@@ -1,4 +1,4 @@
-//! Accepts connections, with a TLS handshake if the client begins one.
+//! Accepts STUN and TURN connections, and performs a TLS handshake if the client starts one.
 
 use std::io;
 use std::net::SocketAddr;

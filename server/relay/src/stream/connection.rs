@@ -1,7 +1,7 @@
-//! Reads frames from a connection for its shard, and writes the shard's responses.
+//! Forwards a connection's frames to its shard, and writes the shard's responses back.
 //!
-//! Reading and writing do not wait for each other, so a client that sends much and reads late, or the reverse, delays only
-//! itself.
+//! Reading and writing are independent of each other, so a client that sends a lot but is slow to
+//! read, or vice versa, only delays itself.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Cuts the bytes of a connection into frames.
+//! Splits a byte stream into STUN and ChannelData frames.
 
 use meetpoint_turn::frame::{FrameError, MAX_FRAME_LEN, frame_len};
 

@@ -1,5 +1,7 @@
-//! The limits of STUN and TURN connections: a [`ConnectionLimiter`], and one rule that only these
-//! connections need. A listener has one connection from an address and port at a time.
+//! Connection limits for STUN and TURN over TCP and TLS.
+//!
+//! In addition to the limits of [`ConnectionLimiter`], each listener allows only one connection at
+//! a time from a given address and port.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

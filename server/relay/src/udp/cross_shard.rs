@@ -1,7 +1,8 @@
-//! Traffic between shards: packets between two clients that different threads serve, and the messages of the shards' machines.
+//! Carries relayed packets and state machine messages between shards.
 //!
-//! All packets of one round for another shard go there as one message. If that shard's inbox is full, they are lost, as they
-//! could be anywhere in the network.
+//! A packet crosses shards when its sender and receiver are clients of different threads. All
+//! packets for the same shard from one iteration of the event loop are sent as a single message. If
+//! that shard's inbox is full, they are dropped, which clients see as ordinary packet loss.
 
 use std::net::SocketAddr;
 

@@ -1,5 +1,7 @@
-//! The handle by which the rest of the program lists and ends allocations, reads counters and changes quotas. Each query goes through the
-//! inboxes, and is answered by the shards' threads.
+//! A handle for listing and deleting allocations, reading counters and changing quotas while the
+//! relay is running.
+//!
+//! Each query is sent through the shards' inboxes and handled on their threads.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
-//! Messages to a shard's thread: a bounded channel, and a wake-up for the thread, which waits for its sockets and not in the async runtime.
+//! Delivers messages to a shard's thread.
+//!
+//! The inbox is a bounded channel combined with a waker. The waker is needed because the thread
+//! blocks on its sockets instead of running in the async runtime.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

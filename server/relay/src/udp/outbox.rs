@@ -1,4 +1,5 @@
-//! The packets of a round, which are sent together, sorted by socket and destination.
+//! Collects the outgoing packets from one iteration of a shard's event loop, and sends them
+//! together, sorted by socket and destination.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 

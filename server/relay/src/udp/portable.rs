@@ -1,7 +1,9 @@
-//! The system calls of a shard on Windows and macOS: one call for each datagram.
+//! The portable implementation of a shard's socket I/O for Windows and macOS, which makes one
+//! system call per datagram.
 //!
-//! Deliberately absent, because only Linux offers them to unprivileged programs in this form: ICMP errors about relayed datagrams, a choice
-//! of fragmentation, and the choice of the source address on a socket that is bound to all addresses.
+//! It does not receive ICMP errors about relayed datagrams, control fragmentation, or select the
+//! source address on a wildcard socket. Only Linux offers these features to unprivileged processes
+//! in the form that the relay uses.
 
 use std::collections::HashMap;
 use std::io;

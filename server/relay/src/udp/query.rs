@@ -1,4 +1,4 @@
-//! The queries that a shard's thread answers, and their results.
+//! The queries that can be sent to a shard's thread, and their results.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The relay's sockets, one for each relayed address.
+//! Manages a shard's relay sockets, one for each relayed address.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};

@@ -1,7 +1,8 @@
-//! One shard: a thread with a STUN server and sockets of its own. No packet waits for another thread.
+//! The event loop of a shard, which is a thread with its own STUN server and sockets.
 //!
-//! The kernel spreads the clients over the shards by their address and port, so a client always reaches the same one. In each
-//! round the thread receives a batch from each socket that is ready, and then sends everything that follows from it.
+//! The kernel assigns clients to shards by their address and port, so a client always reaches the
+//! same shard. In each iteration, the thread receives a batch from every ready socket and then
+//! sends all of the resulting packets. Handling a packet never blocks on another thread.
 
 use std::collections::HashMap;
 use std::io;

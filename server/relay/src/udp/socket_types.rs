@@ -1,4 +1,4 @@
-//! The types that a shard and the system calls below it share.
+//! Types that are shared between a shard and the platform-specific socket code.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,9 +1,13 @@
-//! Binding requests of RFC 3489, the STUN of 2003, which have no magic cookie. Asterisk, SIP phones and the tool `stun` of
-//! Debian's package `stun-client` send them.
+//! Responds to classic STUN Binding requests (RFC 3489, published in 2003), which have no magic
+//! cookie.
 //!
-//! RFC 5389, section 12.2: the response repeats the 128 bits that stand for cookie and transaction id, and tells the mapped
-//! address without XOR. With alternate addresses it also has what such clients use to find out how their NAT filters
-//! (RFC 3489, sections 10.1 and 11.2). RESPONSE-ADDRESS is not supported, since it would send responses to others.
+//! Asterisk, SIP phones and the `stun` tool in Debian's `stun-client` package still send them.
+//!
+//! As RFC 5389, section 12.2 requires, the response echoes the 128 bits that take the place of the
+//! cookie and transaction ID, and reports the mapped address without XOR encoding. If the server
+//! has alternate addresses, the response also includes the attributes that these clients use to
+//! discover how their NAT filters (RFC 3489, sections 10.1 and 11.2). RESPONSE-ADDRESS is not
+//! supported, because it would let a client direct responses at third parties.
 
 use std::time::Instant;
 

@@ -1,6 +1,7 @@
-//! One allocation with its permissions and channels.
+//! A single TURN allocation with its permissions and channels.
 //!
-//! Expired entries stay in the lists until the allocation's timer prunes them. They have no effect, because each lookup compares the time.
+//! Expired entries stay in the lists until the allocation's timer prunes them. This is harmless,
+//! because every lookup checks the expiry time.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Blocks of IP addresses in CIDR notation.
+//! IP address ranges in CIDR notation.
 
 use std::fmt;
 use std::net::IpAddr;

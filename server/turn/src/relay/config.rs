@@ -1,4 +1,4 @@
-//! The relay's configuration: addresses, ports, rules for peers, and quotas.
+//! Configuration of the relay's addresses, ports, peer rules and quotas.
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;

@@ -1,7 +1,9 @@
-//! Ends idle allocations of nodes when ports, file descriptors or the server's quota run out.
+//! Evicts idle node allocations when the server runs out of ports, file descriptors or allocation
+//! quota.
 //!
-//! A node allocates before it has a peer, and allocates again if it finds the allocation gone. Other clients keep theirs for the granted
-//! lifetime, as RFC 8656 requires.
+//! Evicting these is safe because a node allocates before it has any peers, and simply allocates
+//! again if it finds that its allocation is gone. Other clients keep their allocations for the
+//! granted lifetime, as RFC 8656 requires.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

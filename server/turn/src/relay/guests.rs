@@ -1,6 +1,8 @@
-//! Guests: other services that use this relay, each with a secret of its own ([`crate::Secret::for_guest`]).
+//! Support for guests, which are other services that share this relay.
 //!
-//! A guest's allocations, bytes and restrictions are kept apart from those of the relay's own service, and of other guests.
+//! Each guest has its own secret ([`crate::Secret::for_guest`]). Its allocations, byte counts and
+//! restrictions are tracked separately from those of other guests and of the service that owns the
+//! relay.
 
 use std::sync::Arc;
 use std::time::Instant;

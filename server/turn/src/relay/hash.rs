@@ -1,5 +1,7 @@
-//! The hash functions of the relay's tables. All of them are keyed, since clients choose their addresses and names. No table
-//! is iterated over, so the order of its entries has no effect.
+//! Hash functions for the relay's tables.
+//!
+//! All of them are keyed, because clients choose their own addresses and usernames. The tables are
+//! never iterated, so the order of their entries does not affect behavior.
 
 use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};

@@ -1,7 +1,9 @@
-//! ICMP messages about relayed datagrams that did not arrive (RFC 8656, section 11.5).
+//! Forwards ICMP errors about undeliverable relayed datagrams to the client (RFC 8656, section
+//! 11.5).
 //!
-//! Anybody can forge an ICMP message, and the kernel only checks that it quotes a datagram of the socket. So a client gets
-//! them only about peers for which it has a permission, and only a few per second.
+//! ICMP messages are easy to forge, and the kernel only checks that a message quotes a datagram
+//! from the socket. A client therefore only receives errors about peers that it has a permission
+//! for, and only a few per second.
 
 use std::net::SocketAddr;
 use std::time::Instant;

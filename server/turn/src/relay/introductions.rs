@@ -1,12 +1,15 @@
-//! Which nodes may exchange packets between their relayed addresses: those that the broker introduced.
+//! Tracks which nodes the broker has introduced, and which may therefore exchange packets through
+//! the relay.
 //!
-//! Nodes of different clusters can use the same server, and must not reach each other through it. So a packet between two
-//! relayed addresses of this server, at least one of them a node's, needs an introduction of the two. Permissions are not
-//! enough, because each side installs its own. Clients with credentials of the operator's need only permissions, as
-//! everywhere in TURN.
+//! Nodes from different clusters can share a server, and must not be able to reach each other
+//! through it. Permissions cannot enforce this, because each client installs its own. A packet
+//! between two of this server's relayed addresses therefore requires an introduction if either
+//! address belongs to a node. Clients with credentials from the operator only need permissions, as
+//! in standard TURN.
 //!
-//! An introduction is valid until the time that the broker gave with it, and ends with the presence of either node. An
-//! expired one has no effect. It is removed when the next one comes, so no timer is needed.
+//! An introduction is valid until the expiry time set by the broker, or until either node's session
+//! ends. Expired introductions are ignored, and are removed when the next introduction is added, so
+//! no timer is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

@@ -1,22 +1,27 @@
-//! TURN mobility (RFC 8016): an allocation follows its client to another address.
+//! TURN mobility (RFC 8016), which lets a client keep its allocation when its address changes.
 //!
-//! A client asks for this by an empty MOBILITY-TICKET in its Allocate, and gets a ticket. When its NAT gives it another port,
-//! or it changes networks, it sends a Refresh with the ticket from the new address, and has its allocation there. Relayed
-//! addresses, permissions and channels stay as they are, so no peer notices.
+//! A client opts in by including an empty MOBILITY-TICKET in its Allocate request, and receives a
+//! ticket in the response. When its NAT assigns a new port or it switches networks, it sends a
+//! Refresh request with the ticket from the new address, and the allocation moves there. The
+//! relayed addresses, permissions and channels are unchanged, so peers do not notice.
 //!
-//! A ticket names the allocation, by its shard and its key there, and has 64 random bits that only the response to this client
-//! contained. It moves the allocation once, and the response brings the next ticket. A ticket does not replace credentials: the
-//! request has to be signed by the user who made the allocation, with a nonce that was sent to the new address. Datagrams from
-//! the old address are afterwards treated like any stranger's.
+//! A ticket identifies the allocation by its shard and key, and contains 64 random bits that were
+//! only ever sent to this client. Each ticket can be used once, and the response contains the next
+//! one. A ticket is not a substitute for credentials. The request must be signed by the user who
+//! created the allocation, using a nonce that was sent to the new address. After the move, the old
+//! address is treated like any unknown source.
 //!
-//! If the request is repeated because the response was lost, the allocation is already at the new address. Then it is
-//! treated like any Refresh there, and the response has the ticket that is valid by then.
+//! If the client retransmits the request because the response was lost, the allocation has already
+//! moved. The request is then handled as an ordinary Refresh, and the response contains the current
+//! ticket.
 //!
-//! The new address can belong to another shard. That shard stores nothing while it asks the ticket's shard
-//! ([`Follow`]), which hands the allocation over with its sockets, or says why not. If a message is lost, at worst the
-//! allocation is lost with it, and the client makes another one.
+//! The new address may belong to a different shard. That shard sends a [`Follow`] message to the
+//! shard in the ticket, and keeps no state while it waits. The other shard either hands over the
+//! allocation with its sockets or returns an error. If a message is lost, the worst case is that
+//! the allocation is lost with it and the client creates a new one.
 //!
-//! Deliberately absent: clients on streams. Their allocation ends with the connection, so they get 405.
+//! Mobility is not available on streams, where an allocation is deleted when its connection closes.
+//! Clients that request it there get error 405.
 
 use std::fmt;
 use std::time::Instant;

@@ -1,8 +1,11 @@
-//! Lets the shell relay busy channels without asking the machine for each packet, for example in the kernel.
+//! Lets the driver relay busy channels itself, for example in the kernel, without calling the state
+//! machine for every packet.
 //!
-//! The machine remains the only one that decides. It orders an [`Offload`] for a channel that it has seen in use, and gives it an
-//! [`Allowance`]: a short time, and bytes that are paid from all rates in advance. The shell reports what it has relayed, and gets the
-//! next allowance. Any packet may still come to the machine, which relays it as if nothing were offloaded.
+//! The state machine still makes all decisions. When it sees traffic on a channel, it requests an
+//! [`Offload`] and grants an [`Allowance`], which consists of a short validity period and a number
+//! of bytes that are charged to all rate limits in advance. The driver reports how much it has
+//! relayed, and receives the next allowance. Any packet may still reach the state machine, which
+//! relays it as if the channel were not offloaded.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

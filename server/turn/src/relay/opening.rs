@@ -1,8 +1,9 @@
-//! Opens the sockets of new allocations: the choice of ports, and the state until the shell has opened them.
+//! Selects the ports for a new allocation, and tracks the allocation until the driver has opened
+//! its sockets.
 //!
-//! The response to Allocate waits until all sockets are open. Another program can have a port of the range. Then another
-//! port is tried, until there is none left that could be free. The number of attempts in one go is bounded, so that the
-//! packets of others are not delayed.
+//! The Allocate response is deferred until all sockets are open. If another process is using a
+//! port, the next one is tried, until no port is left that could be free. The number of attempts
+//! per call is limited, so that other clients' packets are not delayed.
 
 use std::time::{Duration, Instant};
 

@@ -1,11 +1,13 @@
-//! The rules for which addresses may be peers.
+//! Decides which addresses clients may use as peers.
 //!
-//! A relay could be used to get past every firewall that trusts the server's address. So all addresses that are not
-//! globally routable are forbidden, and so is this machine itself, unless the operator allows them. An address is judged
-//! after [`addr::canonical`]: known ways around such rules were a forbidden address in another notation.
+//! An unrestricted relay could be used to bypass any firewall that trusts the server's address.
+//! Addresses that are not globally routable, and this host's own addresses, are therefore forbidden
+//! unless the operator allows them. Addresses are normalized with [`addr::canonical`] first,
+//! because known bypasses of such rules have used a different notation for a forbidden address.
 //!
-//! The relay's own IP address is a special case. Other clients have their relayed addresses there, so a permission for it
-//! has to be possible. Its other ports, where for example a media server can listen, follow the rules for this machine.
+//! The relay's own IP address is a special case. It hosts the relayed addresses of other clients,
+//! so clients must be able to create a permission for it. Its other ports, on which a media server
+//! might be listening, follow the rules for this host.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

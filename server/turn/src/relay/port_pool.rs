@@ -1,11 +1,11 @@
-//! Tracks the free relay ports, and the shard that owns each port in use.
+//! Tracks which relay ports are free, and which shard owns each port in use.
 //!
-//! All shards take ports from here without a lock, so that a small range can be used completely, however the clients are
-//! spread. Free ports are bits in a table of 64-bit words: a free port is found by looking at 1,024 words at most, also
-//! when only one is left.
+//! All shards take ports from one lock-free pool, so even a small range can be fully used no matter
+//! how clients are distributed across shards. Free ports are stored in a bitmap of 64-bit words.
+//! Finding one reads at most 1,024 words, even if only one port is left.
 //!
-//! A port of the range that another program has is set aside when it could not be opened, so that the next allocations do
-//! not try it again, and is offered again after [`RETRY_NS`].
+//! If a port cannot be opened because another process is using it, it is set aside so that later
+//! allocations skip it. It becomes available again after [`RETRY_NS`].
 
 use std::fmt;
 use std::net::SocketAddr;

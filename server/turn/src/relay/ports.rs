@@ -1,5 +1,6 @@
-//! The relay ports that one shard has, and their allocations. An allocation never shares a port, so the port that a packet
-//! arrives at says which allocation it is for.
+//! Maps the relay ports of one shard to their allocations.
+//!
+//! Allocations never share a port, so the port on which a packet arrives identifies its allocation.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
-//! Quotas: allocations, permissions, channels and bytes per second, by user, by source and in all, over all shards.
+//! Quotas on allocations, permissions, channels and bandwidth.
 //!
-//! Each allocation has a [`QuotaShare`], and dropping that gives everything back. Allocations are counted under a lock, so
-//! their numbers are exact. Permissions and channels are counted by atomics, and so are bytes ([`crate::relay::rate`]).
+//! Quotas apply per user, per source and in total, and are enforced across all shards. Each
+//! allocation holds a [`QuotaShare`], which releases everything when it is dropped. Allocations are
+//! counted under a lock, so their counts are exact. Permissions, channels and bytes
+//! ([`crate::relay::rate`]) are counted with atomics.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

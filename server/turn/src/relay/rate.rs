@@ -1,9 +1,10 @@
-//! Rate limits on relayed bytes: for one allocation, for all allocations of one user or one source, and by the server.
+//! Rate limits on relayed bytes, per allocation, per user, per source and for the whole server.
 //!
-//! Each rate is kept as the time at which a bucket that drains at the rate would be empty. An allocation's own is a plain
-//! number. The others are shared by all shards. If they were charged for each packet, cores that relay for one user would
-//! take a cache line from each other each time. So bytes are bought in advance, some kilobytes at once. A rate can be
-//! exceeded by at most what was bought and not used.
+//! Each limit is stored as the time at which a leaky bucket would be empty. The per-allocation
+//! limit is a plain integer, while the others are shared by all shards. If the shared limits were
+//! charged for every packet, cores that relay for the same user would constantly contend for one
+//! cache line. Instead, bytes are purchased from them in advance, a few kilobytes at a time. A
+//! limit can be exceeded by at most the number of bytes that were purchased but not yet used.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

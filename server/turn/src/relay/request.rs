@@ -1,5 +1,7 @@
-//! Dispatches TURN requests, and handles Refresh, CreatePermission and ChannelBind. Every request has good credentials when it
-//! comes here ([`StunServer::authenticated`]).
+//! Dispatches TURN requests, and handles Refresh, CreatePermission and ChannelBind.
+//!
+//! Requests have already been authenticated when they reach this module
+//! ([`StunServer::authenticated`]).
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;

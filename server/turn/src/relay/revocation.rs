@@ -1,4 +1,4 @@
-//! Ends allocations, and the streams that carry them, when the right that made them is revoked.
+//! Deletes allocations, and closes the streams that carry them, when their credentials are revoked.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,14 +1,17 @@
-//! The messages between shards.
+//! Messages that the shards of a relay send to each other.
 //!
-//! A client that redeems a reserved port does so from another port of its own than the one that made the reservation
-//! (RFC 8656, section 7.2), and so it often reaches another shard. The token's first byte says which shard has the reserved
-//! port. That shard is sent a claim. If the user is right, it hands its socket over, and the client's shard takes the socket
-//! and responds. Until then the client's allocation exists without a port and counts for its quotas. If the claim is refused,
-//! or not answered in time because a message was lost, the response is 508.
+//! A client redeems a reserved port from a different source port than the one that made the
+//! reservation (RFC 8656, section 7.2), so its request often arrives at a different shard. The
+//! first byte of the token identifies the shard that holds the port, and the client's shard sends a
+//! claim to it. If the user matches, the holding shard hands over the socket, and the client's
+//! shard sends the response. Until then, the allocation exists without a port and counts toward the
+//! client's quotas. If the claim is rejected, or times out because a message was lost, the client
+//! gets error 508.
 //!
-//! An allocation that follows its client to another shard is handed over in the same way ([`crate::relay::mobility`]).
+//! An allocation that moves to another shard with its client is handed over in the same way
+//! ([`crate::relay::mobility`]).
 //!
-//! A message owns the port that it hands over, so a port whose message is lost is free again.
+//! A message owns the port that it carries, so the port is freed if the message is dropped.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -1,5 +1,7 @@
-//! A table whose keys are indices, so that relaying a packet needs no search. Each key also has a generation, so that the key of a
-//! removed value does not find the next value at the same index.
+//! A slab with generational keys.
+//!
+//! Keys are indices, so relaying a packet requires no search. The generation prevents the key of a
+//! removed value from matching a later value at the same index.
 
 /// Names a value of a [`Slab`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

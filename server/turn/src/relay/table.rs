@@ -1,4 +1,5 @@
-//! A shard's allocations with their timers, and the orders to the shell to open and close sockets.
+//! The allocation table of one shard, with its timers and its queue of socket operations for the
+//! driver.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

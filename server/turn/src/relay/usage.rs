@@ -1,4 +1,6 @@
-//! Sums relayed bytes by user. The sums are read from the counters that each allocation has anyway, so a packet costs nothing more.
+//! Totals the relayed bytes per user.
+//!
+//! The totals are read from each allocation's existing counters, so they add no per-packet cost.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

@@ -1,4 +1,6 @@
-//! One shard's channels in the kernel. Nothing here waits for the kernel or for another thread.
+//! Manages the channels that one shard has offloaded to the kernel.
+//!
+//! Nothing in this module blocks on the kernel or on another thread.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,5 @@
-//! Keeps the program attached to the devices that have a relay address, and logs each change.
+//! Keeps the XDP program attached to the network devices that have a relay address, and logs each
+//! change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

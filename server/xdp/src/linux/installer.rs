@@ -1,4 +1,6 @@
-//! The thread that stores rules in the kernel and keeps their next hops current. It makes the system calls for which no shard may wait.
+//! The background thread that installs rules in the kernel and keeps their next hops up to date.
+//!
+//! It makes these system calls so that the shards never have to block on them.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! The structures that the server shares with `bpf/relay.c`, byte for byte.
+//! Data structures that are shared with `bpf/relay.c` and must match its memory layout exactly.
 #![expect(unsafe_code, reason = "the kernel reads these structures as bytes, and writes to the slots")]
 
 use std::ffi::c_void;

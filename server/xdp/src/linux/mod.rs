@@ -1,4 +1,4 @@
-//! Loads the program, and divides its slots among the shards.
+//! Loads the XDP program and divides its slots among the shards.
 
 mod channels;
 mod devices;

@@ -1,4 +1,4 @@
-//! Netlink requests that have one response (netlink(7)).
+//! A minimal netlink client for requests that have a single response (see `netlink(7)`).
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};

@@ -1,4 +1,6 @@
-//! Asks the kernel for devices, routes and neighbours (rtnetlink(7)). `None` stands for no such thing, and for any error.
+//! Queries the kernel for network devices, routes and neighbors (see `rtnetlink(7)`).
+//!
+//! Lookups return `None` both if the entry does not exist and if an error occurs.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,5 +1,6 @@
-//! ICMP errors about datagrams that did not arrive, from a socket's error queue. The kernel has checked that each of them quotes
-//! a datagram that this socket sent.
+//! Reads ICMP errors about undeliverable datagrams from a socket's error queue.
+//!
+//! The kernel has already checked that each error quotes a datagram from this socket.
 
 use std::io::{self, IoSliceMut};
 use std::net::UdpSocket;

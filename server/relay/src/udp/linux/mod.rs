@@ -1,4 +1,4 @@
-//! The system calls of a shard on Linux.
+//! The Linux implementation of the system calls that a shard uses.
 
 mod icmp;
 mod options;

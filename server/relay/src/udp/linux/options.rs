@@ -1,4 +1,4 @@
-//! The options of a relay socket.
+//! Socket options for relay sockets on Linux.
 
 use std::io;
 use std::net::UdpSocket;

@@ -1,4 +1,4 @@
-//! Waits for sockets with `epoll`, and for other threads with an eventfd.
+//! Waits for socket readiness using `epoll`, and for wakeups from other threads using an eventfd.
 
 use std::io;
 use std::net::UdpSocket;

@@ -1,7 +1,7 @@
-//! Receives many datagrams in one system call (`recvmmsg`).
+//! Receives multiple datagrams in a single system call (`recvmmsg`).
 //!
-//! A listener can be bound to all addresses of the machine. Then the control message IP_PKTINFO (or IPV6_PKTINFO) says to which address a
-//! datagram was sent, so that the response can leave from there.
+//! If a listener is bound to a wildcard address, the `IP_PKTINFO` or `IPV6_PKTINFO` control message
+//! reports each datagram's destination address, so that the response can be sent from that address.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};

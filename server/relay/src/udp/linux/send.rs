@@ -1,13 +1,17 @@
-//! Sends datagrams in batches: many in one system call (`sendmmsg`), and many to one destination as one buffer that the kernel cuts into
-//! datagrams of equal size (UDP generic segmentation offload).
+//! Sends datagrams in batches, using `sendmmsg` and UDP generic segmentation offload (GSO).
 //!
-//! Most of the time that a relayed packet takes is the kernel's, and most of that is spent for each call and each pass through the IP
-//! stack, not for each byte. So datagrams that were received together are also sent together, sorted by destination. Datagrams to one
-//! destination stay in their order.
+//! `sendmmsg` sends many datagrams in one system call. With GSO, datagrams to the same destination
+//! are passed as a single buffer, which the kernel splits into segments of equal size.
 //!
-//! If a listener is bound to all addresses of the machine, the control message IP_PKTINFO (or IPV6_PKTINFO) makes a response leave from the
-//! address that the request was sent to: a NAT lets nothing else pass. The message names no interface, so the routing table chooses one, as
-//! it does for TCP and for a socket that is bound to one address.
+//! Most of the time for relaying a packet is spent in the kernel, and most of that is a fixed cost
+//! per system call and per trip through the IP stack rather than a cost per byte. Datagrams that
+//! were received together are therefore sent together, sorted by destination. The order of
+//! datagrams to the same destination is preserved.
+//!
+//! If a listener is bound to a wildcard address, the `IP_PKTINFO` or `IPV6_PKTINFO` control message
+//! sets the response's source to the address that the request was sent to, because a NAT would drop
+//! it otherwise. The message does not specify an interface, so the routing table selects one, as it
+//! does for TCP and for sockets that are bound to a specific address.
 
 use std::io::IoSlice;
 use std::net::{IpAddr, UdpSocket};
