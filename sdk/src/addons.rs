@@ -1,4 +1,6 @@
-//! The clients of the server's add-ons. The crate exports both modules at its root.
+//! Clients for the server's add-ons.
+//!
+//! Both modules are re-exported at the crate root.
 
 pub mod directory;
 pub mod logs;

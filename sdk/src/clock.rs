@@ -1,6 +1,8 @@
-//! Times in milliseconds, and detection of sleep or a set clock: the wall clock has made a step against the steady one.
+//! Millisecond time helpers, and detection of system sleep and clock changes.
 //!
-//! Public only for `meetpoint-cluster`.
+//! Both are detected as a jump of the wall clock relative to the monotonic clock.
+//!
+//! This module is public only so that `meetpoint-cluster` can use it.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -8,13 +10,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// minutes before they begin.
 const MIN_CLOCK_STEP: Duration = Duration::from_secs(10);
 
-/// Milliseconds since 1970, by this machine's clock.
+/// Returns the system time in milliseconds since the Unix epoch.
 #[must_use]
 pub fn unix_ms() -> u64 {
     millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-/// A duration in whole milliseconds, saturating.
+/// Converts a duration to whole milliseconds, saturating at `u64::MAX`.
 #[must_use]
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)

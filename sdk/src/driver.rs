@@ -1,5 +1,7 @@
-//! The agent's shell: one task that owns the agent, gives it the inputs of sockets and application, and carries out its
-//! outputs. The agent decides everything (`meetpoint-agent`); the driver only acts.
+//! The task that performs I/O for the agent, the node's sans-I/O state machine.
+//!
+//! The driver owns the agent (`meetpoint-agent`), feeds it input from the sockets and the
+//! application, and executes its outputs. All decisions are made by the agent.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! The parsers of what unknown senders may send to a node, for fuzz targets. Not part of the API: it changes with the code
-//! below.
+//! Entry points for fuzzing the parsers that handle untrusted network input.
+//!
+//! This module is not part of the public API, and changes along with the code that it exposes.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -11,86 +12,87 @@ use crate::portmap::{self, PortMapping};
 use crate::quic::datagrams::mark::{self, APPLICATION};
 use crate::sources::{self, FoundSeed};
 
-/// An announcement to a multicast group.
+/// Parses a multicast announcement that was received from `source`.
 #[must_use]
 pub fn announcement(datagram: &[u8], source: IpAddr) -> Option<FoundSeed> {
     sources::announced(datagram, source)
 }
 
-/// The seeds of an mDNS service, from its full name, the name that it gives itself, its addresses and its port.
+/// Converts a resolved mDNS service into seeds. `named` is the service's `name` property.
 #[cfg(feature = "mdns")]
 #[must_use]
 pub fn service(full_name: &str, named: Option<&str>, ips: &[IpAddr], port: u16) -> Vec<FoundSeed> {
     sources::resolved(full_name, named, ips, port)
 }
 
-/// A list of servers, of a file or a registry.
+/// Parses a server list, as read from a file or fetched over HTTP.
 #[must_use]
 pub fn seed_list(text: &str) -> Option<Vec<FoundSeed>> {
     sources::listed(text)
 }
 
-/// An answer by HTTP: status and body.
+/// Parses an HTTP response into its status and body.
 #[must_use]
 pub fn http_answer(answer: &[u8]) -> Option<(u16, String)> {
     let response = read_response(answer, &Method::GET, answer.len()).ok()?;
     Some((response.status.as_u16(), response.text().into_owned()))
 }
 
-/// The location of the router's description, from an answer to UPnP's search.
+/// Extracts the location of the router's description from a UPnP search response.
 #[cfg(feature = "portmap")]
 #[must_use]
 pub fn upnp_location(answer: &str) -> Option<(SocketAddr, String)> {
     portmap::upnp_location(answer)
 }
 
-/// The service that a description from this address names: what it is called, and where it is controlled.
+/// Extracts the name and control endpoint of the port mapping service from a UPnP description that
+/// was fetched from `from`.
 #[cfg(feature = "portmap")]
 #[must_use]
 pub fn upnp_service(description: &str, from: SocketAddr) -> Option<(String, SocketAddr, String)> {
     portmap::upnp_service(description, from)
 }
 
-/// The address in an answer to GetExternalIPAddress.
+/// Extracts the address from a `GetExternalIPAddress` response.
 #[cfg(feature = "portmap")]
 #[must_use]
 pub fn upnp_external(answer: &str) -> Option<IpAddr> {
     portmap::upnp_external(answer)
 }
 
-/// Notes what a router's datagram shows.
+/// Updates `found` from a router's PCP or NAT-PMP response.
 #[cfg(feature = "portmap")]
 pub fn router_answer(found: &mut PortMapping, answer: &[u8]) {
     portmap::note(found, answer);
 }
 
-/// A message of the application as it is sent.
+/// Encodes an application datagram for sending.
 #[must_use]
 pub fn plain(message: Bytes) -> Bytes {
     mark::plain(message)
 }
 
-/// A connection's datagram: the number of its flow, if it belongs to one, and its content.
+/// Splits a received datagram into its flow number, if it has one, and its payload.
 #[must_use]
 pub fn datagram(bytes: Bytes) -> (Option<u8>, Bytes) {
     let (owner, rest) = mark::read(bytes);
     (Some(owner).filter(|number| *number != APPLICATION), rest)
 }
 
-/// Puts a flow's packets together.
+/// Reassembles the packets of a flow from their fragments.
 #[cfg(feature = "webrtc")]
 #[derive(Debug, Default)]
 pub struct Packets(crate::quic::datagrams::packets::Assembler);
 
 #[cfg(feature = "webrtc")]
 impl Packets {
-    /// The datagrams of a packet.
+    /// Splits a packet into datagrams of at most `room` bytes.
     #[must_use]
     pub fn parts(flow: u8, number: u32, packet: &[u8], room: usize) -> Option<Vec<Bytes>> {
         crate::quic::datagrams::packets::parts(flow, number, packet, room)
     }
 
-    /// Takes a part; gives the packet that it completes.
+    /// Adds a fragment, and returns the packet if it is now complete.
     pub fn take(&mut self, part: Bytes) -> Option<Bytes> {
         self.0.take(part)
     }

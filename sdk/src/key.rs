@@ -1,8 +1,12 @@
-//! A node's identity: one Ed25519 key, from a file, from memory, or made for this run only.
+//! The Ed25519 key that identifies a node.
 //!
-//! The file is PEM of PKCS#8 version 1 (RFC 5958, RFC 8410), as `openssl genpkey -algorithm ed25519` writes it, so an operator can create,
-//! inspect and store it with the usual tools. A file is created when it is absent, never overwritten, and refused when anyone but its owner
-//! may read it, because anyone with the key can act as this node.
+//! A key can be loaded from a file or from memory, or generated for a single run.
+//!
+//! Key files are PEM-encoded PKCS#8 version 1 (RFC 5958, RFC 8410). This is the format that
+//! `openssl genpkey -algorithm ed25519` writes, so operators can create, inspect and store keys
+//! with standard tools. A missing key file is created, and an existing one is never overwritten.
+//! Anyone who holds the key can impersonate the node, so a file that other users can access is
+//! rejected.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -31,45 +35,51 @@ const MAX_KEY_FILE_LEN: u64 = 4096;
 #[cfg(unix)]
 const NON_OWNER_BITS: u32 = 0o077;
 
-/// Why a node key could not be loaded or created. No error leaves a half-written file behind.
+/// An error that occurred while loading, parsing or generating a [`NodeKey`].
+///
+/// A failed operation never leaves a partially written key file behind.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// The operating system gave no randomness.
+    /// The operating system's random number generator failed.
     #[error("failed to generate a random key: {0}")]
     Random(getrandom::Error),
-    /// The file could not be read or made.
+    /// The key file could not be read or created.
     #[error("failed to {action} key file {}: {source}", secret_file(path))]
     Io {
-        /// The operation that failed.
+        /// The operation that failed, such as `"read"` or `"create"`.
         action: &'static str,
-        /// The file.
+        /// The path of the key file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         r#source: io::Error,
     },
-    /// Others may read the file.
+    /// The key file is accessible to users other than its owner.
+    ///
+    /// This is only checked on Unix. To fix it, run `chmod 600` on the file.
     #[error(
         "key file {} is accessible by other users (mode {mode:04o}); run: chmod 600 {}",
         path.display(), meetpoint_proto::shell::path(path)
     )]
     Exposed {
-        /// The file.
+        /// The path of the key file.
         path: PathBuf,
-        /// The file's permission bits.
+        /// The file's Unix permission bits.
         mode: u32,
     },
-    /// The file does not contain such a key.
+    /// The path is not a regular file, or the file does not contain a PEM-encoded Ed25519 private
+    /// key in PKCS#8 format.
     #[error(
         "{} is not a PEM-encoded Ed25519 private key (PKCS#8); to generate a new key, specify a path that \
          does not exist yet",
         path.display()
     )]
     Malformed {
-        /// The file.
+        /// The path of the key file.
         path: PathBuf,
     },
-    /// The text is not such a key.
+    /// The string passed to [`NodeKey::from_pem`] is not a PEM-encoded Ed25519 private key in
+    /// PKCS#8 format.
     #[error(
         "the key is not a PEM-encoded Ed25519 private key (PKCS#8); provide the full text, including the \
          BEGIN and END lines"
@@ -77,33 +87,80 @@ pub enum KeyError {
     MalformedText,
 }
 
-/// The secret half of a node's identity. Only [`NodeKey::to_pem`] reveals the secret.
+/// The Ed25519 private key that identifies a node.
+///
+/// The corresponding public key is the node's ID, which [`NodeKey::id`] returns. To start a node
+/// with a specific key, pass it to [`Builder::key`](crate::Builder::key).
+///
+/// Anyone who holds the private key can impersonate the node. The `Debug` output therefore shows
+/// only the ID, and [`NodeKey::to_pem`] is the only way to export the private key.
+///
+/// # Examples
+///
+/// ```
+/// use meetpoint::NodeKey;
+///
+/// let key = NodeKey::ephemeral()?;
+///
+/// // Store this somewhere safe, such as the system keychain.
+/// let pem = key.to_pem();
+///
+/// let restored = NodeKey::from_pem(&pem)?;
+/// assert_eq!(restored.id(), key.id());
+/// # Ok::<(), meetpoint::KeyError>(())
+/// ```
 #[derive(Clone)]
 pub struct NodeKey(SigningKey);
 
 impl NodeKey {
-    /// A new key that lives as long as this value.
+    /// Generates a new random key.
+    ///
+    /// The key is held in memory only. To keep the same identity across restarts, save it with
+    /// [`NodeKey::to_pem`], or use [`NodeKey::load_or_create`] instead.
     ///
     /// # Errors
-    /// [`KeyError::Random`] if the operating system gives no randomness.
+    ///
+    /// Returns [`KeyError::Random`] if the operating system's random number generator fails.
     pub fn ephemeral() -> Result<Self, KeyError> {
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(KeyError::Random)?;
         Ok(Self::from_secret(&secret))
     }
 
-    /// The key of 32 secret bytes (the seed of RFC 8032, section 5.1.5).
+    /// Creates a key from a 32-byte Ed25519 secret, as defined in RFC 8032, section 5.1.5.
+    ///
+    /// The same secret always produces the same key.
     #[must_use]
     pub fn from_secret(secret: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(secret))
     }
 
-    /// Loads the key in `path`. If there is no such file, a new key is written there, with mode 0600.
+    /// Loads a key from a file, generating a new key if the file does not exist.
     ///
-    /// Several processes may do so at once: all of them get the key of the one that was first.
+    /// On Unix, a new file is created with mode 0600. The parent directory must already exist. An
+    /// existing file is never modified.
+    ///
+    /// It is safe for several processes to call this concurrently with the same path. They all get
+    /// the key of the process that created the file first.
+    ///
+    /// This function performs blocking file I/O.
     ///
     /// # Errors
-    /// See [`KeyError`]; an existing file is never changed.
+    ///
+    /// * [`KeyError::Io`] if the file cannot be read or created.
+    /// * [`KeyError::Exposed`] if the file is accessible to other users (Unix only).
+    /// * [`KeyError::Malformed`] if the path is not a regular file that contains a valid key.
+    /// * [`KeyError::Random`] if a new key is needed and the random number generator fails.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use std::path::Path;
+    ///
+    /// let key = meetpoint::NodeKey::load_or_create(Path::new("node.key"))?;
+    /// println!("node ID: {}", key.id());
+    /// # Ok::<(), meetpoint::KeyError>(())
+    /// ```
     pub fn load_or_create(path: &Path) -> Result<Self, KeyError> {
         match Self::load(path) {
             Err(KeyError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
@@ -115,13 +172,16 @@ impl NodeKey {
         }
     }
 
-    /// The public half, which names the node.
+    /// Returns the node ID, which is the public key that corresponds to this private key.
     #[must_use]
     pub fn id(&self) -> NodeId {
         NodeId::from(&self.0)
     }
 
-    /// Signs `message`; domain separation is the caller's.
+    /// Signs `message` with this key.
+    ///
+    /// The message is signed as is. The caller is responsible for domain separation, for example by
+    /// adding a prefix that is unique to the purpose of the signature.
     #[must_use]
     pub fn sign(&self, message: &[u8]) -> Signature {
         Signature::from_bytes(self.0.sign(message).to_bytes())
@@ -152,10 +212,13 @@ impl NodeKey {
         Self::decode(&pem).ok_or_else(|| KeyError::Malformed { path: path.to_owned() })
     }
 
-    /// Reads the text of [`NodeKey::to_pem`], or of a key file.
+    /// Parses a PEM-encoded key, such as the output of [`NodeKey::to_pem`] or the contents of a key
+    /// file.
     ///
     /// # Errors
-    /// [`KeyError::MalformedText`]
+    ///
+    /// Returns [`KeyError::MalformedText`] if `pem` is not a PEM-encoded Ed25519 private key in
+    /// PKCS#8 format.
     pub fn from_pem(pem: &str) -> Result<Self, KeyError> {
         Self::decode(pem.as_bytes()).ok_or(KeyError::MalformedText)
     }
@@ -167,7 +230,9 @@ impl NodeKey {
         Some(Self::from_secret(secret.try_into().ok()?))
     }
 
-    /// The secret as text, for a keychain or a database. Whoever has it can act as this node.
+    /// Exports the private key as PEM-encoded PKCS#8, for storage in a keychain or database.
+    ///
+    /// Keep the result secret. Anyone who has it can impersonate the node.
     #[must_use]
     pub fn to_pem(&self) -> String {
         let body = BASE64.encode(self.pkcs8().secret_pkcs8_der());

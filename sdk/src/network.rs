@@ -1,5 +1,5 @@
-//! This machine's access to the network: the gate that all outgoing traffic of a node passes, the machine's addresses, the routers on the
-//! way, and a small HTTP client.
+//! Low-level network access: the egress filter for all outgoing traffic, local address discovery,
+//! route tracing and a small HTTP client.
 
 pub(crate) mod egress;
 pub(crate) mod http;

@@ -1,15 +1,22 @@
-//! Asks the router to map one of its ports to the node's socket: by PCP or NAT-PMP (RFC 6887, RFC 6886), or by UPnP (IGD).
+//! Asks the router to forward an external port to the node's socket, using PCP (RFC 6887), NAT-PMP
+//! (RFC 6886) or UPnP IGD.
 //!
-//! One task does this whenever the agent wants a mapping, which excludes effectively PRIVATE clusters and nodes with a public
-//! address. All protocols are tried concurrently, and one of them creates the mapping. A lease is renewed after half of its
-//! lifetime, and recreated at once if the router loses it. The mapping is deleted when the node leaves, the cluster becomes
-//! PRIVATE, or the machine's router changes. If the router is unreachable then, the mapping expires with its lease.
+//! A single task maintains the mapping for as long as the agent wants one. The agent does not
+//! request a mapping in an effectively PRIVATE cluster, or if the node has a public address. All
+//! protocols are tried concurrently, but only one is used to create the mapping.
 //!
-//! A router's answer is only a claim: the server counts a mapped address only if it observes the node at the same IP, and calls the node
-//! reachable only when a dial-back has come in by it.
+//! The lease is renewed halfway through its lifetime, and the mapping is recreated immediately if
+//! the router loses it. The mapping is deleted when the node leaves, when the cluster becomes
+//! PRIVATE, or when the machine's router changes. If the router is unreachable at that point, the
+//! mapping expires with its lease.
 //!
-//! The protocols are implemented here: `crab_nat` was measured at 13 more crates, does not report a router's restart, and has its
-//! own sockets, which would bypass the egress filter ([`crate::network::egress`]).
+//! The router's response is not taken on trust. The server accepts a mapped address only if it sees
+//! the node at the same IP address, and classifies the node as reachable only after a dial-back has
+//! arrived through the mapping.
+//!
+//! The protocols are implemented here rather than with `crab_nat`, which would add 13 dependencies,
+//! does not report router restarts, and opens its own sockets, bypassing the egress filter
+//! ([`crate::network::egress`]).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

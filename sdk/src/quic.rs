@@ -1,15 +1,22 @@
-//! QUIC between nodes, over [`Mux`]. quinn gives TLS 1.3, streams with priorities, datagrams and congestion control, and takes
-//! any socket.
+//! QUIC connections between nodes, running on top of [`Mux`].
 //!
-//! TLS uses raw public keys (RFC 7250) on both sides: a node's certificate is its Ed25519 key, so nothing has to be issued,
-//! parsed or renewed. The connecting side accepts only the key of the peer that it was asked for. The accepting side accepts the
-//! keys in [`PeerAllowlist`], each only from the path that a check with this key has verified.
+//! The implementation is quinn, which provides TLS 1.3, prioritized streams, datagrams and
+//! congestion control, and works with custom sockets.
 //!
-//! The path changes below QUIC, which sees one address for each peer ([`crate::socket::paths`]). QUIC's own migration is off, so a packet
-//! from a wrong synthetic address is dropped. There is no resumption and no early data: each connection proves both keys.
+//! Both sides authenticate with raw public keys (RFC 7250). A node presents its Ed25519 key in
+//! place of a certificate, so there is nothing to issue, parse or renew. The connecting side
+//! accepts only the key of the peer that it meant to reach. The accepting side accepts the keys in
+//! [`PeerAllowlist`], and only on a path that a connectivity check has verified for that key.
+//! Session resumption and early data are disabled, so every connection authenticates both keys.
 //!
-//! QUIC keeps congestion window, round trip and MTU when the path changes. Therefore MTU discovery is on only for a connection that begins on
-//! a [jumbo path](crate::socket::jumbo). On a later path its long packets may travel in [pieces](crate::socket::pieces).
+//! Path changes are invisible to QUIC, which sees one fixed synthetic address per peer
+//! ([`crate::socket::paths`]). QUIC's connection migration is disabled, so packets from any other
+//! synthetic address are dropped.
+//!
+//! As a consequence, QUIC keeps its congestion window, round-trip estimate and MTU when the path
+//! changes. MTU discovery is therefore enabled only for connections that start on a [jumbo
+//! path](crate::socket::jumbo). If such a connection moves to another path, its large packets may
+//! be split into [pieces](crate::socket::pieces).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Connections to a rendezvous server, and why a node trusts it.
+//! Connecting to a rendezvous server and verifying its identity.
 
 pub(crate) mod control;
 pub(crate) mod examine;

@@ -1,4 +1,6 @@
-//! A node's UDP sockets, which STUN, checks, TURN and QUIC share, and which address carries which peer's data.
+//! The node's UDP sockets, and the routing of each peer's traffic to the right address.
+//!
+//! STUN, connectivity checks, TURN and QUIC all share the same sockets.
 
 pub(crate) mod batch;
 pub(crate) mod demux;

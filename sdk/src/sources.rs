@@ -1,13 +1,22 @@
-//! Sources that tell a node of servers, besides those that it is given: files, lists on the web, domains, the LAN, Consul and
-//! etcd, the environment.
+//! Server discovery from files, HTTP, DNS, the LAN, Consul, etcd and the environment.
 //!
-//! All sources run at once, from the node's start to its end. The node connects to the first server that it is told of and
-//! remembers the others. While it has no server, it takes the one that answers first. A source that fails is started again,
-//! after a delay that grows.
+//! A *source* supplies a node with servers in addition to those that you configure directly. Add
+//! one with [`Builder::source`](crate::Builder::source), or implement [`SeedSource`] to write your
+//! own.
 //!
-//! **A source gives only hints.** The server has to prove itself like any other: by a fingerprint that the node was given, or by a public
-//! authority. A fingerprint from a source counts only if nobody else can change the source: a file, the environment, a list fetched by
-//! https. On a LAN any machine may announce anything.
+//! All sources run concurrently for the lifetime of the node. The node connects to the first server
+//! that is discovered and remembers the others. While it is disconnected, it uses whichever server
+//! responds first. A source that fails is restarted with exponential backoff.
+//!
+//! # Security
+//!
+//! Discovered servers are not trusted automatically. Like any other server, they must authenticate,
+//! for example with a key that matches a fingerprint given to the node, or with a certificate from
+//! a public certificate authority.
+//!
+//! A source can supply fingerprints only if third parties cannot tamper with it. This applies to
+//! files, the environment and lists fetched over HTTPS. It does not apply to LAN discovery, because
+//! any machine on the LAN can send an announcement.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -62,11 +71,11 @@ pub use mdns::Mdns;
 pub use multicast::{Multicast, MulticastGroup, ParseGroupError};
 pub use text::SeedTextError;
 
-/// The former name of [`HttpList`].
+/// A deprecated alias for [`HttpList`].
 #[deprecated(note = "renamed to `HttpList`")]
 pub type Registry = HttpList;
 
-/// The former name of [`HttpListError`].
+/// A deprecated alias for [`HttpListError`].
 #[deprecated(note = "renamed to `HttpListError`")]
 pub type RegistryError = HttpListError;
 
@@ -85,7 +94,7 @@ pub(crate) fn listed(text: &str) -> Option<Vec<FoundSeed>> {
     text::any(text.as_bytes()).ok()
 }
 
-/// The variable that [`Environment`] reads.
+/// The name of the environment variable that the [`Environment`] source reads.
 pub const SEEDS_VARIABLE: &str = "MEETPOINT_SEEDS";
 /// Sources of one node.
 pub(crate) const MAX_SOURCES: usize = 32;
@@ -98,34 +107,45 @@ const URGENT_INTERVAL: Duration = Duration::from_secs(15);
 /// Delay before a source that has failed is started again: the first one, and the limit up to which it doubles.
 const RETRY_DELAY_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
-/// A server that may be one of the cluster's.
+/// A server that was discovered by a [`SeedSource`].
+///
+/// The server has not been verified yet, and may not belong to the node's cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FoundSeed {
-    /// `http://HOST:PORT`, `https://HOST:PORT` or `NAME@HOST:PORT`.
+    /// The server's address, in the form `http://HOST:PORT`, `https://HOST:PORT` or
+    /// `NAME@HOST:PORT`.
     pub address: String,
-    /// The fingerprint of its certificate's key. Only for sources that nobody else can change.
+    /// The fingerprint of the public key in the server's certificate.
+    ///
+    /// The node trusts a server that holds this key, so only set it if third parties cannot tamper
+    /// with the source.
     pub fingerprint: Option<Fingerprint>,
-    /// Servers of a lower number are preferred; those that the user names have 0.
+    /// The server's priority. Lower values are preferred.
+    ///
+    /// Servers that are configured directly on the builder have priority 0.
     pub priority: u16,
-    /// The name that its certificate has to be for, if not the host in the address.
+    /// The name to verify the server's certificate against. If `None`, the host in `address` is
+    /// used.
     pub tls_name: Option<String>,
 }
 
 impl FoundSeed {
-    /// A server with priority 0 and without a fingerprint.
+    /// Creates an entry for the server at `address`, with priority 0 and no fingerprint.
     #[must_use]
     pub fn new(address: impl Into<String>) -> Self {
         Self { address: address.into(), fingerprint: None, priority: 0, tls_name: None }
     }
 }
 
-/// Why a source has stopped. It is started again.
+/// An error returned by [`SeedSource::search`].
+///
+/// The node logs the error and restarts the search after a delay.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct SourceError(Box<dyn std::error::Error + Send + Sync>);
 
 impl SourceError {
-    /// Wraps any error.
+    /// Creates a `SourceError` from any error type or from a message.
     pub fn new(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         Self(error.into())
     }
@@ -143,20 +163,54 @@ impl From<std::io::Error> for SourceError {
     }
 }
 
-/// The future that [`SeedSource::search`] returns.
+/// The boxed future returned by [`SeedSource::search`].
 pub type Search<'a> = Pin<Box<dyn Future<Output = Result<(), SourceError>> + Send + 'a>>;
 
-/// Tells a node of servers. The module [`sources`](self) has several.
+/// A way for a node to discover servers.
+///
+/// The [`sources`](self) module provides several implementations. Implement this trait to integrate
+/// another discovery system, and add the source to a node with
+/// [`Builder::source`](crate::Builder::source).
+///
+/// # Examples
+///
+/// ```
+/// use meetpoint::sources::{FoundSeed, Search, SeedSource, Seeds};
+///
+/// #[derive(Debug)]
+/// struct Inventory;
+///
+/// impl SeedSource for Inventory {
+///     fn label(&self) -> String {
+///         "inventory".to_owned()
+///     }
+///
+///     fn search<'a>(&'a self, seeds: &'a Seeds) -> Search<'a> {
+///         Box::pin(async move {
+///             seeds.tell(FoundSeed::new("https://rendezvous.example:8080")).await;
+///             Ok(())
+///         })
+///     }
+/// }
+/// ```
 pub trait SeedSource: fmt::Debug + Send + Sync {
-    /// The source's name in messages.
+    /// Returns the name that identifies this source in logs and error messages.
     fn label(&self) -> String;
 
-    /// Tells each server that it finds, and runs for as long as there may be more. After `Ok` it is not called again, after
-    /// an error it is. The future is dropped when the node ends.
+    /// Searches for servers, and reports each one by calling [`Seeds::tell`].
+    ///
+    /// The returned future should keep running for as long as it may find more servers. Once it
+    /// returns `Ok(())`, this method is not called again. The future is dropped when the node shuts
+    /// down.
+    ///
+    /// # Errors
+    ///
+    /// If the future returns an error or panics, the node calls this method again after a delay.
+    /// The delay starts at one second and doubles with each consecutive failure, up to one minute.
     fn search<'a>(&'a self, seeds: &'a Seeds) -> Search<'a>;
 }
 
-/// Takes the servers that a source finds.
+/// The handle through which a [`SeedSource`] reports the servers that it discovers.
 #[derive(Debug)]
 pub struct Seeds {
     label: String,
@@ -170,7 +224,11 @@ pub struct Seeds {
 }
 
 impl Seeds {
-    /// Tells the node of a server that may be one of its cluster's. Repeating one is harmless.
+    /// Reports a discovered server to the node.
+    ///
+    /// Duplicate reports are ignored, so a source can safely report its full list every time it
+    /// polls. A source can report up to 1,024 distinct entries, and any further ones are ignored.
+    /// If the node has a backlog of reports, this method waits until there is room.
     pub async fn tell(&self, seed: FoundSeed) {
         self.tell_weighted(seed, ServerRank::default().weight).await;
     }

@@ -1,13 +1,15 @@
-//! Supervision of the tasks of a node or a cluster member (their "owner"). Public only for `meetpoint-cluster` and the bindings.
+//! Supervises the background tasks of a node or cluster member, which is called their *owner*.
 //!
-//! | started by | a panic | a return |
+//! This module is public only for `meetpoint-cluster` and the language bindings.
+//!
+//! | Spawned with | If the task panics | If the task returns |
 //! |---|---|---|
-//! | [`Tasks::spawn_essential`] | ends the owner | ends the owner |
-//! | [`Tasks::spawn`] | ends the owner | is normal |
-//! | [`Tasks::spawn_isolated`] | is logged | is normal |
+//! | [`Tasks::spawn_essential`] | The owner shuts down | The owner shuts down |
+//! | [`Tasks::spawn`] | The owner shuts down | Nothing happens |
+//! | [`Tasks::spawn_isolated`] | The panic is logged | Nothing happens |
 //!
-//! This module only logs and records a failure. The owner's driver waits for it in [`Tasks::supervise`], tells the application and shuts
-//! down.
+//! This module only logs and records a failure. The owner's driver waits for failures in
+//! [`Tasks::supervise`], and then notifies the application and shuts down.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -34,18 +36,24 @@ const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_secs(2);
 /// data path therefore return a boxed future, which is compiled once.
 pub(crate) type SyncBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + Sync + 'a>>;
 
-/// The unexpected end of a background task, without which a node or a cluster member cannot go on. It indicates a bug in this library.
+/// The error reported when a background task that a node or cluster member depends on has panicked
+/// or exited unexpectedly.
+///
+/// The node or member shuts down as a result. This indicates a bug in this library.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("task \"{task}\" {reason}")]
 #[non_exhaustive]
 pub struct TaskFailure {
-    /// The task's name.
+    /// The name of the task that failed.
     pub task: &'static str,
-    /// How the task ended: `panicked: ` and the panic's message, or `returned early`.
+    /// A description of the failure: either `panicked: ` followed by the panic message, or
+    /// `returned early`.
     pub reason: String,
 }
 
-/// A group of tasks that are cancelled and waited for together. Clones are the same group.
+/// A group of tasks that are canceled and awaited together.
+///
+/// Clones refer to the same group.
 #[derive(Debug, Clone)]
 pub struct Tasks {
     running: TaskTracker,
@@ -64,10 +72,11 @@ struct Owner {
 }
 
 impl Tasks {
-    /// The first group of a new owner, whose tasks run in the current runtime.
+    /// Creates the first task group for a new owner. Its tasks run on the current Tokio runtime.
     ///
     /// # Panics
-    /// Outside a runtime.
+    ///
+    /// Panics if called outside a Tokio runtime.
     #[must_use]
     pub fn in_current_runtime() -> Self {
         let owner = Owner {
@@ -79,13 +88,15 @@ impl Tasks {
         Self { running: TaskTracker::new(), cancel: CancellationToken::new(), owner: Arc::new(owner) }
     }
 
-    /// Another group of the same owner, which is cancelled and waited for separately.
+    /// Creates another group with the same owner, which is canceled and awaited separately.
     #[must_use]
     pub fn new_group(&self) -> Self {
         Self { running: TaskTracker::new(), cancel: CancellationToken::new(), owner: Arc::clone(&self.owner) }
     }
 
-    /// Starts a task that has to run as long as its owner does.
+    /// Spawns a task that must run for the lifetime of its owner.
+    ///
+    /// If the task panics or returns early, the owner shuts down.
     pub fn spawn_essential(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let owner = Arc::clone(&self.owner);
         let task = task.boxed();
@@ -98,7 +109,9 @@ impl Tasks {
         });
     }
 
-    /// Starts a task that returns when its work is done. Others rely on that work, so a panic ends the owner.
+    /// Spawns a task that may return once its work is done.
+    ///
+    /// Other tasks rely on that work, so the owner shuts down if the task panics.
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn_boxed(name, Box::pin(task));
     }
@@ -113,7 +126,9 @@ impl Tasks {
         });
     }
 
-    /// Starts a task whose panic affects nothing else, such as one that runs the application's code or serves a single request.
+    /// Spawns a task that does not affect its owner if it panics.
+    ///
+    /// Use this for tasks that run application code or serve a single request.
     pub fn spawn_isolated(
         &self,
         name: &'static str,
@@ -126,10 +141,13 @@ impl Tasks {
         self.running.spawn_on(self.cancel.clone().run_until_cancelled_owned(task), &self.owner.runtime)
     }
 
-    /// Runs the owner's main loop until it returns or a task fails. The owner is shutting down afterwards.
+    /// Runs the owner's main loop until it returns or a task fails, and then marks the owner as
+    /// shutting down.
     ///
     /// # Errors
-    /// The first failure of a task of any group, or the panic of the loop itself.
+    ///
+    /// Returns the first failure of a task in any of the owner's groups, or the panic of the main
+    /// loop itself.
     pub async fn supervise(
         &self,
         name: &'static str,
@@ -143,34 +161,34 @@ impl Tasks {
         self.failure().map_or(Ok(()), Err)
     }
 
-    /// Ends the owner because of the failure of something that it depends on.
+    /// Shuts down the owner because something that it depends on has failed.
     pub fn fail(&self, failure: TaskFailure) {
         self.owner.fail(failure);
     }
 
-    /// Announces that the owner is shutting down: from now on essential tasks may return.
+    /// Marks the owner as shutting down, after which essential tasks are allowed to return.
     pub fn begin_shutdown(&self) {
         self.owner.shutting_down.cancel();
     }
 
-    /// The first failure of a task of any group.
+    /// Returns the first failure of a task in any of the owner's groups, if there was one.
     #[must_use]
     pub fn failure(&self) -> Option<TaskFailure> {
         self.owner.failure.get().cloned()
     }
 
-    /// Cancels the tasks of this group, also those that are started later.
+    /// Cancels all tasks in this group, including any that are spawned later.
     pub fn cancel(&self) {
         self.cancel.cancel();
     }
 
-    /// Whether this group is cancelled.
+    /// Returns `true` if this group has been canceled.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.cancel.is_cancelled()
     }
 
-    /// Waits until no task of this group is running.
+    /// Waits until all tasks in this group have finished.
     pub async fn wait(&self) {
         self.running.close();
         self.running.wait().await;
@@ -196,10 +214,11 @@ impl Owner {
     }
 }
 
-/// Runs a future to its end.
+/// Runs a future to completion, catching any panic.
 ///
 /// # Errors
-/// If it panics. The panic is logged with the task's name.
+///
+/// Returns a [`TaskFailure`] if the future panics. The panic is also logged with the task's name.
 pub async fn catch_panic<T>(name: &'static str, task: impl Future<Output = T>) -> Result<T, TaskFailure> {
     AssertUnwindSafe(task).catch_unwind().await.map_err(|panic| {
         let reason = panic_message(&*panic);
@@ -208,7 +227,7 @@ pub async fn catch_panic<T>(name: &'static str, task: impl Future<Output = T>) -
     })
 }
 
-/// The message of a panic, from its payload.
+/// Extracts the message from a panic payload, or returns `"unknown"` if it is not a string.
 #[must_use]
 pub fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);

@@ -1,6 +1,9 @@
-//! Spans of OpenTelemetry, made by the program's global tracer. Shared with `meetpoint-cluster`; no part of the API.
+//! OpenTelemetry spans, created with the application's global tracer.
 //!
-//! Without the feature `opentelemetry` a [`Span`] is empty and its functions do nothing, so callers need no conditions.
+//! This module is shared with `meetpoint-cluster` and is not part of the public API.
+//!
+//! If the `opentelemetry` feature is disabled, [`Span`] is empty and its methods do nothing, so
+//! callers need no conditional compilation.
 
 #[cfg_attr(not(feature = "opentelemetry"), path = "trace/none.rs")]
 mod span;
@@ -18,11 +21,13 @@ const MAX_INTRODUCTIONS: usize = 256;
 /// A connection that is accepted later than this is not counted to an introduction.
 const INTRODUCTION_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The sampled operations under way, by the peer that they wait for. Another task, which does their work, finds its parent here.
+/// The sampled operations in progress, keyed by the peer that each one is waiting for.
+///
+/// The task that does the work for an operation looks up its parent span here.
 #[derive(Debug)]
 pub struct Causes<Peer>(Mutex<HashMap<Peer, String>>);
 
-/// Removes an operation from its [`Causes`].
+/// A guard that removes an operation from its [`Causes`] when dropped.
 #[derive(Debug)]
 pub struct CauseGuard<'a, Peer: Hash + Eq> {
     causes: &'a Causes<Peer>,
@@ -36,7 +41,9 @@ impl<Peer> Default for Causes<Peer> {
 }
 
 impl<Peer: Hash + Eq + Clone> Causes<Peer> {
-    /// Notes a span until the guard is dropped, if it is sampled and the first one for this peer.
+    /// Records `span` as the operation that is waiting for `peer`, until the guard is dropped.
+    ///
+    /// Returns `None` if the span is not sampled, or if the peer already has an operation.
     pub fn note(&self, peer: &Peer, span: &Span) -> Option<CauseGuard<'_, Peer>> {
         let traceparent = span.traceparent()?;
         let mut causes = self.0.lock();
@@ -47,7 +54,7 @@ impl<Peer: Hash + Eq + Clone> Causes<Peer> {
         Some(CauseGuard { causes: self, peer: peer.clone() })
     }
 
-    /// The `traceparent` of the operation that waits for this peer.
+    /// Returns the `traceparent` of the operation that is waiting for `peer`.
     pub fn of(&self, peer: &Peer) -> Option<String> {
         self.0.lock().get(peer).cloned()
     }

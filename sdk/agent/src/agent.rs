@@ -1,20 +1,22 @@
-//! The node's coordinator: routes inputs to the state machines, and acts on their outputs.
+//! The node's coordinator, which routes inputs to the state machines and acts on their outputs.
 //!
-//! The decisions are in the machines: [`crate::control`] (the connection to the server), [`crate::nat`] (NAT behavior),
-//! [`crate::relay`] (allocations), [`crate::leases`] and, one for each peer, [`crate::path`]. None of them knows another.
+//! Decisions are made by independent state machines that do not know about each other:
+//! [`crate::control`] (the connection to the server), [`crate::nat`] (NAT behavior),
+//! [`crate::relay`] (relay allocations), [`crate::leases`], and one [`crate::path`] per peer. The
+//! submodules connect them:
 //!
-//! * `membership`: the effects of a welcome, and the node's candidates.
-//! * `access`: permits, and their link with passes and rooms.
-//! * `sites`: the order of STUN servers and relays.
-//! * `peers`: introductions, and the outputs of paths.
-//! * `requests`: connect requests, and introductions that the agent itself asks for.
-//! * `relays`: changes of allocations.
-//! * `relay_choice`: the choice among several relays.
-//! * `rendezvous`: introductions by peers while the server is away.
-//! * `detours`: the choice of carriers.
-//! * `offers`: the node's offers, reported to the server for the operator.
-//! * `recovery`: the return of paths after an outage.
-//! * `power`: idle, dormant and suspended nodes.
+//! * `membership` applies the server's welcome message and gathers the node's candidates.
+//! * `access` tracks permits, and how passes (JWTs) and rooms affect them.
+//! * `sites` orders the STUN servers and relays by preference.
+//! * `peers` handles introductions and the outputs of the path state machines.
+//! * `requests` handles connect requests, including those that the agent issues itself.
+//! * `relays` reacts to changes in relay allocations.
+//! * `relay_choice` helps the server choose between several relays.
+//! * `rendezvous` obtains introductions from peers while the server is offline.
+//! * `detours` selects the peers that may forward traffic to other peers.
+//! * `offers` reports what the node offers to other nodes, so that the operator can see it.
+//! * `recovery` restores paths after an outage.
+//! * `power` saves power while the node is idle, dormant or suspended.
 
 mod access;
 mod detours;

@@ -1,6 +1,10 @@
-//! Exponential backoff with jitter: the delay is drawn evenly from a quarter of a ceiling up to all of it, and the ceiling doubles
-//! with each failure, so that nodes which lost one server together come back apart. With delays from zero upwards, some of many
-//! nodes would use up their quick tries before a server that restarts is there again, and be the last to come back.
+//! Exponential backoff with jitter.
+//!
+//! Each delay is drawn uniformly between 25% and 100% of a ceiling, which doubles after every
+//! failure. The jitter spreads out the reconnects of nodes that lost their server at the same time.
+//!
+//! The lower bound is deliberately not zero. Otherwise, some nodes in a large cluster would use up
+//! their fast retries while the server is still restarting, and would be the last to reconnect.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The agent's counters, for metrics and explanations.
+//! The agent's counters, used for metrics and diagnostics.
 
 /// Monotonic counters since the agent was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

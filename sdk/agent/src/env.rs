@@ -1,4 +1,5 @@
-//! The environment that all parts of the agent share: the configuration, the output queue, the random generator, and the counters.
+//! State shared by all parts of the agent: the configuration, the output queue, the random number
+//! generator and the counters.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};

@@ -1,8 +1,12 @@
-//! Chooses the keepalive interval that keeps an idle mapping of the NAT alive.
+//! Chooses the keepalive interval that prevents an idle NAT mapping from expiring.
 //!
-//! If the interval is too long, no peer reaches the node; if it is too short, an idle node sends needlessly. The measured lifetime
-//! (`nat::lifetime`) decides. Until then a default applies, and a mapping that changes after each silence shows that the default is
-//! too long. A single change shows nothing: the NAT may have been restarted.
+//! If the interval is too long, peers can no longer reach the node. If it is too short, an idle
+//! node sends unnecessary traffic. The interval is therefore derived from the mapping lifetime that
+//! `nat::lifetime` measures.
+//!
+//! A default applies until that measurement is available. If the mapping changes after consecutive
+//! idle periods, the default is too long and the interval is shortened. A single change is ignored,
+//! because the NAT may simply have restarted.
 
 use std::time::{Duration, Instant};
 

@@ -1,11 +1,15 @@
-//! The application's leases: taken, renewed, written to and released at the server. `decisions` are asked for in the same way.
+//! Acquires, renews and releases the application's leases, and stores their state on the server.
 //!
-//! A lease counts as lost before the server can end it. The time begins when the last renewal that was answered had been **sent**,
-//! since the server has counted from a later moment; and it ends a tenth of the TTL early, for the application to stop what the
-//! lease protects.
+//! Requests for cluster-wide decisions (see `decisions`) use the same mechanism.
 //!
-//! Requests outlive the control connection: unanswered ones are sent again after the next welcome, also to another server. A
-//! request that takes a lease keeps its number then, and the server gives it the same grant.
+//! The node always considers a lease lost before the server can expire it. It counts the TTL from
+//! the time at which it *sent* the last acknowledged renewal, which is earlier than the time at
+//! which the server started counting. It also subtracts a tenth of the TTL, which gives the
+//! application time to stop the work that the lease protects.
+//!
+//! Requests survive the loss of the control connection. Pending requests are sent again after the
+//! node rejoins, even if it joins a different server. A repeated acquire request keeps its request
+//! ID, so the server returns the same grant.
 
 mod decisions;
 

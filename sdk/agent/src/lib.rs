@@ -1,50 +1,63 @@
-//! The state machine of a node, without any IO.
+//! The sans-I/O state machine of a Meetpoint node.
 //!
-//! # The model
+//! # Driving an agent
 //!
-//! An [`Agent`] owns no socket, reads no clock and draws no randomness but from the seed it was
-//! given. The shell around it has a control connection (a WebSocket), a main UDP socket and, for a
-//! second now and then, a probe socket; a stream to the relay where UDP is blocked. It does four things:
+//! An [`Agent`] owns no sockets, never reads a clock, and derives all randomness from the seed that
+//! it was given. All I/O is done by a driver. The driver owns the control connection (a WebSocket)
+//! and the main UDP socket. It also opens a short-lived probe socket from time to time, and a
+//! stream to the relay if UDP is blocked. The driver must:
 //!
-//! 1. passes each input to [`Agent::handle`];
-//! 2. calls [`Agent::handle_timeout`] when [`Agent::poll_timeout`] has come;
-//! 3. after either (and after [`Agent::new`]), takes [`Agent::poll_output`] until it is empty, and carries out each output;
-//! 4. sends the application's data on the pair that [`Output::Path`] named last; if that goes through an allocation, in the
-//!    channel that [`Output::Channel`] gave for it.
+//! 1. Pass each input to [`Agent::handle`].
+//! 2. Call [`Agent::handle_timeout`] when the deadline returned by [`Agent::poll_timeout`] is
+//!    reached.
+//! 3. Call [`Agent::poll_output`] until it returns `None`, and execute each output. This is
+//!    required after each of the calls above, and after [`Agent::new`].
+//! 4. Send application data on the candidate pair from the most recent [`Output::Path`]. If that
+//!    pair uses a relay allocation, the data goes on the channel from [`Output::Channel`].
 //!
-//! So a simulator runs the same agents in virtual time, and one seed always gives one run.
+//! This design lets a simulator run the real agent in virtual time, and the same seed always
+//! produces the same run.
 //!
-//! # The parts
+//! # Components
 //!
-//! The agent only coordinates. Each part is a machine of its own, and none knows another:
+//! The agent itself only coordinates. Each component is a separate state machine that does not know
+//! about the others:
 //!
-//! * `control`: **joins** and stays. Hello, challenge, proof, welcome; both sides prove themselves. A lost connection comes back
-//!   with exponential backoff and jitter, maybe to another server (`control/servers`). Paths to peers go on meanwhile.
-//! * `nat`: finds out **the behavior of the NATs**. The main socket has its mapping observed by the server's primary address, and
-//!   sends to no other address of it: the server then dials back from one that this socket never sent to, and the dial-back's
-//!   arrival proves that the node is reachable. Meanwhile a probe socket on another port runs the tests of RFC 5780. Their result
-//!   is a claim; the class is the server's verdict.
-//! * `path`: **the path to one peer**. A ticket brings the peer's candidates and a key for each direction; checks find the pairs
-//!   that work, consent checks keep them, and the best one carries data.
-//! * `relay`: **allocations** on the server's relay, over UDP or a stream. Checks go through them too, so `connect` ends with
-//!   the first path that works, and a path that can be direct becomes so later.
-//! * `leases`: the application's **leases** at the server, and until when each is certain to be held.
-//! * `rooms`: the node's **rooms** and their members, which outlast the loss of the server.
-//! * `agent/rendezvous`: **introductions without the server**. While it is away, peers that can be reached from everywhere
-//!   introduce the nodes that have a path to them. Both ends sign such a ticket, and the introducer is not trusted.
+//! * `control` joins the cluster and maintains the session. The handshake (hello, challenge, proof,
+//!   welcome) authenticates both sides. If the connection is lost, the node reconnects with
+//!   exponential backoff and jitter, possibly to another server (see `control/servers`). Paths to
+//!   peers keep working in the meantime.
+//! * `nat` discovers the behavior of the node's NATs. The main socket learns its mapping from the
+//!   server's primary address, and never sends to the server's other addresses. The server then
+//!   dials back from one of those other addresses. If the dial-back arrives, the node is proven to
+//!   be reachable. In parallel, a probe socket on another port runs the tests of RFC 5780. The node
+//!   only reports their results, and the server decides how to classify it.
+//! * `path` manages the path to one peer. A ticket provides the peer's candidates and a key for
+//!   each direction. Connectivity checks find the candidate pairs that work, consent checks keep
+//!   them alive, and the best pair carries the data.
+//! * `relay` manages allocations on the server's relay, over UDP or over a stream. Relayed pairs
+//!   are checked along with direct ones. `connect` therefore completes on the first path that
+//!   works, and a relayed path is upgraded to a direct one later if possible.
+//! * `leases` manages the application's leases, and tracks how long each is guaranteed to be held.
+//! * `rooms` tracks the node's rooms and their members. This state survives the loss of the server.
+//! * `agent/rendezvous` handles introductions while the server is offline. Publicly reachable peers
+//!   then introduce the nodes that are connected to them. Both nodes sign the resulting ticket, so
+//!   the introducer does not have to be trusted.
 //!
 //! # Invariants
 //!
-//! * The main socket sends to the server's primary address, to candidates of running tickets that the node's own network allows
-//!   (`network`), and to sources of checks authenticated under a running ticket. It sends to no other address, and to one address
-//!   never more often than `path/pace` allows, whatever tickets say.
-//! * A ticket is used once, and its checks are bounded in time and number. Ports are guessed
-//!   only at an address and in a window that the ticket names, under one ticket at a time, and 667 a second.
-//! * In an effectively PRIVATE cluster, or if the user insists on one (`Config::expect`), no
-//!   datagram goes to a public address and no STUN server is asked.
-//! * Nothing from the network can panic, and no table grows without a bound.
+//! * The main socket sends only to the server's primary address, to candidates of active tickets
+//!   that are allowed on the node's network (see `network`), and to the sources of checks that were
+//!   authenticated with an active ticket. No ticket can make it exceed the per-address rate limit
+//!   in `path/pace`.
+//! * A ticket is used once, and both the number and the duration of its checks are limited. Ports
+//!   are guessed only at the address and within the port range specified in the ticket, for one
+//!   ticket at a time, and at no more than 667 guesses per second.
+//! * If the cluster is effectively PRIVATE, or the user requires it to be (`Config::expect`), no
+//!   datagram is sent to a public address and no STUN server is queried.
+//! * No input from the network can cause a panic, and every table has a size limit.
 //!
-//! Deliberately absent: sockets, TLS, QUIC, name resolution, storage.
+//! Sockets, TLS, QUIC, name resolution and storage are outside the scope of this crate.
 
 mod agent;
 mod api;

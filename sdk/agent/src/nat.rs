@@ -1,14 +1,16 @@
-//! The NATs that this node is behind: the node's mappings, and the NATs' behavior.
+//! Tracks the node's NAT mappings and discovers how its NATs behave.
 //!
-//! * [`observer`] has the server observe the main socket's mapping, and keeps the mapping alive. [`failover`] chooses the server.
-//! * [`dial_back`] proves that the node can be reached unasked.
-//! * [`discovery`] asks RFC 5780's questions from sockets of its own, and [`allocator`] tells from the answers how the NAT
-//!   chooses ports.
-//! * [`lifetime`] measures for how long the NAT keeps an idle mapping, and [`crate::keepalive`] follows from it.
-//! * [`crate::route`] finds out how many NATs there are.
+//! * [`observer`] learns the main socket's mapping from a STUN server, and keeps the mapping alive.
+//!   [`failover`] chooses which server to use.
+//! * [`dial_back`] proves that the node can receive unsolicited traffic.
+//! * [`discovery`] runs the tests of RFC 5780 from separate sockets, and [`allocator`] infers from
+//!   the responses how the NAT allocates ports.
+//! * [`lifetime`] measures how long the NAT keeps an idle mapping. [`crate::keepalive`] derives the
+//!   keepalive interval from the result.
+//! * [`crate::route`] estimates the number of NATs.
 //!
-//! [`Nat`] runs them in their order, and tells the rest of the agent what follows from it ([`News`]). A port that the router
-//! has mapped is known here too; the shell asks for it.
+//! [`Nat`] runs these steps in order and reports the results to the rest of the agent as [`News`].
+//! It also tracks the port mappings that the driver has obtained from the router.
 
 pub(crate) mod allocator;
 mod dial_back;

@@ -1,4 +1,4 @@
-//! The discovery of a NAT's behaviour alone, for tools that look at a network without joining anything.
+//! Standalone NAT behavior discovery, for tools that inspect a network without joining a cluster.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;

@@ -1,4 +1,5 @@
-//! The node's own addresses, the ones that it offers as candidates, and the remote addresses that it may send to.
+//! Tracks the node's local addresses, and decides which of them to offer as candidates and which
+//! remote addresses the node may send to.
 
 use std::net::{IpAddr, SocketAddr};
 

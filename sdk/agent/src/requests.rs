@@ -1,8 +1,8 @@
-//! The connect requests that have not ended: the application's, and the agent's own to repair a
-//! lost path.
+//! The table of pending connect requests.
 //!
-//! On the wire they carry numbers of their own, so that neither kind can be mistaken for the other,
-//! and requests survive the control connection: they are sent again after the next welcome.
+//! It holds the application's requests, and those that the agent issues to repair a lost path. The
+//! table assigns its own request IDs for use on the wire, so the two kinds cannot collide. Requests
+//! survive the loss of the control connection, and are sent again after the node rejoins.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

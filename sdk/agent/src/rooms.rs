@@ -1,5 +1,7 @@
-//! The node's rooms. A server forgets them with the presence, so they are entered again after each join, and only differences are
-//! reported.
+//! Tracks the rooms that the node is in, and their members.
+//!
+//! The server forgets a node's rooms when its session closes, so the node enters them again each
+//! time it joins. Only the resulting changes in membership are reported to the application.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,14 +1,17 @@
 //! Estimates the number of NATs between the node and the internet by tracing the route.
 //!
-//! A router that drops a datagram because its time to live has expired reports that (RFC 792), from its address on the near side.
-//! So the addresses show which network lies before each router: while they are private there may be one more NAT, and the last NAT
-//! stands before the first router with a public address. The result is a likely upper bound: a router with a private address may
-//! only route, and a carrier may give public addresses to routers before its own NAT. Only one case is proof: a router that answers
-//! from the node's external address is the last NAT. A router that does not answer may be anything, so a silent one leaves no
-//! result, except for that proof.
+//! A router that drops a datagram because its TTL has expired sends an ICMP error (RFC 792) from
+//! the interface facing the sender. The source address of the error thus reveals which network is
+//! on the near side of that router. Every router with a private address may be another NAT, and the
+//! last NAT comes before the first router with a public address.
 //!
-//! The datagrams are Bindings for the server, with which the node has a session; they are sent once in each network, after the rest
-//! of the discovery, and nothing waits for the result.
+//! The result is probably an upper bound, but is not certain. A router with a private address might
+//! not translate at all, and a carrier might assign public addresses to routers inside its own NAT.
+//! Only one case is conclusive: a router that responds from the node's external address is the last
+//! NAT. Apart from that case, there is no result if any router fails to respond.
+//!
+//! The probes are STUN Binding requests addressed to the node's current server. The route is traced
+//! once per network, after the rest of NAT discovery, and nothing waits for the result.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,7 +1,9 @@
-//! A map, a set, timers and a sort for collections with a small bound: a few hundred entries at most.
+//! A map, a set, timers and a sort function for collections of at most a few hundred entries.
 //!
-//! `BTreeMap` and the standard sorts add 10 to 25 KiB of code to a program for each element type. These add a fraction of that and give the
-//! same order, but an insertion or a removal takes linear time. Tables that grow with the cluster are `BTreeMap`s.
+//! `BTreeMap` and the standard library's sort functions add 10 to 25 KiB to the binary for each
+//! element type. These replacements add a fraction of that and produce the same order, but
+//! insertion and removal take linear time. Tables that grow with the size of the cluster use
+//! `BTreeMap`.
 
 use std::time::Instant;
 

@@ -1,8 +1,11 @@
-//! The STUN and TURN messages that a node writes and reads (RFC 8489, RFC 8656).
+//! Encoding and decoding of the STUN and TURN messages that a node uses (RFC 8489, RFC 8656).
 //!
-//! Stricter than the codec: integrity is MESSAGE-INTEGRITY-SHA256 at full length, and a challenge that does not offer it is not
-//! accepted. A node uses the servers of its cluster only, all of which do, so a challenge without it was changed on its way to
-//! force a weaker one. Writing cannot fail, since all our attributes have fixed or bounded lengths.
+//! This module is stricter than the underlying codec. It requires an untruncated
+//! MESSAGE-INTEGRITY-SHA256, and rejects any challenge that does not offer it. A node only talks to
+//! its own cluster's servers, which all support it, so such a challenge indicates a downgrade
+//! attack.
+//!
+//! Encoding cannot fail, because every attribute used here has a fixed or bounded length.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,7 @@
-//! Synthetic addresses: QUIC knows a peer by one, and so does the agent for a peer behind a carrier.
+//! Synthetic IPv6 addresses, derived from node IDs, that identify peers regardless of their path.
+//!
+//! QUIC addresses every peer by its synthetic address. The agent also uses one for a peer that it
+//! reaches through another peer.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 

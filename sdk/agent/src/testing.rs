@@ -1,4 +1,4 @@
-//! Helpers of the unit tests.
+//! Helpers for unit tests.
 
 use std::time::Instant;
 

@@ -1,4 +1,5 @@
-//! The driver's part of passes, rules and rooms.
+//! The driver's side of access control: fetching passes (JWTs), applying access rules, and entering
+//! and leaving rooms.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

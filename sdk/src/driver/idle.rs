@@ -1,7 +1,8 @@
-//! Keeps the path to a peer for a short time after its last connection has closed.
+//! Keeps the path to a peer open for a short time after the last connection to it has closed.
 //!
-//! Such a path stays for a while: QUIC has to tell the peer that the connection is closed, if need be again, and a program
-//! that connects again at once needs no new introduction, of which the server grants a limited number.
+//! QUIC still needs the path to notify the peer of the close, and may have to retransmit that
+//! packet. In addition, an application that reconnects immediately can reuse the path and avoid a
+//! new introduction, which the server rate-limits.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

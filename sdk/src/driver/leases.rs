@@ -1,4 +1,5 @@
-//! Passes lease requests and their results between application and agent, and releases dropped leases.
+//! Forwards lease requests and results between the application and the agent, and releases leases
+//! that the application has dropped.
 
 use std::collections::HashMap;
 

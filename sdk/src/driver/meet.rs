@@ -1,6 +1,8 @@
-//! Introductions without a server: this node's connections to peer introducers, and its own guests.
+//! Manages the connections that let peers introduce each other while the server is offline.
 //!
-//! These connections are a protocol of this node like those of the application ([`crate::quic`]).
+//! This covers both roles: this node's connections to introducers, and incoming connections from
+//! guests, which are peers that use this node as their introducer. The connections use an internal
+//! protocol that is registered in the same way as the application's protocols ([`crate::quic`]).
 
 use std::collections::HashMap;
 use std::time::Instant;

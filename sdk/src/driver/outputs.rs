@@ -1,4 +1,4 @@
-//! Carries out the agent's outputs.
+//! Executes the agent's outputs.
 
 use std::io;
 use std::net::SocketAddr;
@@ -254,7 +254,6 @@ impl Driver {
                 self.learn_servers();
                 let server = self.parts.servers.get(self.server).cloned();
                 self.parts.shared.set_server(server, self.parts.agent.is_at_home());
-                self.parts.stage.send_replace(Stage::Joined);
                 self.parts.sources.set_has_server(true);
             }
             AgentEvent::Disconnected { refusal, .. } => {
@@ -282,6 +281,8 @@ impl Driver {
             AgentEvent::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),
             _ => {}
         }
+
+        let has_joined = matches!(event, AgentEvent::Joined { .. });
         self.parts.shared.publish(match event {
             AgentEvent::Joined { effective, kind, again } => Event::Joined {
                 id: self.parts.id,
@@ -307,6 +308,11 @@ impl Driver {
             AgentEvent::PeerRenamed(id) => return self.rename_peer(&id),
             AgentEvent::Disconnected { refusal, retry_in } => Event::Disconnected { refusal, retry_in },
         });
+
+        // This makes `Builder::start` return, so the event must have updated the node's state first.
+        if has_joined {
+            self.parts.stage.send_replace(Stage::Joined);
+        }
     }
 
     fn rename_peer(&self, peer: &NodeId) {

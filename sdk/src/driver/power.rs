@@ -1,4 +1,4 @@
-//! The shell's part in a suspension, and in a change of the network that the application reports.
+//! Handles the suspend, resume and network change notifications that the application sends.
 
 use meetpoint_agent::{Input, Power};
 

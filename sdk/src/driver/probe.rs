@@ -1,5 +1,7 @@
-//! The probe socket of the NAT behavior tests (RFC 5780): a fresh port, so that its NAT mapping is new and nothing was sent to
-//! the server's alternate address before.
+//! The probe socket for NAT behavior discovery (RFC 5780).
+//!
+//! The socket is bound to a fresh port. This guarantees a new NAT mapping that has never been used
+//! to send to the server's alternate address.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,5 +1,6 @@
-//! A byte stream to a relay, for nodes whose UDP does not reach the server. Each frame on it (RFC 8489, section
-//! 6.2.2) is treated like a datagram.
+//! A byte stream to a relay, for nodes that cannot reach the server over UDP.
+//!
+//! Each frame on the stream (RFC 8489, section 6.2.2) is handled like a datagram.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Finds the first routers towards the server ([`crate::network::route`]) in the background, for the agent.
+//! Runs route traces ([`crate::network::route`]) in the background on behalf of the agent.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,9 +1,13 @@
-//! Whether data flows between this node and a peer. The agent checks a path with data every five seconds, and an idle one only as
-//! often as the NAT's mapping timeout requires.
+//! Detects whether application data is flowing between this node and a peer.
 //!
-//! QUIC does not tell what it sends, so the packets are counted in the path table ([`crate::socket::paths`]). A few of them now and
-//! then are QUIC's keepalives and no data. If packets are sent and none is received, the path may be broken, which this
-//! shows long before QUIC or consent would. The counts are read only while something flows.
+//! The agent checks an active path every five seconds, but checks an idle path only as often as is
+//! needed to keep the NAT mapping alive.
+//!
+//! QUIC does not report what it is sending, so activity is inferred from the packet counters in the
+//! path table ([`crate::socket::paths`]). An occasional burst of a few packets is treated as a QUIC
+//! keepalive rather than as data. If packets are sent but none are received, the path may be
+//! broken. This detects a failure much sooner than QUIC or the consent checks would. The counters
+//! are only polled while there is traffic.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,20 +1,23 @@
-//! The gate: every datagram, every connection and every look-up of a name of a node passes here.
+//! The egress filter, which checks every outgoing datagram, connection and DNS lookup of a node.
 //!
-//! A node whose user insists on a PRIVATE cluster is **sealed**: from its first packet on, and whatever a server or a peer
-//! says, nothing goes to an address that is neither private nor loopback. The agent does not ask for that; this module
-//! holds the rule even if the agent is wrong. What it stops is counted (`SocketStats::blocked`). A `clippy.toml` forbids
-//! sockets that go around the gate. One crate has sockets of its own: `mdns-sd`, which uses links with private addresses
-//! only.
+//! A node that is configured to require a PRIVATE cluster is *sealed*. It only ever sends to
+//! private and loopback addresses, starting with its first packet and regardless of what a server
+//! or peer requests. The agent follows the same rule, but this module enforces it even if the agent
+//! has a bug. Blocked attempts are counted in `SocketStats::blocked`.
 //!
-//! An address is judged as it is on the wire. IPv6 addresses that stand for IPv4 addresses (NAT64, 6to4) are public, also
-//! if the IPv4 address is private.
+//! A `clippy.toml` forbids socket calls that would bypass the filter. The one exception is the
+//! `mdns-sd` crate, which opens its own sockets, but only on interfaces with private addresses.
 //!
-//! **Names.** A look-up is a packet to a name server. A sealed node therefore finds a name in the machine's hosts file,
-//! or by the system's resolver if all name servers of this machine are at private or loopback addresses. For a stub on
-//! this machine the servers behind it count as well, as far as systemd tells them. Where the name servers can't be
-//! known no name is looked up. Multicast look-ups (`.local`), if the system does them, stay on the link.
+//! Addresses are classified as they appear on the wire. An IPv6 address that embeds an IPv4 address
+//! (NAT64, 6to4) counts as public, even if the embedded address is private.
 //!
-//! Deliberately absent: what to send, and to whom.
+//! DNS lookups also send packets, so a sealed node first looks for a name in the hosts file. It
+//! uses the system resolver only if all of the machine's name servers have private or loopback
+//! addresses. If the machine uses a local stub resolver, the upstream servers that systemd reports
+//! are checked too. If the name servers cannot be determined, no lookup is made. Multicast lookups
+//! for `.local` names, where the system supports them, never leave the local link.
+//!
+//! This module only filters traffic. It does not decide what to send, or where.
 
 use std::fs;
 use std::io;
@@ -42,23 +45,27 @@ const HOSTS_FILE: &str = if cfg!(windows) { r"C:\Windows\System32\drivers\etc\ho
 /// that the stub asks.
 const RESOLVER_FILES: [&str; 2] = ["/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"];
 
-/// Why a sealed node does not send something.
+/// The reason why outgoing traffic was blocked.
+///
+/// Traffic is only blocked on a node that requires a PRIVATE cluster (see
+/// [`Builder::expect_network`](crate::Builder::expect_network)). Such a node never sends anything
+/// outside the private network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Blocked {
-    /// The destination is not private.
+    /// The destination is neither a private nor a loopback address.
     #[error("{0} is not a private address, and this node is restricted to a PRIVATE cluster")]
     Address(SocketAddr),
-    /// A mapped port would let the internet in.
+    /// Port mapping was blocked, because it would expose the node to the internet.
     #[error("port mapping is disabled because this node is restricted to a PRIVATE cluster")]
     PortMapping,
-    /// A name server is not private.
+    /// A DNS lookup was blocked, because the given name server does not have a private address.
     #[error(
         "DNS server {0} does not have a private address, and this node is restricted to a PRIVATE cluster; \
          specify the server by IP address, or add its name to {HOSTS_FILE}"
     )]
     NameServer(IpAddr),
-    /// The name servers that a look-up would ask are not known.
+    /// A DNS lookup was blocked, because the system's name servers could not be determined.
     #[error(
         "cannot determine which DNS servers this machine uses, and this node is restricted to a PRIVATE \
          cluster; specify the server by IP address, or add its name to {HOSTS_FILE}"

@@ -1,4 +1,6 @@
-//! The SDK's limits and error type for HTTP requests: for lists of servers, routers, and the block directory.
+//! Limits and the error type for the SDK's HTTP requests.
+//!
+//! They apply to requests for server lists, to routers, and to the block directory.
 
 use std::io;
 use std::time::Duration;
@@ -14,17 +16,17 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest body of a response in bytes, unless the caller sets another limit.
 pub(crate) const MAX_BODY_LEN: usize = 64 << 10;
 
-/// Why an HTTP request got no usable response.
+/// An error that occurred while sending an HTTP request or reading its response.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HttpError {
-    /// The connection broke, or the request could not be sent.
+    /// The connection failed, or the request could not be sent.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The response did not arrive in time.
+    /// The complete response did not arrive within 10 seconds.
     #[error("request timed out after {} s", REQUEST_TIMEOUT.as_secs())]
     TimedOut,
-    /// The response is not HTTP, is cut off or too long, or does not have the expected form.
+    /// The response was not valid HTTP, was truncated or too large, or had unexpected content.
     #[error("invalid response")]
     BadAnswer,
 }

@@ -1,9 +1,12 @@
-//! The machine's addresses, and which of them it uses towards the internet.
+//! Lists the machine's IP addresses, and determines which of them it uses to reach the internet.
 //!
-//! [`Watch`] tells when either may have changed. On Linux the kernel reports changes on a netlink socket. The reports are not
-//! parsed, because each of them has the same consequence: addresses and routes are read again. They are also read every few
-//! seconds, which is all there is on other systems. The crate `if-watch` reports addresses only, while a changed uplink often
-//! shows in the default route first or alone; it would also bring some 20 crates.
+//! [`Watch`] signals when either may have changed. On Linux, the kernel reports changes on a
+//! netlink socket. The messages are not parsed, because the reaction is always the same: read the
+//! addresses and routes again. Addresses and routes are also polled every few seconds, which is the
+//! only mechanism on other systems.
+//!
+//! The `if-watch` crate is not used because it only reports address changes, whereas a new uplink
+//! often shows up first, or only, in the default route. It would also add about 20 dependencies.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,7 +1,8 @@
-//! The last answers of the system's resolver, which stand in while the resolver is slow (as in RFC 8767).
+//! Caches DNS results and serves them while the system resolver is slow, similar to RFC 8767.
 //!
-//! A resolver takes longer than a connection attempt may if name servers are dead or ignore questions for IPv6. A look-up therefore outlives
-//! its attempt, and the next attempt has the answer.
+//! If a name server is down or ignores IPv6 queries, a lookup can take longer than the connection
+//! timeout. The lookup therefore keeps running after the connection attempt has timed out, and the
+//! next attempt uses its result.
 
 use std::io;
 use std::net::SocketAddr;

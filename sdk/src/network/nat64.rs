@@ -1,4 +1,4 @@
-//! A node's NAT64 state, and the interface that represents it to the agent.
+//! A node's NAT64 state, and the virtual IPv4 interface that represents NAT64 to the agent.
 
 use std::ops::Deref;
 

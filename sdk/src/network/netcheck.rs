@@ -1,4 +1,4 @@
-//! Finds out what NAT this machine is behind, without joining a cluster.
+//! Discovers the behavior of this machine's NAT without joining a cluster.
 
 use std::io;
 use std::time::Instant;
@@ -16,11 +16,18 @@ use crate::key::NodeKey;
 /// Larger than any STUN answer, which a network without fragments bounds.
 const MAX_DATAGRAM_LEN: usize = 2048;
 
-/// Finds out what NAT is between this machine and a STUN server (RFC 5780), within seconds and from fresh ports. The first
-/// routers are asked for their addresses, which tells how many NATs there may be. `None` if the server does not answer.
+/// Discovers the behavior of the NAT between this machine and a STUN server.
+///
+/// This runs the tests of RFC 5780 from newly bound ports, and takes a few seconds. It also traces
+/// the first few routers on the way to the server, to estimate the number of NATs. It does not
+/// require a running node.
+///
+/// Returns `Ok(None)` if the server does not respond.
 ///
 /// # Errors
-/// If no socket can be opened, or the system provides no randomness.
+///
+/// Returns an error if a UDP socket cannot be opened, the network interfaces cannot be listed, or
+/// the operating system's random number generator fails.
 pub async fn nat_behavior(server: StunServer) -> io::Result<Option<NatBehavior>> {
     let (ipv6, egress) = (server.primary.is_ipv6(), Egress::default());
     let mut socket = fresh_socket(ipv6)?;

@@ -1,8 +1,10 @@
-//! The addresses of the first routers towards a server. A router drops a datagram whose time to live ends there, and reports
-//! that by ICMP (RFC 792).
+//! Finds the addresses of the first few routers on the way to a server, like traceroute.
 //!
-//! Each time to live has a socket of its own, so that a late report is never taken for another router's. The routers are
-//! asked one after the other, because most homes have one, and then nothing else is sent.
+//! A router drops a datagram when its TTL expires, and reports this with an ICMP error (RFC 792).
+//!
+//! Each TTL uses a separate socket, so that a late error is never attributed to the wrong router.
+//! Hops are probed one at a time, because most home networks have a single router and the trace can
+//! stop there.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

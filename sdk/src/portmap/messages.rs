@@ -1,4 +1,4 @@
-//! The messages of PCP (RFC 6887) and NAT-PMP (RFC 6886), and how they show that a router has restarted.
+//! PCP (RFC 6887) and NAT-PMP (RFC 6886) messages, and detection of router restarts from them.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

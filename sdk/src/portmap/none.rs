@@ -1,4 +1,4 @@
-//! Asks no router for a port: the feature `portmap` is off.
+//! A port mapping stub that does nothing, used when the `portmap` feature is disabled.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,8 +1,11 @@
-//! Port mapping by PCP (RFC 6887), or by NAT-PMP (RFC 6886) where the router knows only that.
+//! Port mapping using PCP (RFC 6887), with a fallback to NAT-PMP (RFC 6886).
 //!
-//! The router is probed with both protocols at once, since many routers ignore a protocol that they do not support. Each response
-//! carries the age of the router's mapping table ([`Epoch`]), which a restart resets. A restarted router announces itself by
-//! multicast. That may get lost, so the router is also polled every minute.
+//! The router is probed with both protocols concurrently, because many routers silently ignore a
+//! protocol that they do not support.
+//!
+//! Every response includes the age of the router's mapping table ([`Epoch`]), which is reset when
+//! the router restarts. A router also announces a restart by multicast. That announcement can be
+//! lost, so the router is polled once a minute as well.
 
 use std::future::pending;
 use std::io;

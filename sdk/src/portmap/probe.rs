@@ -1,4 +1,4 @@
-//! Finds out which port-mapping protocols a router supports. Nothing is mapped.
+//! Detects which port mapping protocols the router supports, without creating a mapping.
 
 use std::io;
 use std::net::IpAddr;
@@ -17,26 +17,35 @@ use crate::network::interfaces;
 /// documents.
 const UPNP_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The port-mapping protocols that a router answers to.
+/// The port mapping protocols that a router supports, as detected by [`port_mapping`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PortMapping {
-    /// The machine's router for IPv4; `None` if the system names none, and then only UPnP was looked for.
+    /// The address of this machine's default IPv4 gateway.
+    ///
+    /// If the system reports no gateway, this is `None` and only UPnP was probed.
     pub router: Option<IpAddr>,
-    /// The Port Control Protocol (RFC 6887).
+    /// Whether the router supports the Port Control Protocol (PCP, RFC 6887).
     pub pcp: bool,
-    /// The NAT Port Mapping Protocol (RFC 6886).
+    /// Whether the router supports the NAT Port Mapping Protocol (NAT-PMP, RFC 6886).
     pub nat_pmp: bool,
-    /// UPnP, as an Internet Gateway Device.
+    /// Whether the router is a UPnP Internet Gateway Device.
     pub upnp: bool,
-    /// The router's external address, as it reports it by NAT-PMP or UPnP.
+    /// The router's external IP address, if it reported one using NAT-PMP or UPnP.
     pub external: Option<IpAddr>,
 }
 
-/// Probes which port-mapping protocols this machine's router supports. Takes a few seconds if it supports none.
+/// Detects which port mapping protocols this machine's router supports.
+///
+/// No mapping is created. The call can take a few seconds, because an unsupported protocol may only
+/// be detected by a timeout.
+///
+/// Requires the `portmap` feature.
 ///
 /// # Errors
-/// If no socket can be opened.
+///
+/// Returns an error if a UDP socket cannot be opened. A router that does not respond is not an
+/// error, and is reported as supporting none of the protocols.
 pub async fn port_mapping() -> io::Result<PortMapping> {
     let egress = Arc::new(Egress::default());
     let router = interfaces::default_gateway().map(|gateway| IpAddr::V4(gateway.ip));

@@ -1,10 +1,12 @@
-//! Port mapping by UPnP: a router of the Internet Gateway Device family (IGD 1 and 2).
+//! Port mapping using UPnP Internet Gateway Device (IGD), versions 1 and 2.
 //!
-//! The router is discovered on the LAN by SSDP, names its control URL in an XML description, and is then called by SOAP. These five short
-//! messages are implemented here: `igd-next` was measured at 15 more crates, an HTTP client with HTTP/2 among them, and has sockets of its
-//! own, which would bypass the egress filter ([`crate::network::egress`]).
+//! The client discovers the router with SSDP, reads the control URL from its XML description, and
+//! then sends it SOAP requests. A description may list several port mapping services, in which case
+//! the client uses the service that is connected to the internet.
 //!
-//! A description may name several services that map ports, of which only one is connected to the internet. That one is used.
+//! Only five short messages are needed, so they are implemented here. The `igd-next` crate would
+//! add 15 dependencies, including an HTTP/2 client. It also opens its own sockets, which would
+//! bypass the egress filter ([`crate::network::egress`]).
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;

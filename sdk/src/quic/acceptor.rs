@@ -1,4 +1,4 @@
-//! Handshakes that peers begin.
+//! Accepts incoming QUIC handshakes from peers.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The peers that may connect to this node.
+//! The set of peers that are allowed to connect to this node.
 
 use std::collections::HashSet;
 

@@ -1,10 +1,12 @@
 //! Congestion control that lets a connection resume immediately on a new path.
 //!
 //! When a path fails during a transfer, the congestion window is full of packets that will never be
-//! acknowledged. QUIC then sends nothing until its probe timeout, which doubles for as long as the
-//! outage lasts. A new path therefore opens the window for a few packets, until one of them is
-//! acknowledged. [`stale_rtt`] handles the acknowledgements that the outage has delayed. The rest
-//! is CUBIC, with a gentler [`slow_start`].
+//! acknowledged. QUIC then sends nothing until its probe timeout fires, and that timeout keeps
+//! doubling during the outage. To avoid this wait, a new path opens the window for a few packets,
+//! until one of them is acknowledged. [`stale_rtt`] compensates for acknowledgments that were
+//! delayed by the outage.
+//!
+//! In all other respects, the controller is CUBIC with a less aggressive [`slow_start`].
 
 mod loss;
 mod slow_start;

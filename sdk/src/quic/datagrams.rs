@@ -1,11 +1,13 @@
-//! The datagrams of a connection: the application's messages, and the packets of flows (feature `webrtc`).
+//! Multiplexes application datagrams and WebRTC flows over a connection's QUIC datagrams.
 //!
-//! A message of the application is sent unchanged. A flow's packet begins with [`mark::MARK`] and the flow's number. A message that
-//! happens to begin with the mark is sent behind a mark and a zero. So flows cost nothing if they are not used, and a node
-//! without the feature drops their packets.
+//! Application datagrams are normally sent unchanged. Packets of a flow (`webrtc` feature) are
+//! prefixed with [`mark::MARK`] and the flow number. An application datagram that happens to start
+//! with the mark is escaped by prefixing it with the mark and a zero. Flows therefore add no
+//! overhead when they are not used, and a node built without the feature drops their packets.
 //!
-//! With the feature `webrtc` one task reads a connection's datagrams as soon as something reads any, and puts them into the
-//! queues of their readers. A full queue drops its oldest packet, because a late packet is worth less than a new one.
+//! With the `webrtc` feature, the first read starts a task that receives all of the connection's
+//! datagrams and dispatches them to per-reader queues. A full queue drops its oldest packet,
+//! because recent packets are more useful than late ones.
 
 use std::sync::Arc;
 

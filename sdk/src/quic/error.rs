@@ -1,4 +1,4 @@
-//! Why there is no connection to a peer, and the codes by which nodes close connections.
+//! The error type for QUIC handshakes with peers, and the codes used to close connections.
 
 use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use thiserror::Error;
@@ -34,32 +34,36 @@ pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
     matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, NOT_ACCEPTED, NOT_PERMITTED].contains(&&*close.reason))
 }
 
-/// Why a peer was not connected. No connection is left behind.
+/// An error that occurred during the QUIC handshake with a peer.
+///
+/// A failed handshake leaves no connection open.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// No check has been answered by the peer.
+    /// There is no path to the peer, because it has not responded to any connectivity check.
     #[error("no path to the peer is available yet; wait for a path event before connecting")]
     NoPath,
-    /// Someone else answers at the peer's address.
+    /// The node at the peer's address presented a different key than expected.
     #[error("the node at the peer's address presented the wrong key")]
     WrongKey,
-    /// The peer does not know the protocol, or does not accept it now.
+    /// The peer does not support the requested protocol, or is not currently accepting it.
     #[error("the peer does not accept this protocol")]
     ProtocolNotAccepted,
-    /// The peer does not take this node's connections.
+    /// The peer rejected the connection, because it has no current introduction to this node.
+    ///
+    /// Connecting again requests a new introduction.
     #[error(
         "the peer rejected the connection because it has no current introduction to this node; connect again \
          to request one"
     )]
     Refused,
-    /// The path is there, but the handshake did not finish.
+    /// A path to the peer exists, but the handshake did not complete in time.
     #[error("the handshake with the peer timed out after {} s", HANDSHAKE_TIMEOUT.as_secs())]
     TimedOut,
-    /// This node is closing.
+    /// The local node is shutting down.
     #[error("this node is shutting down")]
     Closing,
-    /// The connection ended for another reason.
+    /// The connection was lost for another reason, which the inner error describes.
     #[error("connection lost: {0}")]
     Lost(ConnectionError),
 }

@@ -1,8 +1,13 @@
-//! Waits until the peer has acknowledged what was written, because QUIC's close discards the rest (RFC 9000, section 10.2).
+//! Waits until the peer has acknowledged all written data before a connection is closed.
 //!
-//! quinn reports the acknowledgement of finished streams. For open and reset ones, probes find out: once a later packet is acknowledged, a lost
-//! one is detected within the loss delay (RFC 9002, section 6.1.2), and repeated with the next packet. So all has arrived when no stream data
-//! was sent for that long, nor beside one more probe.
+//! This is necessary because closing a QUIC connection discards unacknowledged data (RFC 9000,
+//! section 10.2).
+//!
+//! quinn reports when a finished stream has been acknowledged, but has no such signal for streams
+//! that are still open or were reset. For those, this module sends probes. Once a later packet is
+//! acknowledged, QUIC detects any earlier loss within the loss delay (RFC 9002, section 6.1.2) and
+//! retransmits the data with the next packet. All data has therefore arrived if no stream data is
+//! sent during the loss delay or during one further probe.
 
 use std::time::Duration;
 

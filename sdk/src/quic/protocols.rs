@@ -1,7 +1,8 @@
-//! The protocols that this node accepts, and their queues of incoming connections.
+//! The application protocols that this node accepts, each with a queue of incoming connections.
 //!
-//! A protocol is an ALPN name (RFC 7301), so a peer that does not know it refuses the handshake, also a peer of the first
-//! release, and no connection comes of it.
+//! Protocols are negotiated using ALPN (RFC 7301). A peer that does not support a protocol rejects
+//! the handshake, so no connection is established. This holds even for peers that run the earliest
+//! Meetpoint version.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,17 +28,23 @@ pub(crate) const ACCEPT_QUEUE: usize = 64;
 /// Longest name (RFC 7301, section 3.1).
 const MAX_NAME_LEN: usize = 255;
 
-/// Why a node does not accept a protocol. Nothing has changed.
+/// The error returned when [`Node::protocol`](crate::Node::protocol) cannot register a protocol.
+///
+/// The protocols that are already registered are not affected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// The protocol's name is empty or too long.
+    /// The protocol name is empty or longer than 255 bytes.
     #[error("invalid protocol name: must be 1 to {MAX_NAME_LEN} bytes long")]
     Name,
-    /// Another handle of this node has the name; clone that one.
+    /// A protocol with this name is already registered, or the name is reserved by the node.
+    ///
+    /// To use a protocol in several places, clone its existing handle.
     #[error("this protocol is already registered; clone the existing handle, or drop it first")]
     InUse,
-    /// The node accepts as many protocols as it can. Drop one first.
+    /// The limit of 32 protocols has been reached. The node's built-in protocols count toward it.
+    ///
+    /// Drop all handles of another protocol to free a slot.
     #[error("too many protocols are registered (limit {MAX_PROTOCOLS})")]
     TooMany,
 }

@@ -1,4 +1,4 @@
-//! TLS between nodes with raw public keys (RFC 7250): a node's certificate is its key.
+//! TLS authentication between nodes using raw public keys (RFC 7250) instead of certificates.
 
 use std::fmt;
 use std::sync::Arc;

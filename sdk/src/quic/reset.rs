@@ -1,7 +1,8 @@
-//! Stateless resets (RFC 9000, section 10.3): a node that was killed and started again with the same key ends the connections that its
-//! peers still have to its former self, as TCP does.
+//! Support for QUIC stateless resets (RFC 9000, section 10.3) across restarts of a node.
 //!
-//! For that the keys of connection ids and reset tokens follow from the node's own key.
+//! If a node is killed and restarted with the same key, it resets the connections that its peers
+//! still hold to the old process, as TCP would. To make this possible, the keys for connection IDs
+//! and reset tokens are derived from the node's key.
 
 use std::sync::Arc;
 

@@ -1,7 +1,9 @@
-//! Follows the streams of a connection after the application has got them.
+//! Tracks the streams of a connection after they have been handed to the application.
 //!
-//! The streams are quinn's types, as released programs expect, so no code of this crate runs when one is finished or dropped. Two things
-//! can be observed from outside: the acknowledgement of a stream's end, and the number of the connection's handles.
+//! The public API exposes quinn's stream types directly, and existing applications depend on that.
+//! As a result, no code in this crate runs when a stream is finished or dropped. This module relies
+//! on the two things that can be observed externally: the acknowledgment of the end of a stream,
+//! and the number of handles to the connection.
 
 use std::fmt;
 use std::future::poll_fn;

@@ -1,11 +1,15 @@
-//! Detects that the peer of a connection is lost.
+//! Detects when the peer of a connection has been lost.
 //!
-//! A connection outlives what TCP's outlive: a laptop that sleeps, a router that starts again, a change of address. QUIC's idle timeout
-//! can't decide that, because it knows nothing of the path. So it is longer than any of these times, and a connection is lost
+//! Connections should survive interruptions in the way that TCP connections do, for example when a
+//! laptop sleeps, a router restarts or an address changes. QUIC's idle timeout cannot distinguish
+//! these from a lost peer, because QUIC knows nothing about the path. The idle timeout is therefore
+//! set longer than any of the timeouts here, and a connection is considered lost:
 //!
-//! * when there has been no path for the node's path loss timeout;
-//! * soon after the peer's node has ended, as the server says, and at once when it has been started anew;
-//! * when there is a path, but no packet of the connection arrives on it: the peer has dropped the connection.
+//! * When it has had no path for longer than the node's path loss timeout.
+//! * Shortly after the server reports that the peer has shut down, or immediately if the peer has
+//!   restarted.
+//! * When a path exists but none of the connection's packets arrive on it, which means that the
+//!   peer has dropped the connection.
 
 use std::convert::Infallible;
 use std::sync::Arc;

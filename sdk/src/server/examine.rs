@@ -1,4 +1,4 @@
-//! A trial connection for `meetpoint netcheck`.
+//! A test connection to a server, used by `meetpoint netcheck`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,10 +10,14 @@ use super::portal;
 use super::stream::{OPEN_TIMEOUT, OpenError, OpenOptions, connect_by};
 use super::url::ServerUrl;
 
-/// Connects to a server as a node does. Returns its translated address if NAT64 leads there.
+/// Tests whether a server is reachable, by connecting to it in the same way as a node.
+///
+/// Returns the server's translated IPv6 address if the connection uses NAT64, and `None` otherwise.
 ///
 /// # Errors
-/// See [`OpenError`]. A captive portal is recognised.
+///
+/// Returns an [`OpenError`] if the connection fails. If a captive portal is the cause, the error is
+/// [`OpenError::CaptivePortal`].
 #[doc(hidden)]
 pub async fn examine_server(
     server: &ServerUrl,

@@ -1,7 +1,9 @@
-//! The control channel by HTTP long polling, for networks that break WebSockets ([`meetpoint_proto::wire::polling`]).
+//! The control channel over HTTP long polling, for networks that block WebSockets.
 //!
-//! Each direction has a connection of its own, which is opened again when a proxy closes it. A failed request is repeated a few times;
-//! the numbers of the messages make that safe. After that the channel counts as broken, and the agent joins anew.
+//! The protocol is defined in [`meetpoint_proto::wire::polling`]. Each direction uses its own
+//! connection, which is reopened if a proxy closes it. A failed request is retried a few times,
+//! which is safe because messages have sequence numbers. If the retries also fail, the channel is
+//! considered broken and the agent rejoins.
 
 use std::net::SocketAddr;
 use std::time::Duration;

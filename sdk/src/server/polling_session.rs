@@ -1,4 +1,6 @@
-//! A session of logs or of the relay by HTTP long polling, for networks that break WebSockets. A request that fails ends the session.
+//! HTTP long polling sessions for the logs add-on and the relay, on networks that block WebSockets.
+//!
+//! A failed request closes the session.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -1,5 +1,7 @@
-//! Recognises a captive portal after a server was not reached: the network answers plain HTTP to the server's host with status 511
-//! (RFC 6585, section 6), or with a redirection to another host. No third party is asked.
+//! Detects a captive portal after a connection to a server has failed.
+//!
+//! The node sends a plain HTTP request to the server's host. A response with status 511 (RFC 6585,
+//! section 6), or a redirect to another host, indicates a portal. No third party is contacted.
 
 use std::time::Duration;
 

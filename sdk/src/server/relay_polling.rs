@@ -1,4 +1,5 @@
-//! TURN by long polling at the control port, for networks that pass neither UDP nor WebSockets.
+//! TURN over HTTP long polling on the control port, for networks that block both UDP and
+//! WebSockets.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Opens a byte stream to any relay over any transport.
+//! Opens a byte stream to a relay over any of the supported transports.
 //!
-//! All routes end in [`super::stream`], so they use the same proxy, NAT64 and certificate checks as
-//! the control channel.
+//! All transports connect through [`super::stream`], so they use the same proxy settings, NAT64
+//! handling and certificate checks as the control channel.
 
 use std::future::pending;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,6 @@
-//! TURN inside a WebSocket at an HTTP port, which works wherever the control channel's WebSocket does.
+//! TURN over a WebSocket on the server's HTTP port.
+//!
+//! This transport works on any network that allows the control channel's WebSocket.
 
 use std::time::Duration;
 

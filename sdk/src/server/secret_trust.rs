@@ -1,12 +1,15 @@
-//! Trust in a server whose certificate nobody vouches for: it has the cluster secret.
+//! Authenticates a server using the cluster secret when its certificate cannot be verified.
 //!
-//! A node with a cluster secret and no fingerprint opens TLS to any certificate. Node and server then prove the secret to each
-//! other over that very channel ([`meetpoint_proto::secret::channel`]), before the node says anything of itself. A server that
-//! a fingerprint or the machine's roots vouch for is not asked.
+//! A node that has a cluster secret but no fingerprint accepts any certificate during the TLS
+//! handshake. Before the node reveals anything about itself, both sides then prove that they know
+//! the secret, with proofs that are bound to that TLS channel
+//! ([`meetpoint_proto::secret::channel`]). This step is skipped if the certificate matches a
+//! fingerprint or is trusted by the system's root certificates.
 //!
-//! The certificate of a server that has proven the secret is trusted as long as the node runs: for TURN over TLS, where there is no
-//! such proof, and so that a member can come back when its secret has been replaced meanwhile. A server that comes back with
-//! another certificate proves the secret again.
+//! Once a server has proven that it knows the secret, its certificate remains trusted for as long
+//! as the node runs. This is needed for TURN over TLS, which has no such proof, and it lets a
+//! member reconnect after the secret has been rotated. A server that presents a different
+//! certificate has to repeat the proof.
 
 use meetpoint_io::http::HeaderMap;
 use meetpoint_proto::id::Fingerprint;

@@ -1,4 +1,4 @@
-//! Requests to a server's REST interface that a node signs with its key.
+//! Requests to a server's REST API that are signed with the node's key.
 
 use data_encoding::BASE64URL_NOPAD;
 use meetpoint_proto::directory::Signed;
@@ -7,13 +7,15 @@ use super::stream::{self, OpenError, OpenOptions, ServerStream};
 use crate::clock::unix_ms;
 use crate::key::NodeKey;
 
-/// A connection to a server, and the header values of one signed request on it.
+/// An open connection to a server, together with the headers for one signed HTTP request.
+///
+/// The caller writes the request to `stream`, including both headers.
 pub struct SignedRequest {
-    /// The connection, on which nothing was sent yet.
+    /// The connection to the server. No request has been sent on it yet.
     pub stream: ServerStream,
-    /// The value of `Host`.
+    /// The value for the `Host` header.
     pub host: String,
-    /// The value of `Authorization`.
+    /// The value for the `Authorization` header, which contains the node's signature.
     pub authorization: String,
 }
 

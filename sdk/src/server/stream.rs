@@ -1,8 +1,11 @@
-//! Byte streams to a server: TCP, with TLS or without.
+//! Opens TCP connections to a server, with or without TLS.
 //!
-//! The server answers TLS and plain HTTP on one port, so a known fingerprint alone is reason enough for TLS, whatever the URL
-//! says. Without TLS a node connects to its own machine only, unless the user allows more. An attempt ends within 10 s, by an
-//! error that says what to do; trying again is the caller's business.
+//! The server accepts TLS and plain HTTP on the same port, so TLS is used whenever a fingerprint is
+//! known, regardless of the URL scheme. Connections without TLS are restricted to the local
+//! machine, unless the user explicitly allows them.
+//!
+//! An attempt times out after 10 seconds, and errors include a suggested fix. Retrying is left to
+//! the caller.
 
 use std::io;
 use std::net::SocketAddr;
@@ -90,14 +93,29 @@ pub(crate) struct Link {
     pub(crate) unproven: Option<Unproven>,
 }
 
-/// Opens a byte stream to a rendezvous server, for programs that use its REST interface.
+/// Opens a connection to a rendezvous server, for example to call its REST API.
 ///
-/// The rules are those of the control channel: TLS if the URL is https or there is a `pin` (the fingerprint of the server's
-/// key), which then must match unless the machine's own roots vouch for the server; and no plain HTTP to another machine
-/// unless `insecure_http`.
+/// The connection follows the same security rules as a node's control channel:
+///
+/// * TLS is used if the URL scheme is `https`, or if `pin` is set.
+/// * `pin` is the fingerprint of the server's public key. The server is trusted if its key matches
+///   `pin`, or if its certificate is trusted by the system's root certificates.
+/// * Without TLS, the server must be on the local machine, unless `insecure_http` is `true`.
 ///
 /// # Errors
-/// See [`OpenError`].
+///
+/// Returns an [`OpenError`] if the server cannot be reached or authenticated, or if the connection
+/// would use plain HTTP where that is not allowed.
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let server: meetpoint::ServerUrl = "https://rendezvous.example:8080".parse()?;
+/// let stream = meetpoint::open_stream(&server, None, false).await?;
+/// # Ok(())
+/// # }
+/// ```
 pub async fn open_stream(
     server: &ServerUrl,
     pin: Option<Fingerprint>,
@@ -106,10 +124,14 @@ pub async fn open_stream(
     open_through(Arc::default(), server, pin, insecure_http).await
 }
 
-/// [`open_stream`] for the program of a node that requires a PRIVATE cluster: nothing leaves the private network. Plain HTTP is allowed.
+/// Like [`open_stream`], but never sends anything outside the private network.
+///
+/// This is for applications whose node requires a PRIVATE cluster. Plain HTTP is allowed.
 ///
 /// # Errors
-/// See [`OpenError`].
+///
+/// Returns [`OpenError::Sealed`] if reaching the server would require traffic to a public address,
+/// and otherwise fails in the same cases as [`open_stream`].
 #[doc(hidden)]
 pub async fn open_private_stream(server: &ServerUrl) -> Result<ServerStream, OpenError> {
     open_through(Arc::new(Egress::new(true)), server, None, true).await
@@ -143,7 +165,9 @@ pub(crate) async fn stream(options: &OpenOptions) -> Result<(ServerStream, bool)
     }
 }
 
-/// A byte stream to a server, with TLS or without. Made by [`open_stream`].
+/// A TCP or TLS connection to a server, returned by [`open_stream`].
+///
+/// It implements [`AsyncRead`] and [`AsyncWrite`].
 pub struct ServerStream(Box<dyn ByteStream>);
 
 impl std::fmt::Debug for ServerStream {

@@ -1,16 +1,17 @@
-//! TLS of the control channel: how a node authenticates its server.
+//! TLS configuration for the control channel, including verification of the server's certificate.
 //!
-//! Two things make a server's certificate acceptable, either is enough:
+//! A certificate is accepted if either of these conditions holds:
 //!
-//! * its public key is the one whose **fingerprint** came with the join token. Nothing else of the
-//!   certificate matters then: a self-signed server may keep its key and renew its certificate,
-//!   and may be reached under any name;
-//! * its certificate is valid for the host name under the machine's own roots, as for any web
-//!   server. That also holds for a node with a fingerprint, so that an operator may move the
-//!   server behind a public certificate without a new token for every node.
+//! * Its public key matches the fingerprint from the join token. The rest of the certificate is
+//!   then ignored, so a server with a self-signed certificate can renew it as long as it keeps its
+//!   key, and can be reached under any host name.
+//! * It is valid for the host name according to the system's root certificates, as for any web
+//!   server. This applies even if the node has a fingerprint, so an operator can switch to a
+//!   publicly trusted certificate without issuing new tokens to every node.
 //!
-//! A node with a cluster secret and without a fingerprint accepts any other certificate too, and then makes the server prove the secret
-//! before it reveals anything about itself ([`crate::server::secret_trust`]).
+//! A node that has a cluster secret but no fingerprint also accepts any other certificate. Before
+//! revealing anything about itself, it then requires the server to prove that it knows the secret
+//! ([`crate::server::secret_trust`]).
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -46,7 +47,9 @@ pub(crate) enum Roots {
 /// Receives the fingerprint of a certificate that was accepted without a pin or a root.
 pub(crate) type Unverified = OnceLock<Fingerprint>;
 
-/// Fingerprints of keys. A server is trusted if it holds one of them.
+/// A set of pinned public key fingerprints.
+///
+/// A server is trusted if its key matches any of them.
 #[derive(Debug, Clone, Default, Eq)]
 pub struct Pins {
     keys: Arc<[Fingerprint]>,
@@ -70,7 +73,7 @@ impl PartialEq for Pins {
 pub(super) struct UnknownIssuer(String);
 
 impl Pins {
-    /// Whether no key is pinned.
+    /// Returns `true` if the set contains no fingerprints.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()

@@ -1,4 +1,4 @@
-//! The address of a rendezvous server.
+//! Parsing and formatting of rendezvous server URLs.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,19 @@ use tokio_tungstenite::tungstenite::http;
 /// Servers that one node may know: as many as a round may reasonably take.
 pub(crate) const MAX_SERVERS: usize = 32;
 
-/// Address of a rendezvous server, checked: `http://host:port` or `https://host:port`.
+/// The validated URL of a rendezvous server.
+///
+/// Create one by parsing a string of the form `http://HOST[:PORT]` or `https://HOST[:PORT]`. The
+/// port defaults to 80 for `http` and 443 for `https`. The URL must not contain credentials, a
+/// path, a query or a fragment.
+///
+/// # Examples
+///
+/// ```
+/// let url: meetpoint::ServerUrl = "https://rendezvous.example".parse()?;
+/// assert_eq!(url.authority(), "rendezvous.example:443");
+/// # Ok::<(), meetpoint::UrlError>(())
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerUrl {
     pub(crate) tls: bool,
@@ -18,7 +30,7 @@ pub struct ServerUrl {
     pub(crate) port: u16,
 }
 
-/// Why a text is not a server's address.
+/// The error returned when a string cannot be parsed as a [`ServerUrl`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}; expected http://HOST:PORT or https://HOST:PORT")]
 pub struct UrlError(&'static str);
@@ -98,7 +110,9 @@ impl ServerUrl {
         Self { tls, host, port }
     }
 
-    /// `HOST:PORT`, as a Host header wants it.
+    /// Returns the host and port as `HOST:PORT`, suitable for an HTTP `Host` header.
+    ///
+    /// An IPv6 address is enclosed in square brackets.
     #[must_use]
     pub fn authority(&self) -> String {
         match self.host.contains(':') {

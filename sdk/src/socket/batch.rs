@@ -1,11 +1,15 @@
-//! Joins QUIC's transmits into batches of up to 64 KB, which the kernel or the network card splits (segmentation offload).
+//! Combines outgoing QUIC datagrams into batches of up to 64 KB for segmentation offload.
 //!
-//! quinn hands over ten datagrams at a time, and yields after twenty. Each of these sends is a system call, and wakes the receiver. So
-//! QUIC's tasks run on [`BatchingRuntime`]: a task that has more to send is polled again at once, and its batch leaves when the task
-//! yields. Nothing waits for a timer or another task, and only datagrams that QUIC's pacer has released together are joined.
+//! quinn transmits ten datagrams at a time, and yields after twenty. Each transmit costs a system
+//! call and wakes the receiver. To reduce this overhead, QUIC's tasks run on [`BatchingRuntime`],
+//! which immediately polls a task again if it has more to send, and flushes the batch when the task
+//! yields. The kernel or the network card then splits the batch into datagrams. Batching never
+//! waits for a timer or another task, and only combines datagrams that QUIC's pacer released
+//! together.
 //!
-//! A batch is a burst on the wire, which overflows the short queues of slow links. So only a task that sends a batch's worth in each
-//! millisecond joins any. Linux's TCP sizes its segments by the same rule.
+//! A batch appears on the wire as a burst, which can overflow the short queues of slow links.
+//! Batching is therefore enabled only for tasks that send at least one full batch per millisecond.
+//! Linux uses the same rule to size TCP segments.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;

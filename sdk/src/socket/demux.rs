@@ -1,8 +1,12 @@
-//! Sorts the datagrams that arrive on a node's socket into STUN, QUIC and anything else.
+//! Demultiplexes the datagrams that arrive on a node's socket into STUN, QUIC and other traffic.
 //!
-//! The first byte tells STUN from QUIC (RFC 7983, RFC 9443). STUN goes to the driver whoever has sent it, because checks come
-//! from unknown addresses. QUIC is taken from verified sources only. The system may deliver several datagrams of one sender
-//! as one buffer (GRO), with STUN between QUIC packets, so a buffer is sorted segment by segment, in place.
+//! The first byte distinguishes STUN from QUIC (RFC 7983, RFC 9443). STUN messages are forwarded to
+//! the driver regardless of their source, because connectivity checks arrive from unknown
+//! addresses. QUIC packets are accepted only from verified sources.
+//!
+//! With generic receive offload (GRO), the kernel may deliver several datagrams from one sender in
+//! a single buffer, with STUN and QUIC interleaved. Buffers are therefore filtered in place, one
+//! segment at a time.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -1,9 +1,13 @@
-//! Datagrams that one peer forwards to another.
+//! The wire format and rate limit for datagrams that a node forwards between two of its peers.
 //!
-//! A forwarded datagram has a header of 16 bytes: a kind, and the rest of a synthetic address ([`SyntheticAddr`]). On
-//! the way to the carrier, which forwards it, the address is the receiver's; from there on it is the sender's. The
-//! kinds are first bytes that neither STUN nor QUIC nor ChannelData use (RFC 7983: 4 to 15). A carrier can't read the
-//! content: that is encrypted and authenticated between the two ends.
+//! The forwarding node is called the carrier. A forwarded datagram has a 16-byte header, which
+//! consists of a type byte and the last 15 bytes of a synthetic address ([`SyntheticAddr`]). On the
+//! way to the carrier, the address identifies the receiver. The carrier replaces it with the
+//! address of the sender.
+//!
+//! The type byte is in the range 4 to 15, which STUN, QUIC and TURN ChannelData never use as a
+//! first byte (RFC 7983). The payload is encrypted and authenticated end to end, so the carrier
+//! cannot read it.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};

@@ -1,7 +1,11 @@
-//! Decides whether a path may carry long packets: within this machine, or in a private network with jumbo frames.
+//! Decides whether a path can carry large packets.
 //!
-//! Most of QUIC's work is for each packet, so these paths carry half as much again. Ethernet's 1,452 bytes gain nothing measurable over
-//! 1,200, and laptops, whose paths change most often, have no jumbo frames.
+//! Such a *jumbo path* either stays within this machine or crosses a private network with jumbo
+//! frames. Most of QUIC's processing cost is per packet, so large packets increase throughput by
+//! about 50%.
+//!
+//! Other paths stay at 1,200 bytes, because the 1,452 bytes that Ethernet allows make no measurable
+//! difference. Laptops, which change paths most often, do not use jumbo frames.
 
 use std::net::SocketAddr;
 

@@ -1,7 +1,9 @@
-//! Repeats the packet that closes a connection.
+//! Retransmits the packet that closes a QUIC connection.
 //!
-//! QUIC sends it again only in answer to the peer's packets, so after its loss a peer that only waits would do so for minutes. It is the
-//! last packet of the connection's task, and may be repeated unchanged (RFC 9000, section 10.2.1).
+//! QUIC only resends this packet in response to a packet from the peer. If it is lost, a peer that
+//! is just waiting for data would not notice the close for minutes. The closing packet is the last
+//! one that the connection's task sends, and it may be retransmitted unchanged (RFC 9000,
+//! section 10.2.1).
 
 use std::cell::RefCell;
 use std::net::SocketAddr;

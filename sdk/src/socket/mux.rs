@@ -1,15 +1,21 @@
-//! The node's main socket: STUN, checks and QUIC share its ports.
+//! The node's main socket, which is shared by STUN, connectivity checks and QUIC.
 //!
-//! A check opens a NAT for the port that it was sent from, so data to the peer has to leave by the same port. There are two
-//! sockets: one for IPv4 and, where the system has it, one for IPv6 only. One socket for both would save a descriptor, but a
-//! node of a PRIVATE cluster must be able to bind no IPv6 at all, and the options for single packets that hole punching needs
-//! differ between the two.
+//! A check opens the NAT only for the port that it was sent from, so data for the peer has to be
+//! sent from the same port.
 //!
-//! QUIC reads the sockets. [`Mux`] gives QUIC the packets of verified peers, under their synthetic addresses
-//! ([`crate::socket::paths`]), and puts all STUN into a bounded channel for the driver. Everything else is dropped and counted.
+//! Underneath, there is one IPv4 socket and, if the system supports it, one IPv6-only socket. A
+//! dual-stack socket would save a file descriptor, but a node in a PRIVATE cluster must be able to
+//! run without binding to IPv6 at all. The per-packet options that hole punching needs also differ
+//! between the two address families.
 //!
-//! **No error of a socket reaches QUIC**, where it would end the endpoint or a connection. If a network is unreachable the agent
-//! will replace the path; until then the packets are lost, which QUIC repairs. Only the end of the runtime is passed on.
+//! Reads are driven by QUIC. [`Mux`] returns packets from verified peers to QUIC, labeled with the
+//! peer's synthetic address ([`crate::socket::paths`]), and sends all STUN messages to the driver
+//! through a bounded channel. Everything else is dropped and counted.
+//!
+//! **Socket errors are never returned to QUIC**, because they would close a connection or the whole
+//! endpoint. If a network becomes unreachable, the agent replaces the path, and QUIC retransmits
+//! the data that was lost in the meantime. The only error that is propagated is a shutdown of the
+//! runtime.
 
 use std::fmt;
 use std::future::Future;

@@ -1,10 +1,13 @@
-//! Long packets in pieces, for a connection that has left its [jumbo path](super::jumbo).
+//! Splits large packets into pieces after a connection has moved off a [jumbo path](super::jumbo).
 //!
-//! QUIC can't be told of the change. It would send long packets until it has lost four rounds of them, and after an outage its next probe
-//! may be seconds away. In pieces they pass at once. On a path that loses or reorders pieces, QUIC returns to short packets by itself.
+//! There is no way to notify QUIC that the MTU has shrunk. It would keep sending large packets
+//! until it had lost four rounds of them, and after an outage its next probe may be seconds away.
+//! Splitting the packets lets them through immediately. If the path loses or reorders pieces, QUIC
+//! falls back to small packets by itself.
 //!
-//! A piece begins like a QUIC packet of a version of its own (RFC 8999, section 5.1), so relays and carriers pass it on unchanged. Only
-//! peers that have announced long packets get any.
+//! Each piece starts like a QUIC long header packet with a custom version (RFC 8999, section 5.1),
+//! so relays and forwarding peers deliver it unchanged. Pieces are only sent to peers that have
+//! advertised support for large packets.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};

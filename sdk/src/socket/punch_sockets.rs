@@ -1,8 +1,11 @@
-//! Sockets besides the main one: many while a symmetric NAT's ports are guessed, and afterwards only those that have a valid
-//! candidate pair.
+//! The additional UDP sockets that are used to punch through a symmetric NAT.
 //!
-//! Each is read by a task of its own, one datagram per call. They carry QUIC's data too, under the peer's usual synthetic
-//! address, so a path can move from the main socket to such a socket or back without QUIC noticing.
+//! Many sockets are open while ports are being guessed. Afterward, only those with a valid
+//! candidate pair are kept.
+//!
+//! Each socket is read by its own task, one datagram at a time. These sockets also carry QUIC
+//! traffic, using the peer's usual synthetic address, so a path can move between them and the main
+//! socket without QUIC noticing.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! A server's announcement on the LAN, and the interfaces that are used for it.
+//! The message that announces a server on the LAN, and the choice of interfaces for LAN discovery.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -18,30 +18,39 @@ const MAX_CAPABILITIES: usize = 16;
 /// The version of the format.
 const FORMAT_VERSION: u32 = 1;
 
-/// A server's description of itself on a LAN. Any machine there may send one, so a node has the server prove itself.
+/// The message that a server sends to advertise itself on the LAN.
+///
+/// Use an [`Announcer`](super::Announcer) to send it. Announcements are not authenticated, and any
+/// machine on the LAN can send one, so nodes still verify the server's identity when they connect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// The version of the format.
     meetpoint: u32,
-    /// The fingerprint of the server, or the id of the node.
+    /// The sender's identifier, which is either a server's fingerprint or a node's ID.
     pub id: String,
-    /// The server's name as a seed.
+    /// The server's name, which becomes the `NAME` in its seed address `NAME@HOST:PORT`.
     pub name: String,
-    /// The server's address; if there is none, the address that the announcement comes from.
+    /// The server's IP address.
+    ///
+    /// If this is `None` or is not a private address, receivers of a multicast announcement use the
+    /// datagram's source address instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
-    /// The port of its control channel.
+    /// The TCP port on which the server accepts control connections.
     pub port: u16,
-    /// The server's capabilities.
+    /// The capabilities that the server advertises.
     #[serde(default)]
     pub capabilities: Vec<String>,
-    /// The version of the server's software.
+    /// The Meetpoint version that the server runs.
     #[serde(default)]
     pub version: String,
 }
 
 impl Announcement {
-    /// A server at the address that the announcement comes from.
+    /// Creates an announcement for a server that is reachable on `port` at the address that the
+    /// announcement is sent from.
+    ///
+    /// The version is set to the version of this crate, and the list of capabilities is empty.
     #[must_use]
     pub fn new(id: impl Into<String>, name: impl Into<String>, port: u16) -> Self {
         Self {
@@ -55,14 +64,16 @@ impl Announcement {
         }
     }
 
-    /// Sets the server's capabilities. At most 16 are announced.
+    /// Sets the capabilities to advertise. Only the first 16 are kept.
     #[must_use]
     pub fn capabilities(mut self, capabilities: impl IntoIterator<Item = String>) -> Self {
         self.capabilities = capabilities.into_iter().take(MAX_CAPABILITIES).collect();
         self
     }
 
-    /// Sets the server's address, if that is not the one that it announces itself from.
+    /// Sets the server's IP address.
+    ///
+    /// This is only needed if it differs from the address that the announcement is sent from.
     #[must_use]
     pub fn address(mut self, address: IpAddr) -> Self {
         self.address = Some(address);

@@ -1,4 +1,4 @@
-//! Announces a server on the LAN, for the sources `Multicast` and `Mdns` of nodes there.
+//! Announces a server on the LAN, so that nodes can find it using the `Multicast` or `Mdns` source.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -18,17 +18,17 @@ const MIN_ANNOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 /// An announcement stays on its link.
 const TTL: u32 = 1;
 
-/// Why nothing is announced.
+/// An error that prevents an [`Announcer`] from announcing a server.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum AnnouncerError {
-    /// The system refuses a socket.
+    /// The multicast socket could not be set up, or the network interfaces could not be listed.
     #[error("multicast is not available on this machine: {0}")]
     Io(io::Error),
-    /// The announcement does not fit into a datagram.
+    /// The encoded announcement exceeds the limit of 1,200 bytes.
     #[error("announcement is too large (limit {MAX_LEN} bytes)")]
     TooLong,
-    /// The mDNS daemon has failed.
+    /// The mDNS daemon could not be started, or the service could not be registered.
     #[cfg(feature = "mdns")]
     #[error("mDNS error: {0}")]
     Mdns(mdns_sd::Error),
@@ -47,7 +47,11 @@ impl From<io::Error> for AnnouncerError {
     }
 }
 
-/// Announces a server on this machine's private links for as long as it runs.
+/// Announces a server on this machine's private networks.
+///
+/// Creating an `Announcer` does not send anything. Await [`Announcer::multicast`] or, with the
+/// `mdns` feature, `Announcer::mdns` to start announcing. Nodes receive the announcements using the
+/// [`Multicast`](super::Multicast) or `Mdns` source.
 #[derive(Debug, Clone)]
 pub struct Announcer {
     announcement: Announcement,
@@ -57,37 +61,48 @@ pub struct Announcer {
 }
 
 impl Announcer {
-    /// Announces to the usual group, every five seconds.
+    /// Creates an announcer that uses the default [`MulticastGroup`] and an interval of five
+    /// seconds.
     #[must_use]
     pub fn new(announcement: Announcement) -> Self {
         Self { announcement, group: MulticastGroup::default(), interval: ANNOUNCE_INTERVAL, only: None }
     }
 
-    /// Announces to another group.
+    /// Sets the multicast group that announcements are sent to.
     #[must_use]
     pub fn group(mut self, group: MulticastGroup) -> Self {
         self.group = group;
         self
     }
 
-    /// How often it announces, at most ten times a second.
+    /// Sets the interval between multicast announcements.
+    ///
+    /// The default is five seconds. Values below 100 milliseconds are raised to 100 milliseconds.
     #[must_use]
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval.max(MIN_ANNOUNCE_INTERVAL);
         self
     }
 
-    /// Announces on the link of this address only, for a server that does not answer at others.
+    /// Restricts announcements to the local address `ip`.
+    ///
+    /// Use this if the server listens on only one of the machine's addresses.
     #[must_use]
     pub fn only(mut self, ip: IpAddr) -> Self {
         self.only = Some(ip.to_canonical());
         self
     }
 
-    /// Announces by datagrams to the group, until it is dropped. If sending on a link fails it is tried again.
+    /// Sends the announcement to the multicast group periodically, until the future is dropped.
+    ///
+    /// If sending fails on an interface, the failure is logged and the interface is tried again at
+    /// the next interval.
     ///
     /// # Errors
-    /// [`AnnouncerError`], at its start only.
+    ///
+    /// * [`AnnouncerError::TooLong`] if the announcement does not fit in one datagram.
+    /// * [`AnnouncerError::Io`] if the socket cannot be set up, or if listing the network
+    ///   interfaces fails at any point.
     pub async fn multicast(&self) -> Result<std::convert::Infallible, AnnouncerError> {
         let message = serde_json::to_vec(&self.announcement).map_err(|_| AnnouncerError::TooLong)?;
         if message.len() > MAX_LEN {
@@ -108,10 +123,13 @@ impl Announcer {
         }
     }
 
-    /// Announces by mDNS, as a service `_meetpoint._tcp`, until it is dropped.
+    /// Advertises the server as a `_meetpoint._tcp` service using mDNS, until the future is
+    /// dropped.
     ///
     /// # Errors
-    /// [`AnnouncerError`], at its start only.
+    ///
+    /// Returns [`AnnouncerError::Mdns`] if the mDNS daemon cannot be started or the service cannot
+    /// be registered. After a successful start, the future never completes.
     #[cfg(feature = "mdns")]
     pub async fn mdns(&self) -> Result<std::convert::Infallible, AnnouncerError> {
         let _daemon = super::mdns::announce(&self.announcement, self.only)?;

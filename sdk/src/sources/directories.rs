@@ -1,7 +1,8 @@
-//! Discovery of servers through the HTTP interfaces of Consul and etcd. A seed can also register itself.
+//! Server discovery using the HTTP APIs of Consul and etcd.
 //!
-//! An entry expires within a minute after its seed has ended, and is recreated if the directory has lost it. The whole list is read every
-//! 15 seconds, so servers that have left are not tried again.
+//! A seed can also register itself. Its entry expires within a minute after the seed stops, and is
+//! recreated if Consul or etcd loses it. The full list is fetched every 15 seconds, so servers that
+//! have been removed are not tried again.
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
@@ -32,27 +33,32 @@ const FORGET_AFTER: &str = "10m";
 /// Weight among servers of one priority.
 const ENTRY_WEIGHT: u16 = 0;
 
-/// Why a request to Consul or etcd failed. It is repeated later.
+/// An error from a request to Consul or etcd.
+///
+/// The node retries failed requests automatically.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DirectoryError {
-    /// The connection failed. Plain HTTP to another machine is refused, as it is to a server.
+    /// The connection could not be established.
+    ///
+    /// This includes attempts to use plain HTTP with another machine when that has not been
+    /// allowed.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// No usable response arrived.
+    /// The request failed or timed out, or the response was not valid HTTP.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// The response has an error status.
+    /// The response had a status other than 200.
     #[error("{path} returned HTTP {status}: {body}")]
     Status {
-        /// The path of the request.
+        /// The request path.
         path: String,
-        /// The status code.
+        /// The HTTP status code.
         status: u16,
-        /// The beginning of the response's body.
+        /// The first 200 characters of the response body.
         body: String,
     },
-    /// The response lacks a documented part.
+    /// A required field is missing from the response. The string describes the field.
     #[error("the response is missing {0}")]
     Missing(&'static str),
 }
@@ -131,8 +137,12 @@ impl Api {
     }
 }
 
-/// The healthy instances of a service that a Consul agent knows. The service is `meetpoint` if not set, and the id of an instance
-/// is the seed's name.
+/// A source that discovers servers through a Consul agent.
+///
+/// Every 15 seconds, it lists the healthy instances of a service, which is named `meetpoint` by
+/// default. The ID of each instance is used as the seed's name.
+///
+/// Requires the `directories` feature.
 #[derive(Debug, Clone)]
 pub struct Consul {
     api: Api,
@@ -141,22 +151,27 @@ pub struct Consul {
 }
 
 impl Consul {
-    /// A source for the agent at this URL, such as `http://127.0.0.1:8500`.
+    /// Creates a source that queries the Consul agent at the given URL, such as
+    /// `http://127.0.0.1:8500`.
     ///
     /// # Errors
-    /// [`ServerError::Url`]
+    ///
+    /// Returns [`ServerError::Url`] if `agent` is not a valid `http` or `https` URL, or includes a
+    /// path.
     pub fn new(agent: &str) -> Result<Self, ServerError> {
         Ok(Self { api: Api::new(agent)?, service: "meetpoint".to_owned(), entry: None })
     }
 
-    /// Uses another service than `meetpoint`: letters, digits and hyphens.
+    /// Sets the name of the Consul service. The default is `meetpoint`.
+    ///
+    /// The name should contain only letters, digits and hyphens.
     #[must_use]
     pub fn service(mut self, service: impl Into<String>) -> Self {
         self.service = service.into();
         self
     }
 
-    /// Sends this ACL token with each request.
+    /// Sets the ACL token that is sent with every request.
     #[must_use]
     pub fn token(mut self, token: &str) -> Self {
         let token: String = token.chars().filter(char::is_ascii_graphic).collect();
@@ -164,17 +179,23 @@ impl Consul {
         self
     }
 
-    /// Allows plain HTTP to another machine.
+    /// Sets whether plain HTTP is allowed if the Consul agent is on another machine.
+    ///
+    /// The default is `false`. Plain HTTP to the local machine is always allowed.
     #[must_use]
     pub fn insecure_http(mut self, allow: bool) -> Self {
         self.api.insecure_http = allow;
         self
     }
 
-    /// Also registers this seed, for as long as the node runs.
+    /// Registers `seed` with Consul, in addition to discovering other servers.
+    ///
+    /// The registration is renewed for as long as the node runs, and expires within a minute after
+    /// it stops.
     ///
     /// # Errors
-    /// [`ServerError::Seed`]
+    ///
+    /// Returns [`ServerError::Seed`] if `seed` is not of the form `NAME@HOST:PORT`.
     pub fn enter(mut self, seed: &str) -> Result<Self, ServerError> {
         self.entry = Some(parse(seed)?);
         Ok(self)
@@ -245,8 +266,13 @@ impl SeedSource for Consul {
     }
 }
 
-/// The seeds under a prefix of etcd's keys (version 3.4 or later, by its gRPC gateway). The prefix is `meetpoint/seeds/` if not
-/// set; what follows it is the seed's name, and the value `name@host:port`.
+/// A source that discovers servers stored in etcd.
+///
+/// Every 15 seconds, it reads all keys under a prefix, which is `meetpoint/seeds/` by default. Each
+/// key consists of the prefix and a seed's name, and its value is the seed's address in the form
+/// `NAME@HOST:PORT`.
+///
+/// Requires the `directories` feature, and etcd 3.4 or later with its gRPC gateway.
 #[derive(Debug, Clone)]
 pub struct Etcd {
     api: Api,
@@ -271,39 +297,49 @@ impl std::fmt::Debug for Login {
 }
 
 impl Etcd {
-    /// A source for the etcd at this client URL, such as `http://127.0.0.1:2379`.
+    /// Creates a source that queries etcd at the given client URL, such as `http://127.0.0.1:2379`.
     ///
     /// # Errors
-    /// [`ServerError::Url`]
+    ///
+    /// Returns [`ServerError::Url`] if `url` is not a valid `http` or `https` URL, or includes a
+    /// path.
     pub fn new(url: &str) -> Result<Self, ServerError> {
         Ok(Self { api: Api::new(url)?, prefix: "meetpoint/seeds/".to_owned(), entry: None, login: None })
     }
 
-    /// Authenticates as this user, which an etcd with `auth enable` asks for.
+    /// Sets the username and password. These are required if etcd has authentication enabled.
     #[must_use]
     pub fn user(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
         self.login = Some(Login { user: user.into(), password: password.into(), token: Arc::default() });
         self
     }
 
-    /// Uses another prefix than `meetpoint/seeds/`. A missing final slash is added.
+    /// Sets the key prefix. The default is `meetpoint/seeds/`.
+    ///
+    /// A trailing slash is added if it is missing.
     #[must_use]
     pub fn prefix(mut self, prefix: &str) -> Self {
         self.prefix = format!("{}/", prefix.trim_end_matches('/'));
         self
     }
 
-    /// Allows plain HTTP to another machine.
+    /// Sets whether plain HTTP is allowed if etcd is on another machine.
+    ///
+    /// The default is `false`. Plain HTTP to the local machine is always allowed.
     #[must_use]
     pub fn insecure_http(mut self, allow: bool) -> Self {
         self.api.insecure_http = allow;
         self
     }
 
-    /// Also registers this seed, for as long as the node runs.
+    /// Registers `seed` in etcd, in addition to discovering other servers.
+    ///
+    /// The registration is renewed for as long as the node runs, and expires within a minute after
+    /// it stops.
     ///
     /// # Errors
-    /// [`ServerError::Seed`]
+    ///
+    /// Returns [`ServerError::Seed`] if `seed` is not of the form `NAME@HOST:PORT`.
     pub fn enter(mut self, seed: &str) -> Result<Self, ServerError> {
         self.entry = Some(parse(seed)?);
         Ok(self)

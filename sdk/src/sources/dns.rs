@@ -1,12 +1,16 @@
-//! The servers that a domain names by SRV records (RFC 2782).
+//! Server discovery using DNS SRV records (RFC 2782).
 //!
-//! The records are looked up repeatedly for as long as a node runs, because the servers that a domain names at a node's start may be gone
-//! when the node needs them. A server that the domain does not name any more is withdrawn: the node does not go there again. A look-up that
-//! fails withdraws nothing, and neither does an answer without any record: a network that lies about names must not take a node's servers
-//! away. A domain that offers no server says so by a record with the target `.`.
+//! The records are looked up periodically for as long as the node runs, because the servers that
+//! were listed at startup may be gone by the time the node needs them. A server that is no longer
+//! listed is withdrawn, which means that the node does not connect to it again.
 //!
-//! DNS proves nothing, so a server that is found this way has to be the domain's: its certificate is for the domain, or
-//! its key is one that was pinned (RFC 6125, section 6.4).
+//! A failed lookup or an empty response withdraws nothing, so that a network with broken or
+//! filtered DNS cannot leave the node without servers. To declare that it has no servers, a domain
+//! publishes a record with the target `.`.
+//!
+//! DNS responses are not authenticated. A discovered server must therefore present a certificate
+//! for the domain that was queried, or a key that matches a pinned fingerprint (RFC 6125,
+//! section 6.4).
 
 use std::fmt;
 use std::time::Duration;
@@ -37,9 +41,15 @@ pub(crate) enum DomainError {
 /// The servers of one look-up, each with its weight, in the order in which they are to be tried.
 pub(crate) type Named = Vec<(FoundSeed, u16)>;
 
-/// The servers that the SRV records `_meetpoint._tcp.DOMAIN` name (RFC 2782), looked up again every five minutes, and every 15 seconds
-/// while the node has no server. A server that they no longer name is not tried again. Their certificates have to be for the domain, or of
-/// a fingerprint that the node was given.
+/// A source that discovers servers from the SRV records at `_meetpoint._tcp.DOMAIN` (RFC 2782).
+///
+/// The records are looked up every five minutes by default, and every 15 seconds while the node is
+/// disconnected. If a server is removed from the records, the node stops trying to connect to it.
+///
+/// Each server must present either a certificate that is valid for the domain itself, or a key that
+/// matches a fingerprint given to the node.
+///
+/// Requires the `dns` feature.
 #[derive(Clone)]
 pub struct Dns {
     domain: String,
@@ -57,10 +67,11 @@ impl fmt::Debug for Dns {
 }
 
 impl Dns {
-    /// The servers of this domain.
+    /// Creates a source for `domain`, which must not include the `_meetpoint._tcp` prefix.
     ///
     /// # Errors
-    /// [`ServerError::Domain`] if it is not a domain's name.
+    ///
+    /// Returns [`ServerError::Domain`] if `domain` is not a valid DNS name.
     pub fn new(domain: impl Into<String>) -> Result<Self, ServerError> {
         let domain = domain.into();
         if !matches!(domain.parse(), Ok(Host::Dns(_))) {
@@ -75,14 +86,17 @@ impl Dns {
         })
     }
 
-    /// How often the domain is looked up again; every five minutes if not set.
+    /// Sets the interval between lookups. The default is five minutes.
     #[must_use]
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;
         self
     }
 
-    /// Uses plain HTTP to the domain's servers.
+    /// Sets whether discovered servers get `http` URLs instead of `https` URLs.
+    ///
+    /// The default is `false`. To connect to another machine over plain HTTP, the node also needs
+    /// [`Builder::insecure_http`](crate::Builder::insecure_http).
     #[must_use]
     pub fn insecure_http(mut self, allow: bool) -> Self {
         self.insecure_http = allow;

@@ -1,4 +1,4 @@
-//! Why a node knows no server.
+//! The error type for an invalid configuration of servers or discovery sources.
 
 use meetpoint_proto::seed::ParseSeedError;
 use meetpoint_proto::shown::without_passwords;
@@ -7,39 +7,42 @@ use thiserror::Error;
 use super::MAX_SOURCES;
 use crate::server::url::{MAX_SERVERS, UrlError};
 
-/// Why a node knows no server.
+/// An error in the servers or discovery sources that a node was configured with.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// No server was given. Only earlier releases return this; a node now tries the server on its own machine.
+    /// No server was configured.
+    ///
+    /// This error is no longer returned. A node without a configured server now tries the server on
+    /// the local machine.
     #[error("no server configured; specify a URL or a seed (NAME@HOST:PORT)")]
     None,
-    /// More servers were given than a node can know.
+    /// More than 32 servers were configured.
     #[error("too many servers (limit {MAX_SERVERS})")]
     TooMany,
-    /// More sources than a node can have.
+    /// More than 32 discovery sources were configured.
     #[error("too many seed sources (limit {MAX_SOURCES})")]
     TooManySources,
-    /// Not a URL.
+    /// A server URL is invalid.
     #[error("invalid server URL {}: {source}", without_passwords(given))]
     Url {
-        /// The text that was given.
+        /// The string that could not be parsed.
         given: String,
-        /// The parse error.
+        /// The reason why the URL is invalid.
         r#source: UrlError,
     },
-    /// Not a seed.
+    /// A seed address is not of the form `NAME@HOST:PORT`.
     #[error("invalid seed {}: {source}", without_passwords(given))]
     Seed {
-        /// The text that was given.
+        /// The string that could not be parsed.
         given: String,
-        /// The part that is missing or wrong.
+        /// The reason why the address is invalid.
         r#source: ParseSeedError,
     },
-    /// Not a domain.
+    /// The domain for SRV discovery is not a valid DNS name.
     #[error("invalid seed domain {given}: not a DNS name")]
     Domain {
-        /// The text that was given.
+        /// The string that could not be parsed.
         given: String,
     },
 }

@@ -1,4 +1,4 @@
-//! A file that lists servers.
+//! Server discovery from a local file.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,8 +10,32 @@ use super::{Search, SeedSource, Seeds, SourceError, text};
 /// How often the file's time and length are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A file with one server a line, `ADDRESS [FINGERPRINT] [PRIORITY]`, or a JSON array of them. It is read again when it
-/// changes: the node uses servers that were added, and keeps those that were removed.
+/// A source that reads servers from a file.
+///
+/// The file lists one server per line as `ADDRESS [FINGERPRINT] [PRIORITY]`, where the address is
+/// `NAME@HOST:PORT` or a URL. A `#` starts a comment. Alternatively, the file can contain a JSON
+/// array of addresses, or of objects with an `address` field and optional `fingerprint` and
+/// `priority` fields.
+///
+/// The file is reloaded whenever it changes. The node picks up servers that were added, but does
+/// not forget servers that were removed.
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+/// use meetpoint::Builder;
+/// use meetpoint::sources::SeedFile;
+///
+/// let node = Builder::default()
+///     .source(SeedFile::new("/etc/meetpoint/seeds"))
+///     .name("alice")
+///     .join_token(token)
+///     .start()
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug, Clone)]
 pub struct SeedFile {
     path: PathBuf,
@@ -19,12 +43,14 @@ pub struct SeedFile {
 }
 
 impl SeedFile {
-    /// The file need not exist yet.
+    /// Creates a source that reads the file at `path`.
+    ///
+    /// The file does not have to exist yet. The node keeps retrying until it can be read.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into(), interval: POLL_INTERVAL }
     }
 
-    /// How often the file is checked for changes; every two seconds if not set.
+    /// Sets how often the file is checked for changes. The default is every two seconds.
     #[must_use]
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;

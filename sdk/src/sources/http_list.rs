@@ -1,4 +1,4 @@
-//! Discovery of servers from a list that is fetched by HTTP.
+//! Server discovery from a list that is fetched over HTTP or HTTPS.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,35 +16,43 @@ use crate::server::url::{ServerUrl, UrlError};
 /// How often the list is fetched again.
 const FETCH_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Why a list can't be fetched.
+/// An error that occurred while creating an [`HttpList`] or fetching its list.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HttpListError {
-    /// The text is not a valid URL.
+    /// The URL of the list is invalid.
     #[error("invalid server list URL {}: {source}", without_passwords(given))]
     Url {
-        /// The text that was given.
+        /// The string that could not be parsed.
         given: String,
-        /// The fault in it.
+        /// The reason why the URL is invalid.
         r#source: UrlError,
     },
-    /// The connection failed. Plain HTTP to another machine is refused, as it is to a server.
+    /// The connection could not be established.
+    ///
+    /// This includes attempts to use plain HTTP with another machine when that has not been
+    /// allowed.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// No usable response arrived.
+    /// The request failed or timed out, or the response was not valid HTTP.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// The response has this error status.
+    /// The response had the given HTTP status instead of 200.
     #[error("request failed with HTTP {0}")]
     Status(u16),
 }
 
-/// A URL at which there is a list of servers: a JSON array, or lines as in a [`SeedFile`](super::SeedFile). It is fetched again
-/// every minute, and every 15 seconds while the node has no server.
+/// A source that fetches a list of servers from a URL.
 ///
-/// A list that was fetched by https may name fingerprints of servers; the certificate has to be valid under this machine's
-/// roots, or of a known fingerprint. In a list that came by plain HTTP, which is allowed on this machine only unless the user
-/// says so, fingerprints do not count.
+/// The list uses the same formats as a [`SeedFile`](super::SeedFile). It is fetched every minute by
+/// default, and every 15 seconds while the node is disconnected.
+///
+/// With HTTPS, the web server's certificate must be trusted by the system's root certificates, or
+/// match a fingerprint set with [`HttpList::fingerprint`]. The list may then include fingerprints
+/// for the servers.
+///
+/// Plain HTTP is only allowed to the local machine, unless you enable [`HttpList::insecure_http`].
+/// Fingerprints in a list that was fetched over plain HTTP are ignored.
 #[derive(Debug, Clone)]
 pub struct HttpList {
     server: ServerUrl,
@@ -55,10 +63,12 @@ pub struct HttpList {
 }
 
 impl HttpList {
-    /// A source for the list at this URL: `https://HOST[:PORT]/PATH`.
+    /// Creates a source that fetches the list at `url`, which has the form
+    /// `https://HOST[:PORT]/PATH`.
     ///
     /// # Errors
-    /// [`HttpListError::Url`]
+    ///
+    /// Returns [`HttpListError::Url`] if `url` is not a valid `http` or `https` URL.
     pub fn new(url: &str) -> Result<Self, HttpListError> {
         let wrong = |source| HttpListError::Url { given: url.to_owned(), source };
         let after_scheme = url.find("://").map_or(0, |at| at + "://".len());
@@ -73,21 +83,26 @@ impl HttpList {
         Ok(Self { server, path, pins: Pins::default(), insecure_http: false, interval: FETCH_INTERVAL })
     }
 
-    /// Pins the web server's certificate, if no public authority vouches for it. May be called several times.
+    /// Trusts a web server whose public key matches `fingerprint`.
+    ///
+    /// Use this if the web server's certificate is not issued by a public certificate authority.
+    /// You can call this method several times to trust several keys.
     #[must_use]
     pub fn fingerprint(mut self, fingerprint: Fingerprint) -> Self {
         self.pins = self.pins.with(fingerprint);
         self
     }
 
-    /// Allows plain HTTP to another machine.
+    /// Sets whether plain HTTP is allowed if the web server is on another machine.
+    ///
+    /// The default is `false`. Plain HTTP to the local machine is always allowed.
     #[must_use]
     pub fn insecure_http(mut self, allow: bool) -> Self {
         self.insecure_http = allow;
         self
     }
 
-    /// Sets how often the list is fetched.
+    /// Sets how often the list is fetched. The default is once a minute.
     #[must_use]
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;

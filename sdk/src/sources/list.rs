@@ -1,10 +1,10 @@
-//! Lists of servers that do not change.
+//! Static server lists, provided in code or in an environment variable.
 
 use meetpoint_proto::text::trim;
 
 use super::{FoundSeed, SEEDS_VARIABLE, Search, SeedSource, Seeds, SourceError, text};
 
-/// A fixed list.
+/// A source that reports a fixed list of servers.
 #[derive(Debug, Clone, Default)]
 pub struct FixedSeeds(pub Vec<FoundSeed>);
 
@@ -23,8 +23,10 @@ impl SeedSource for FixedSeeds {
     }
 }
 
-/// The environment's variable `MEETPOINT_SEEDS`: servers as `NAME@HOST:PORT` or URLs, with commas between them. If the
-/// variable is missing or empty there are none.
+/// A source that reads servers from the `MEETPOINT_SEEDS` environment variable.
+///
+/// The value is a comma-separated list in which each entry is `NAME@HOST:PORT` or a URL. If the
+/// variable is unset or empty, the source reports no servers.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Environment;
 

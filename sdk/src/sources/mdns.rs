@@ -1,4 +1,5 @@
-//! Servers that announce themselves by mDNS (RFC 6762, RFC 6763), as services `_meetpoint._tcp.local`.
+//! Server discovery and announcement using mDNS (RFC 6762, RFC 6763), with the service type
+//! `_meetpoint._tcp.local`.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -14,7 +15,12 @@ const MAX_LABEL_BYTES: usize = 63;
 /// Addresses of one server that are tried.
 const MAX_ADDRESSES: usize = 4;
 
-/// Servers that are announced by mDNS. Only interfaces with private addresses are used, and mDNS does not leave the link.
+/// A source that discovers servers on the LAN using mDNS.
+///
+/// It only uses interfaces with private IPv4 addresses and the loopback interface, and its queries
+/// never leave the local link.
+///
+/// Requires the `mdns` feature.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Mdns;
 

@@ -1,4 +1,4 @@
-//! Servers that announce themselves on the LAN, by datagrams to a multicast group.
+//! Server discovery from multicast announcements on the LAN.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,7 +22,9 @@ const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often the group is joined on links that have come up since.
 const LINKS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A multicast group and port of IPv4, `GROUP:PORT`.
+/// An IPv4 multicast address and port used for server announcements.
+///
+/// It can be parsed from a string of the form `GROUP:PORT`. The default is `239.255.77.80:27480`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MulticastGroup(pub(super) SocketAddrV4);
 
@@ -32,7 +34,9 @@ impl Default for MulticastGroup {
     }
 }
 
-/// Why a text is no group.
+/// The error returned when a string cannot be parsed as a [`MulticastGroup`].
+///
+/// The string must consist of an IPv4 multicast address and a nonzero port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("expected GROUP:PORT with an IPv4 multicast address, as in {GROUP}")]
 pub struct ParseGroupError;
@@ -53,8 +57,10 @@ impl fmt::Display for MulticastGroup {
     }
 }
 
-/// Servers that announce themselves to a multicast group ([`super::Announcer`]). Listens on interfaces with private
-/// addresses only, and sends nothing.
+/// A source that discovers servers on the LAN by listening for multicast announcements.
+///
+/// The announcements are sent by an [`Announcer`](super::Announcer). This source only listens on
+/// interfaces with private addresses and the loopback interface, and sends nothing itself.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Multicast {
     group: MulticastGroup,
@@ -62,13 +68,18 @@ pub struct Multicast {
 }
 
 impl Multicast {
-    /// Listens to this group.
+    /// Creates a source that listens on `group`.
+    ///
+    /// Use `Multicast::default()` to listen on the default group.
     #[must_use]
     pub fn new(group: MulticastGroup) -> Self {
         Self { group, timeout: None }
     }
 
-    /// After how long without an announcement the source reports a failure; 15 s if not set. It then goes on listening.
+    /// Sets how long to wait for the first announcement. The default is 15 seconds.
+    ///
+    /// If none arrives in time, the source reports an error. The node then restarts the source, so
+    /// later announcements are still received.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);

@@ -1,6 +1,7 @@
-//! Prefers the servers that are near, by the time that a TCP connection takes. The others come after them.
+//! Ranks nearby servers ahead of distant ones, based on how long a TCP connection takes to open.
 //!
-//! Only servers of equal rank are compared: an operator who gives them weights wants the nodes spread by these.
+//! Servers are only compared if they have the same priority and weight. If the operator has
+//! assigned different weights, nodes are distributed according to those instead.
 
 use std::sync::Arc;
 use std::time::Duration;

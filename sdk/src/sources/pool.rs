@@ -1,4 +1,4 @@
-//! The servers that a node knows, and why each of them has not admitted it.
+//! The pool of servers that a node knows, along with the most recent failure for each.
 
 use std::collections::BTreeMap;
 use std::fmt;

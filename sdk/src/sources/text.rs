@@ -1,9 +1,13 @@
-//! Lists of servers as text: lines for people, or JSON.
+//! Parses server lists in either a line-based format or JSON.
 //!
-//! A line is `ADDRESS [FINGERPRINT] [PRIORITY]`, where the address is `NAME@HOST:PORT` or a URL; `#` begins a comment.
-//! JSON is an array of `{"address": ..., "fingerprint": ..., "priority": ...}`, of which only the address is required,
-//! or of addresses. Either may be in UTF-8 or UTF-16, with a byte order mark or without, and with the line ends of any
-//! system.
+//! In the line-based format, each line is `ADDRESS [FINGERPRINT] [PRIORITY]`, where the address is
+//! `NAME@HOST:PORT` or a URL. A `#` starts a comment.
+//!
+//! The JSON format is an array. Each element is either an address string or an object of the form
+//! `{"address": ..., "fingerprint": ..., "priority": ...}`, in which only `address` is required.
+//!
+//! Both formats may be encoded as UTF-8 or UTF-16, with or without a byte order mark, and with any
+//! style of line ending.
 
 use meetpoint_proto::SeedAddr;
 use meetpoint_proto::id::Fingerprint;
@@ -20,26 +24,26 @@ pub(super) const MAX_LEN: usize = http::MAX_BODY_LEN;
 /// Servers taken of one list.
 const MAX_SEEDS: usize = 256;
 
-/// Why a text is no list of servers.
+/// An error that occurred while parsing a list of servers.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SeedTextError {
-    /// The bytes are in no known text encoding.
+    /// The list is not valid UTF-8 or UTF-16 text.
     #[error(transparent)]
     NotText(#[from] NotText),
-    /// Neither kind of address.
+    /// An address is neither `NAME@HOST:PORT` nor a URL.
     #[error("invalid address '{given}': expected NAME@HOST:PORT or a URL")]
     Address {
-        /// The text that was given.
+        /// The string that could not be parsed.
         given: String,
     },
-    /// The text after the address is neither a fingerprint nor a priority.
+    /// An address is followed by something other than a fingerprint or a priority.
     #[error("unexpected '{given}' after the address: expected a fingerprint, a priority, or both")]
     Rest {
-        /// The text that was given.
+        /// The string that could not be parsed.
         given: String,
     },
-    /// The text begins like JSON, but is no valid list.
+    /// The list starts with `[`, but is not a valid JSON list of servers.
     #[error("invalid server list: {0}")]
     Json(#[from] serde_json::Error),
 }

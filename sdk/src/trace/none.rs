@@ -1,4 +1,4 @@
-//! Spans without the feature `opentelemetry`: nothing is recorded.
+//! No-op spans, used when the `opentelemetry` feature is disabled.
 #![allow(clippy::unused_self, reason = "as with the feature")]
 
 use std::fmt::Display;
@@ -9,7 +9,7 @@ use std::time::SystemTime;
 pub struct Span(());
 
 impl Span {
-    /// An empty span.
+    /// Returns an empty span.
     #[must_use]
     pub const fn client(_: &'static str) -> Self {
         Self(())
@@ -25,7 +25,7 @@ impl Span {
     /// Does nothing.
     pub fn fail(&self, _: impl Display) {}
 
-    /// The future as it is.
+    /// Returns `future` unchanged.
     pub const fn within<F: Future>(&self, future: F) -> F {
         future
     }
@@ -35,7 +35,7 @@ impl Span {
     }
 }
 
-/// The future as it is.
+/// Returns `future` unchanged.
 pub const fn resume<F: Future>(_: Option<&str>, future: F) -> F {
     future
 }

@@ -1,4 +1,4 @@
-//! Spans with the feature `opentelemetry`.
+//! The span implementation that is used when the `opentelemetry` feature is enabled.
 
 use std::fmt::Display;
 use std::time::SystemTime;
@@ -8,12 +8,12 @@ use opentelemetry::context::{FutureExt as _, WithContext};
 use opentelemetry::trace::{Span as _, SpanBuilder, SpanKind, Status, TraceContextExt as _};
 use opentelemetry::{Context, KeyValue, global};
 
-/// A span, which ends when it is dropped. It is empty if the program traces nothing.
+/// A span that ends when it is dropped. It is empty if the application has not set up tracing.
 #[derive(Debug)]
 pub struct Span(Option<Context>);
 
 impl Span {
-    /// Begins an operation that another machine takes part in, as a child of the current span.
+    /// Starts a client span as a child of the current span.
     #[must_use]
     pub fn client(name: &'static str) -> Self {
         Self::start(SpanBuilder::from_name(name).with_kind(SpanKind::Client), &Context::current())
@@ -58,7 +58,7 @@ impl Span {
     }
 }
 
-/// Runs a future within the span that a `traceparent` names.
+/// Runs a future in the context of the span that `traceparent` identifies.
 pub fn resume<F: Future>(traceparent: Option<&str>, future: F) -> WithContext<F> {
     future.with_context(traceparent.and_then(parent).unwrap_or_else(Context::current))
 }

@@ -1,4 +1,7 @@
-//! Keeps the permits of peers, the pass and the rooms current. The shell enforces permits for each connection.
+//! Keeps the node's access control state up to date: peer permits, its pass (JWT) and its rooms.
+//!
+//! A permit describes what this node and a peer are allowed to do with each other. The agent only
+//! tracks permits. The driver enforces them on each connection.
 
 use std::time::Instant;
 

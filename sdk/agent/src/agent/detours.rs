@@ -1,4 +1,4 @@
-//! Chooses the peers that may carry datagrams to other peers.
+//! Selects the peers that may forward this node's datagrams to other peers.
 
 use std::time::{Duration, Instant};
 

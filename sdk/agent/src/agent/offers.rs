@@ -1,4 +1,4 @@
-//! Reports this node's offers to the server, for the operator.
+//! Reports what this node offers to other nodes to the server, so that the operator can see it.
 
 use std::time::{Duration, Instant};
 

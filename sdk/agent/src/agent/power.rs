@@ -1,8 +1,12 @@
-//! Saves radio wake-ups: the common keepalive of an idle node, dormancy and suspension.
+//! Power saving for idle, dormant and suspended nodes.
 //!
-//! A resting node (dormant or suspended) sets its STUN access aside, so no machine has a server to send UDP to. Each presence begins
-//! awake, because only STUN can classify the node. A node that wakes tells the server after its mapping was observed again, so peers
-//! are not introduced to an expired one.
+//! The goal is to wake the device's radio less often. An idle node sends all of its periodic
+//! traffic at the same time. A dormant or suspended node also sets its list of STUN servers aside,
+//! so that none of the state machines has a server to send UDP traffic to.
+//!
+//! A node always starts a session awake, because the server needs STUN to classify it. When a node
+//! wakes up, it refreshes its NAT mapping before it notifies the server. This prevents peers from
+//! being sent to an expired mapping.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

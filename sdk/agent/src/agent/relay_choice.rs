@@ -1,4 +1,5 @@
-//! The node's part in the choice among several relays: when it measures them, and what it tells the server.
+//! Schedules relay latency measurements and reports the results, so that the server can choose
+//! between several relays.
 
 use std::net::IpAddr;
 use std::time::Instant;

@@ -1,10 +1,12 @@
-//! Meeting peers while the server is away, by the introduction of a peer that both have a path to.
+//! Connects to peers while the server is offline, by having a mutual peer make the introduction.
 //!
-//! [`meetpoint_proto::meet`] describes the protocol and its trust. This module is the guest's side: it opens a connection to a few
-//! peers that may introduce it, sends them its connect requests, and makes an introduction of two signed halves. From there on the
-//! ticket is like one of the server.
+//! [`meetpoint_proto::meet`] describes the protocol and its trust model. This module implements the
+//! guest, which is the node that wants to be introduced. The guest connects to a few peers that may
+//! act as introducers and sends them its connect requests. Each of the two nodes being introduced
+//! signs one half of a ticket. Once both halves are available, the ticket is handled like one
+//! issued by the server.
 //!
-//! While the control connection is open none of this happens.
+//! This module is inactive while the control connection is open.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,6 @@
-//! Connect requests of the application and of the agent itself: where an introduction is asked for, and how a request ends.
+//! Routes connect requests to the server or to introducing peers, and reports their outcome.
+//!
+//! Requests come from the application, or from the agent itself when it repairs or upgrades a path.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The application's requests about leases, and their results.
+//! Types for the application's lease requests and their results.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The application's inputs about the device that the node runs on.
+//! Inputs through which the application reports network and power changes on its device.
 
 /// An input about the device's network or battery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,7 @@
-//! Replaces the node's pass before it ends.
+//! Renews the node's pass (JWT) before it expires.
 //!
-//! The agent never reads a pass. The certificate ends with it, and the server's clock says when that is.
+//! The agent never parses a pass. The node's membership certificate expires together with the pass,
+//! so the agent schedules the renewal from the certificate's expiry time, using the server's clock.
 
 use std::time::{Duration, Instant};
 

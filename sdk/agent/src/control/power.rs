@@ -1,4 +1,4 @@
-//! The control connection of a dormant or suspended node.
+//! Manages the control connection while the node is dormant or suspended.
 
 use std::time::{Duration, Instant};
 

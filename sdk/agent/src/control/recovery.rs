@@ -1,11 +1,11 @@
-//! Detects a control connection that has failed silently, and decides how fast to reconnect.
+//! Detects a control connection that has failed silently, and decides how quickly to reconnect.
 //!
-//! When a ping is overdue, the node opens trial connections. It switches to the first server that
-//! accepts one, unless the pong has arrived in the meantime. A slow line therefore causes no switch,
-//! because a trial takes several times as long as a pong. An outage of the node's own link causes
-//! none either, because the trials fail too.
+//! When a ping goes unanswered for too long, the node opens trial connections. It switches to the
+//! first server that accepts one, unless the pong has arrived in the meantime. A slow link does not
+//! cause a switch, because a trial connection takes several times as long as a ping. Neither does
+//! an outage of the node's own link, because the trial connections fail too.
 //!
-//! An idle node sends no additional pings, so it notices a failure at its next keepalive.
+//! An idle node sends no additional pings, so it only notices a failure at its next keepalive.
 
 use std::time::{Duration, Instant};
 

@@ -1,18 +1,23 @@
-//! Chooses the next server.
+//! Chooses which server the node connects to next.
 //!
-//! A node may know several servers of its cluster. It tries them in **rounds**: first the one that worked last, then the others by
-//! priority and, among equals, drawn by weight (RFC 2782, section on usage rules). One follows the other at once; if one takes long
-//! to open, the others are tried as well, and the node goes to the first that answers. A round in which none took the node is one
-//! failure of the backoff. A server that has ordered the node to wait is left out until that time.
+//! A node may know several servers of its cluster, and tries them in rounds. Each round starts with
+//! the server that last worked. The others follow in order of priority, and servers of equal
+//! priority are picked at random by weight (see "Usage rules" in RFC 2782). There is no delay
+//! between the attempts of a round. If one server is slow to connect, the others are tried in
+//! parallel, and the node uses the first to respond. For the backoff, a round in which no server
+//! admits the node counts as a single failure. A server that has asked the node to retry later is
+//! skipped until that time.
 //!
-//! **Home and away.** A server that is not the cluster's home takes the node as a visitor, by the membership
-//! certificate that the home gave it. A visitor goes on to try the servers that may be the home, with a backoff of
-//! its own, and goes there when one opens; if that then does not take it, the server it came from is next.
+//! A server other than the cluster's home server admits the node as a visitor, based on the
+//! membership certificate that the home server issued. A visitor keeps probing the servers that
+//! could be its home server, with a separate backoff, and switches as soon as one accepts a
+//! connection. If that server then rejects the node, the node tries the previous server next.
 //!
-//! A resume token is shown only to the server that issued it.
+//! A resume token is only ever sent to the server that issued it.
 //!
-//! A domain may withdraw a server that it has named. The node then stays there if it is a member, and does not go there
-//! again. The withdrawn server's number may be given to another one.
+//! A server that was discovered through DNS is withdrawn when it disappears from the domain's
+//! records. An existing session with that server continues, but the node does not reconnect to it.
+//! The index of a withdrawn server may be reused for another server.
 
 use std::time::{Duration, Instant};
 

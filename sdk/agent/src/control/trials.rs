@@ -1,9 +1,16 @@
-//! Trial connections to other servers, beside the node's own attempt or presence.
+//! Trial connections, which probe other servers alongside the current connection or attempt.
 //!
-//! A node without a server goes to the first one that opens. A visitor looks for its home. A member whose server serves alone looks for
-//! one that has a leader, because its peers are probably there. A member that came by loopback looks for another address when its
-//! cluster becomes PUBLIC, and so does one that came by a public address when it becomes PRIVATE. A member with an overdue ping goes to
-//! the first server that opens (see [`recovery`](super::recovery)).
+//! The node opens trial connections in these situations:
+//!
+//! * It is disconnected. It uses the first server that accepts a connection.
+//! * It is visiting a foreign server, and is looking for its home server.
+//! * Its server has no leader. It looks for a server that has one, because its peers are probably
+//!   connected there.
+//! * It connected over loopback and its cluster became PUBLIC, or it connected from a public
+//!   address and its cluster became PRIVATE. It looks for another address at which to reach the
+//!   server.
+//! * A ping has gone unanswered for too long. It switches to the first server that accepts a
+//!   connection (see [`recovery`](super::recovery)).
 
 use std::time::Instant;
 

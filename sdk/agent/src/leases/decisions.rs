@@ -1,5 +1,9 @@
-//! Batches decisions: while the server answers one request, further decisions wait, and then go into the next one. So a node with
-//! thousands of decisions a second sends few messages.
+//! Batches decision requests, which agree on one value per name across the cluster (first write
+//! wins).
+//!
+//! While one request is in flight, further decisions are queued and then sent together in the next
+//! request. As a result, a node needs only a few messages even for thousands of decisions per
+//! second.
 
 use std::collections::VecDeque;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Derives a NAT's port allocation from the ports that it assigned in a row.
+//! Infers a NAT's port allocation strategy from a sequence of ports that it assigned.
 
 use meetpoint_proto::Allocator;
 

@@ -1,8 +1,9 @@
-//! Dial-backs: the proof that this node can be reached unasked.
+//! Dial-backs, which prove that this node can receive unsolicited traffic.
 //!
-//! The server sends a nonce from an address that the main socket has never sent to. The node passes each nonce that arrives on to
-//! the server over the control connection, once, and the server checks it. A server without such an address has a witness send
-//! the nonce: another seed, or a publicly reachable node.
+//! The server sends a nonce from an address that the node's main socket has never sent to. The node
+//! echoes each nonce that it receives, once, over the control connection, and the server verifies
+//! it. If the server has no suitable second address, it asks a witness to send the nonce instead.
+//! The witness is another seed or a publicly reachable node.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

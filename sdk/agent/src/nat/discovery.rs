@@ -1,25 +1,32 @@
-//! Discovers the behavior of the node's NAT (RFC 5780), from a socket of its own.
+//! NAT behavior discovery (RFC 5780), run from a dedicated socket.
 //!
-//! From a fresh port no packet has ever opened the NAT for the server's alternate
-//! address. The filtering tests run first and all at once, since none of them spoils another: each
-//! goes to the primary address. Only then the mapping tests may touch the alternate one. Where the
-//! mapping depends on the destination, more fresh ports show how the NAT chooses
+//! Discovery uses a fresh port, so that no earlier packet can have opened the NAT for the server's
+//! alternate address. The filtering tests run first. They can run concurrently, because they all
+//! send to the primary address and so do not affect each other. The mapping tests send to the
+//! alternate address, and therefore have to run afterward. If the mapping depends on the
+//! destination, additional sockets are opened to learn how the NAT allocates ports
 //! ([`super::allocator`]).
 //!
-//! The answers that a filter has dropped arrived before anything was sent to their senders. If the mappings towards just
-//! these senders differ, the NAT is not symmetric: it gives a port away that an early packet has touched.
+//! The filtering tests have a side effect: their responses reach the NAT before the node has sent
+//! anything to the addresses that they come from. Some NATs drop such a packet and then avoid its
+//! port when mapping traffic to that sender. If the mappings differ only for those senders, the NAT
+//! is therefore not classified as symmetric.
 //!
-//! A block's ports may serve several destinations each, or one. Two mappings of sixteen rarely share a port either way,
-//! so after the verdict further sockets are mapped, one after the other, until two share one, or should have by far.
+//! A NAT that allocates from a block of ports may or may not reuse a port for several destinations.
+//! The initial sample of sixteen mappings rarely contains a duplicate in either case. After
+//! reporting its result, discovery therefore keeps opening sockets, one at a time, until two
+//! mappings share a port or a duplicate would almost certainly have occurred.
 //!
-//! A hint of the server's (another node behind the same NAT is said to be symmetric) turns the order round: the mapping
-//! is looked at first, and the ports are told before the filter has had the time to be silent. The filter is then
-//! looked at from the last of the fresh ports. If the hint was wrong everything is done again in the usual order; no
-//! verdict rests on it.
+//! The server may hint that another node behind the same NAT found it to be symmetric. The order is
+//! then reversed: the mapping tests run first, so that the port allocation can be reported without
+//! waiting for the filtering tests to time out. Filtering is then tested from the last of the new
+//! sockets. If the hint turns out to be wrong, discovery restarts in the normal order, so no result
+//! depends on the hint.
 //!
-//! At the end the route is traced ([`crate::route`]).
+//! The last step is to trace the route to the server ([`crate::route`]).
 //!
-//! Results cover only the tests that the server's addresses allow; the other fields stay `None`.
+//! If the server lacks the addresses that a test requires, the corresponding fields of the result
+//! remain `None`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};

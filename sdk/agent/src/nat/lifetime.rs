@@ -1,17 +1,21 @@
-//! Measures for how long the NAT keeps an idle mapping (RFC 5780, section 4.6).
+//! Measures how long the NAT keeps an idle mapping (RFC 5780, section 4.6).
 //!
-//! A socket of its own has a mapping made and falls silent. Then the main socket asks the server to answer to that
-//! mapping's port (RESPONSE-PORT): if the answer arrives, the mapping is still there. A
-//! request at the end of each silence narrows the bounds, until they are close or there have been enough.
+//! A dedicated socket creates a mapping and then stays idle. After the idle period, the main socket
+//! asks the server to send a response to that mapping's port, using RESPONSE-PORT. If the response
+//! arrives, the mapping still exists. Each trial narrows the bounds on the lifetime, until they are
+//! close enough or the maximum number of trials is reached.
 //!
-//! Silence is an answer here, so it has to be trusted: it counts only if the same question is answered just after, with a fresh
-//! mapping. Where the server or the NAT does not support the test from the start, there is no result.
+//! A missing response could also be caused by packet loss. It only counts as an expired mapping if
+//! the same request succeeds immediately afterward with a fresh mapping. If the server or the NAT
+//! does not support the test at all, there is no result.
 //!
-//! A NAT that has restarted meanwhile, or gives out other mappings now and then, has forgotten for another reason than
-//! silence: if the main socket's mapping is another one since, the trial is made again.
+//! A NAT can also lose a mapping for other reasons, for example because it restarted or reassigns
+//! mappings periodically. A trial is therefore repeated if the main socket's mapping changed during
+//! the idle period.
 //!
-//! A mapping that has carried packets both ways for some seconds is kept for longer by many NATs (Linux among them),
-//! and a node's mappings are of this kind. So the socket sends twice before it falls silent.
+//! Many NATs, including Linux, use a longer timeout for mappings that have carried traffic in both
+//! directions for a few seconds. That applies to a node's real mappings, so the socket makes two
+//! exchanges, a few seconds apart, before it goes idle.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -1,9 +1,15 @@
-//! Finds pairs that pass checks and drop data, as some tunnels and filters do. Such a pair ranks last until a long packet passes it again.
+//! Detects black holes: candidate pairs on which connectivity checks succeed but data is dropped.
 //!
-//! A probe is a padded check. If it has no answer, a short check follows. Only the answer to that makes the probe count as dropped, so a path
-//! that is slow or dead is not mistaken for a black hole.
+//! Some tunnels and packet filters behave this way. An affected pair is ranked last until a large
+//! packet gets through again.
 //!
-//! A firewall that blocks QUIC or throttles UDP passes probes too. The shell reports that loss, and all UDP is avoided for a while, since the relay would fare no better.
+//! Pairs are tested with probes, which are checks padded to QUIC's minimum packet size. If a probe
+//! gets no response, a normal check follows. The probe only counts as dropped if that check
+//! succeeds, so a slow or dead path is not mistaken for a black hole.
+//!
+//! Probes cannot detect a firewall that blocks QUIC specifically or throttles UDP. The driver
+//! reports that kind of loss instead. The path then avoids UDP entirely for a while, because UDP
+//! traffic to the relay would be affected in the same way.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,6 @@
-//! The state that the paths of one node share, and the facts about the node that they need. The owner of the paths
-//! passes it in.
+//! The state shared by all paths of a node, and the information that they need about the node.
+//!
+//! The agent owns this context and passes it in on each call.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};

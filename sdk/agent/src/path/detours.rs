@@ -1,9 +1,12 @@
-//! Detours: routes to a peer through other peers, used while they are quicker than the path's own pair.
+//! Routes traffic to a peer through a third peer when that is faster than the selected pair.
 //!
-//! Traffic between two places may take a slow route where a third place has quick ones to both. A peer there may carry the
-//! datagrams. Each such route is checked like a pair, and the answer takes the same route back. One that has been quicker for long
-//! enough is taken as a **detour**. It is left as soon as it is silent or no longer quicker, which costs nothing: the path's own
-//! pair is kept all the while.
+//! The route between two sites can be slow even though a third site has fast routes to both. A peer
+//! at the third site, called the carrier, can then forward the datagrams. Each such route is
+//! checked like a candidate pair, and the response returns along the same route.
+//!
+//! Once a route has been faster for long enough, it is used as a *detour*. The detour is abandoned
+//! as soon as it stops responding or is no longer faster. Switching back costs nothing, because the
+//! selected pair is kept alive throughout.
 
 use std::time::{Duration, Instant};
 

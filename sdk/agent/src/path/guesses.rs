@@ -1,10 +1,13 @@
-//! The schedule of port guesses for a [`super::plan`]: which socket sends where, and when.
+//! Schedules the port guesses of a hole punching [`super::plan`]: which socket sends to which port,
+//! and when.
 //!
-//! A guess is a check like any other, to a port at which no peer was observed. It goes to one IP address that was
-//! observed, into the window of ports that the ticket names, at an even pace. Ports come in a seeded order in
-//! which none repeats before all were asked.
+//! A guess is an ordinary connectivity check, sent to a port at which the peer has not been
+//! observed. Guesses are sent at a constant rate to a single observed IP address, within the port
+//! range specified in the ticket. Ports are visited in a seeded pseudorandom order that covers
+//! every port before repeating any.
 //!
-//! Only the schedule is here; sockets are the shell's and checks the ticket's.
+//! This module only computes the schedule. The driver owns the sockets, and the checks belong to
+//! the ticket.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};

@@ -1,8 +1,10 @@
-//! How two nodes recognise each other's checks: by the keys of their tickets, one for each direction.
+//! Authenticates connectivity checks between two nodes, using their tickets' per-direction keys.
 //!
-//! A check names both nodes (USERNAME `to:from`), which is more than half of its length. A node that reads the short form says so
-//! in its checks and answers; the other side's checks then carry the beginning of their sender's id only. The key identifies the
-//! receiver and authenticates the sender. Nodes that do not know short names get the long form.
+//! The USERNAME attribute of a check contains both node IDs (`to:from`), which account for more
+//! than half of the packet. To save space, a node advertises support for a short form in its checks
+//! and responses. Its peer then sends only a prefix of the sender's ID. That is sufficient, because
+//! the key identifies the receiver and authenticates the sender. Nodes that do not advertise
+//! support receive the long form.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;

@@ -1,7 +1,7 @@
-//! Limits the rate of checks to each address, over all tickets.
+//! Rate limiting for connectivity checks, per destination address.
 //!
-//! A ticket bounds its own checks; this table bounds them over all tickets, so that not even a
-//! rendezvous that mints many tickets with one candidate makes its nodes flood that address.
+//! Each ticket already limits its own checks. This limit applies across all tickets, so a malicious
+//! server cannot make nodes flood an address by issuing many tickets with the same candidate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

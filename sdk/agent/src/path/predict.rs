@@ -1,4 +1,7 @@
-//! Applies the plan to a ticket: which candidates are checked, which NAT is opened first, and where ports are guessed.
+//! Applies a hole punching plan to a ticket.
+//!
+//! The plan determines which candidates are checked, which node opens its NAT first, and which
+//! ports are guessed.
 
 use std::time::{Duration, Instant};
 

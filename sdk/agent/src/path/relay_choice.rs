@@ -1,9 +1,13 @@
 //! Moves a relayed path to the relays that the server chooses for it.
 //!
-//! A path is reported only if it is still relayed after a second, so one that becomes direct at once costs nothing here. Both
-//! nodes allocate at the chosen relays, and a new ticket checks the pairs through them. Data moves when such a pair is valid.
-//! A relay that brings no pair, or is much worse than its standby, is reported as failed, and the server chooses another.
-//! A path that gets no pair at all is reported too, because its first relay may grant allocations and drop their data.
+//! A path is only reported to the server if it is still relayed after one second, so paths that
+//! quickly become direct cause no extra work. Both nodes then create allocations on the chosen
+//! relays, and check the resulting pairs with a new ticket. Traffic moves over once one of these
+//! pairs is valid.
+//!
+//! If a relay yields no valid pair, or performs much worse than the standby relay, it is reported
+//! as failed and the server chooses another. A path that has no valid pair at all is also reported,
+//! because its initial relay might be granting allocations but dropping their traffic.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
-//! The extra sockets that are open while ports are guessed.
+//! Tracks the additional sockets that are opened for port guessing during hole punching.
 //!
-//! One ticket guesses at a time. So a node's guesses stay within one schedule's pace, and its descriptors within one
-//! plan's number, however many tickets a server mints.
+//! Only one ticket may guess ports at a time. However many tickets a server issues, the node never
+//! exceeds the packet rate or the number of file descriptors that a single ticket needs.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,23 +1,29 @@
-//! Path validation: checks all valid pairs at once when one of them may have broken, because this node or the peer
-//! sends from elsewhere.
+//! Rechecks all valid pairs of a path when the address of either node may have changed.
 //!
-//! Nothing about a pair shows that it has just broken: an uplink that went away sends no goodbye. Consent
-//! ([`super::pairs`]) finds out within seconds. A **validation** sends a few checks on each valid pair, shortly after
-//! each other. Pairs that stay silent are given up as soon as one that answers is there, and not before: if none does,
-//! consent decides whether the peer is gone. A validation begins when
+//! A node gets no notification when a pair breaks, for example because an uplink went down. Consent
+//! checks ([`super::pairs`]) take several seconds to notice. Validation is faster: it sends a few
+//! checks in quick succession on every valid pair. Unresponsive pairs are dropped, but only once
+//! another pair has responded. If none responds, the consent checks decide whether the peer is
+//! gone.
 //!
-//! * this machine sends from another address than before, or through another router;
-//! * the server sees this node's NAT give it another mapping;
-//! * a keyed check of the peer comes on a pair that is not the selected one;
-//! * a peer with an open path is introduced anew, because it validates its own pairs;
-//! * the application makes a new connection over an open path. If no pair answers, the two are introduced anew.
+//! Validation starts when:
 //!
-//! Where no data flows, a check is sent only where it may be answered: not from a new mapping through
-//! a filter that knows the old one, and not to where an introduction has just shown that the peer is no longer. An
-//! introduction that shows the peer where it was is a reason for this node to look at its own mapping.
+//! * This machine's source address or router changes.
+//! * The server observes a new NAT mapping for this node.
+//! * An authenticated check from the peer arrives on a pair other than the selected one.
+//! * A peer that already has an open path is introduced again, which means that it is validating
+//!   its own pairs.
+//! * The application opens a new connection over an existing path. If no pair responds, the nodes
+//!   are introduced again.
 //!
-//! A pair that can only be relayed is not introduced anew because of another mapping: an allocation follows its client
-//! (RFC 8016), and the other side of a relay is let in by its IP address.
+//! On an idle path, checks that cannot succeed are skipped. These are checks from a new mapping to
+//! a peer whose NAT only admits the old mapping, and checks to an address that the peer has left
+//! according to the latest introduction. If an introduction shows that the peer's address is
+//! unchanged, this node rechecks its own mapping.
+//!
+//! If two nodes can only communicate through a relay, a new mapping does not trigger another
+//! introduction. An allocation follows its client to the new address (RFC 8016), and the relay's
+//! permissions are based on the IP address alone.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
-//! Opens a stream to a relay by racing its transports, the cheapest one first.
+//! Opens a stream to a relay by racing the available transports, starting with the cheapest.
 //!
-//! Allocations and latency measurements both connect through this module, so every relay is
-//! reached in the same way for both purposes.
+//! Both allocations and latency measurements connect through this module, so they always reach a
+//! relay in the same way.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

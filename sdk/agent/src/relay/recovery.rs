@@ -1,15 +1,16 @@
-//! Restores an allocation quickly while an application is waiting for it.
+//! Restores a relay allocation quickly while the application is waiting for it.
 //!
-//! The regular timeouts are long, so that a node without connections sends little. When a path or
-//! a connect request needs the relay, the node *hurries* instead:
+//! The regular timeouts are long, so that a node without connections sends little traffic. When a
+//! path or a connect request needs the relay, the node switches to more aggressive timing, which
+//! the code calls *hurrying*:
 //!
-//! * Each allocation must respond within about a second. Otherwise it counts as silent, and another
-//!   one is requested over a new stream. The silent one stays in use until it has been
-//!   [replaced](super::replace), because it may recover first.
-//! * Streams that do not open are dialled again every few seconds, so that the node does not wait
+//! * Each allocation must respond within about a second. Otherwise it is considered unresponsive,
+//!   and another one is requested over a new stream. The unresponsive allocation stays in use until
+//!   it has been [replaced](super::replace), because it may recover first.
+//! * Streams that have not connected are redialed every few seconds, so that the node does not wait
 //!   for TCP's retransmission timers. The agent also tries the next relay, if there is one.
-//! * A failure to reach the relay is retried after a second. The delay after a rejection is
-//!   unchanged.
+//! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
+//!   request, the regular delay still applies.
 
 use std::time::{Duration, Instant};
 

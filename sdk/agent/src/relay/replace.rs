@@ -1,16 +1,23 @@
-//! Replaces one allocation by another without a gap.
+//! Replaces a relay allocation without interrupting the traffic that uses it.
 //!
-//! An allocation belongs to the presence that it was made in: to the server each presence of a node is another user,
-//! whose Refresh is refused (RFC 8656, section 8.2: 441), and nodes are introduced to each other by their presences. So
-//! once a node has joined anew, a peer that has a relayed address of the same server no longer reaches it at its old one, and
-//! the allocation ends with its old credential at the latest. The same socket can't have a second one before the
-//! first has ended (section 7.2: 437).
+//! An allocation is tied to the session in which it was created. The server treats each session of
+//! a node as a different TURN user, so it rejects a Refresh from a later session with error 441
+//! (RFC 8656, section 8.2). Introductions also apply to sessions. After a node rejoins, peers with
+//! an allocation on the same server can therefore no longer reach its old relayed address. The old
+//! allocation expires when its credential does, at the latest. Until it is gone, a second
+//! allocation from the same socket fails with error 437 (section 7.2).
 //!
-//! An old allocation that no path uses is ended, and another is made from the same socket. Where paths use it, a second one is made
-//! over a stream. The peers are introduced anew and reach the node there as well. When no path depends on the old one any more,
-//! this side sends through others and answers no checks through it, so that a peer that is introduced once more leaves it too; data
-//! that still arrives through it is accepted until it is ended. An allocation that is on a stream only because the socket was taken
-//! moves back to it in the same manner.
+//! If no path uses the old allocation, it is released and a new one is created from the same
+//! socket. Otherwise, the replacement takes these steps:
+//!
+//! 1. A second allocation is created over a stream.
+//! 2. The peers are introduced again, so that they can also reach the node at its new address.
+//! 3. Once no path depends on the old allocation, this node stops sending through it and stops
+//!    responding to checks on it. After one more introduction, the peers move off it too.
+//! 4. The old allocation is released. Data that arrives through it is accepted until then.
+//!
+//! If an allocation uses a stream only because the UDP socket was occupied, it is later moved back
+//! to the socket in the same way.
 
 use std::time::{Duration, Instant};
 

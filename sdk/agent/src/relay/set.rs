@@ -1,4 +1,7 @@
-//! The relays that a node uses at once: its home relay, at which new pairs begin, and those that were chosen for its pairs.
+//! The set of relays that a node is using.
+//!
+//! It consists of the home relay, through which new peers are connected first, and the relays that
+//! the server has chosen for individual peers.
 
 use std::iter::once;
 use std::net::{IpAddr, SocketAddr};

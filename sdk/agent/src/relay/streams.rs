@@ -1,8 +1,11 @@
-//! Allocations over streams: when a stream to the relay is [dialled](super::dial), and what happens
-//! when it opens or closes.
+//! Relay allocations over streams such as TCP and TLS.
 //!
-//! The first request on a stream is not challenged: the welcome brings a nonce for it. So where UDP is blocked a
-//! node has a relayed address two round trips after it has begun to open a stream over TCP, and three over TLS.
+//! This module decides when to [dial](super::dial) a stream to the relay, and handles the stream
+//! opening and closing.
+//!
+//! The server's welcome message includes a nonce, so the first request on a stream needs no
+//! authentication challenge. On a network that blocks UDP, a node therefore obtains a relayed
+//! address in two round trips over TCP, or three over TLS, including the connection setup.
 
 use std::time::{Duration, Instant};
 

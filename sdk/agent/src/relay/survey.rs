@@ -1,9 +1,10 @@
-//! Measures the round trips to all relays using STUN Bindings.
+//! Measures the round-trip time to every relay using STUN Binding requests.
 //!
-//! The Bindings are sent from a separate socket. A node without UDP sends them over streams, which
-//! it [dials](super::dial) in the same way as for an allocation.
+//! The requests are sent from a separate socket. If UDP is blocked, they are sent over streams,
+//! which are [dialed](super::dial) in the same way as for an allocation.
 //!
-//! A round has no timer to start it. It begins with the first event after it is due, which for an idle node is a keepalive.
+//! Measurement rounds have no dedicated timer. A round that is due starts with the next event that
+//! the agent handles, which for an idle node is a keepalive.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};

@@ -1,5 +1,8 @@
-//! The connection between a node and a peer that introduces it to others: messages of [`meetpoint_proto::meet`] on one
-//! stream. The agent decides what they mean, and on the other side the peer introducer ([`crate::driver::meet::introducer`]).
+//! The message channel between a node and a peer that introduces it to other nodes.
+//!
+//! The channel carries [`meetpoint_proto::meet`] messages on a single stream. They are interpreted
+//! by the agent on one end, and by the introducer ([`crate::driver::meet::introducer`]) on the
+//! other.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
-//! The peer introducer's connections: a publicly reachable node introduces its peers while no server can be reached. A peer
-//! that asks for that is a guest. [`Introducer`] decides; this module owns the connections.
+//! Lets a publicly reachable node introduce its peers to each other while no server is reachable.
+//!
+//! A peer that uses this service is called a guest. This module owns the connections to the guests,
+//! and [`Introducer`] makes the decisions.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The default router for IPv4, from the system's routing table.
+//! Reads the default IPv4 gateway from the system's routing table.
 
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -1,4 +1,4 @@
-//! Reports of the Linux kernel that addresses, links or routes have changed (rtnetlink(7)).
+//! Listens for address, link and route changes on Linux, using rtnetlink(7).
 
 use std::io;
 use std::net;

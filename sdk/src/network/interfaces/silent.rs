@@ -1,4 +1,6 @@
-//! The substitute for netlink on systems other than Linux: no changes of addresses are reported, so they are polled.
+//! A netlink stub for systems other than Linux.
+//!
+//! It never reports a change, so address changes are only detected by polling.
 
 use std::io;
 

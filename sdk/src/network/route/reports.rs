@@ -1,5 +1,7 @@
-//! A socket that tells which router has reported an error. With `IP_RECVERR`, which needs no privilege, Linux keeps the ICMP
-//! reports about what the socket has sent, with their senders (ip(7)).
+//! A UDP socket that reports which router sent an ICMP error.
+//!
+//! When `IP_RECVERR` is set, Linux queues the ICMP errors for a socket together with their source
+//! addresses (see ip(7)). The option requires no privileges.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! For systems that do not pass routers' reports on to unprivileged programs.
+//! A route tracing stub for systems that do not expose ICMP errors to unprivileged processes.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! A model router on the loopback interface.
+//! A fake PCP and NAT-PMP router for tests, listening on the loopback interface.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A port that a router maps by UPnP.
+//! The lease on a port mapping that was created using UPnP.
 
 use std::net::SocketAddr;
 use std::time::Duration;

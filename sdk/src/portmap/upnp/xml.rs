@@ -1,8 +1,9 @@
-//! Reads XML as routers write it.
+//! A lenient reader for the XML that routers produce.
 //!
-//! Names are taken without their prefixes and attributes are passed over, because routers differ in both. What is not
-//! well-formed (an ampersand in a URL, an element that is closed by another name, a document that is cut off) does not make
-//! the rest unreadable. Documents are at most 64 KiB long ([`crate::network::http`]).
+//! Namespace prefixes and attributes are ignored, because they vary between routers. Malformed
+//! input, such as an unescaped ampersand in a URL, a mismatched closing tag or a truncated
+//! document, does not prevent the rest from being read. Documents are limited to 64 KiB
+//! ([`crate::network::http`]).
 
 use quick_xml::Reader;
 use quick_xml::escape::resolve_predefined_entity;

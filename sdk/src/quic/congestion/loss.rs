@@ -1,4 +1,5 @@
-//! Detects loss that congestion control does not cure, as behind a firewall that throttles UDP.
+//! Detects packet loss that persists despite congestion control, for example behind a firewall that
+//! throttles UDP.
 
 use std::time::{Duration, Instant};
 

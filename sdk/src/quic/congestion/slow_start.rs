@@ -1,5 +1,7 @@
-//! Pauses slow start while the round trip shows a standing queue. quinn's CUBIC has no HyStart (RFC 9406), and would fill a router's buffer
-//! of any size within seconds.
+//! Pauses slow start while the round-trip time indicates a standing queue.
+//!
+//! The CUBIC implementation in quinn lacks HyStart (RFC 9406). Without this pause, it would fill a
+//! router buffer of any size within seconds.
 
 use std::time::{Duration, Instant};
 

@@ -1,9 +1,10 @@
-//! Compensates for a round-trip estimate that an outage has inflated.
+//! Compensates for a round-trip time estimate that was inflated by an outage.
 //!
-//! The first packet after an outage often acknowledges the last packets before it. quinn takes the
-//! whole outage for a round trip, and has no call to reset its estimate. It paces at one window per
-//! estimated round trip, so the connection would crawl until dozens of new samples have corrected
-//! the estimate. Scaling the window by the same factor restores the pace in the meantime.
+//! The first packet after an outage often acknowledges packets that were sent before it. quinn then
+//! counts the entire outage as one round trip, and offers no way to reset its estimate. Because it
+//! paces at one window per estimated round trip, the connection would be very slow until dozens of
+//! new samples had corrected the estimate. In the meantime, this module scales the window up by the
+//! same factor as the estimate, which restores the sending rate.
 
 use std::time::Duration;
 

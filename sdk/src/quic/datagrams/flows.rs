@@ -1,4 +1,4 @@
-//! Puts a connection's datagrams into the queues of the application and of its flows.
+//! Dispatches a connection's incoming datagrams to the application's queue and to per-flow queues.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -19,17 +19,17 @@ const MAX_QUEUED_LEN: usize = 1 << 20;
 /// Packets waiting in one queue: each holds on to a little more than its bytes.
 const MAX_QUEUED: usize = 4_096;
 
-/// Why there is no flow.
+/// The error returned when a WebRTC flow cannot be opened on a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The flow is in use at this side of the connection.
+    /// A flow with this ID is already open on this side of the connection.
     #[error("this flow is already open; close it first, or use a different flow ID")]
     Taken,
-    /// The peer takes no unreliable messages.
+    /// The peer does not support QUIC datagrams.
     #[error("the peer does not support datagrams")]
     NoDatagrams,
-    /// A flow needs a task of its own.
+    /// The call was made outside a Tokio runtime, which is needed to spawn the receiving task.
     #[error("a flow must be opened from within a Tokio runtime")]
     NoRuntime,
 }

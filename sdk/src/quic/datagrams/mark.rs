@@ -1,4 +1,4 @@
-//! Tells the application's messages from the packets of flows.
+//! The prefix that distinguishes WebRTC flow packets from application datagrams.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

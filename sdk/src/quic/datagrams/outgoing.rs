@@ -1,6 +1,7 @@
-//! The datagrams that wait to be sent, and are dropped when they are too old.
+//! A queue for outgoing datagrams that drops them once they have waited too long.
 //!
-//! quinn's own queue is limited by size only, and nothing can be taken back from it. So it gets one small batch at a time.
+//! The send queue in quinn is limited only by size, and datagrams cannot be removed from it.
+//! Datagrams therefore wait here, and are handed to quinn one small batch at a time.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -1,8 +1,11 @@
-//! Packets in datagrams: whole ones, and those that are too long for one.
+//! Fragmentation and reassembly of flow packets that do not fit in a single QUIC datagram.
 //!
-//! Behind the flow's number ([`super`]) stands a byte: how many parts the packet has, less one, and which of
-//! them this is. A part of several is followed by the packet's number. Parts that are missing are not asked for again:
-//! the packet is lost, as one is whose fragments are (RFC 8200, section 4.5), and makes room for others.
+//! The flow number (see [`super`]) is followed by one byte. Its high four bits hold the number of
+//! fragments minus one, and its low four bits hold the index of this fragment. If there is more
+//! than one fragment, the packet number comes next.
+//!
+//! Lost fragments are not retransmitted. As with IP fragmentation (RFC 8200, section 4.5), the
+//! whole packet is lost, and its remaining fragments are eventually evicted.
 
 use std::collections::VecDeque;
 
@@ -10,7 +13,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::mark::{MARK, MARK_LEN};
 
-/// Longest packet, in bytes: as much as stacks of this family read at once.
+/// The maximum size of a packet on a WebRTC flow, in bytes.
+///
+/// This matches the amount that WebRTC stacks built on `webrtc-util` read in one call.
 pub const MAX_PACKET_LEN: usize = 8_192;
 /// Parts of one packet, as four bits count them.
 const MAX_PARTS: usize = 16;

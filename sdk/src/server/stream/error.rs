@@ -1,4 +1,4 @@
-//! Why there is no connection to a server.
+//! Errors that can occur while connecting to a server.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,17 +15,19 @@ use crate::server::url::ServerUrl;
 /// Where the server's control channel is.
 pub(crate) const CONTROL_PATH: &str = "/v1/control";
 
-/// The stage of an attempt to connect to a server.
+/// The stage at which an attempt to connect to a server timed out.
+///
+/// See [`OpenError::TimedOut`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpenStage {
-    /// Looking the host name up.
+    /// Resolving the host name.
     Resolve,
-    /// Connecting by TCP.
+    /// Establishing the TCP connection.
     Connect,
-    /// Shaking hands in TLS.
+    /// Performing the TLS handshake.
     Tls,
-    /// Upgrading to a WebSocket.
+    /// Upgrading the connection to a WebSocket.
     Upgrade,
 }
 
@@ -51,126 +53,138 @@ impl std::fmt::Display for OpenStage {
     }
 }
 
-/// Why the control channel did not open. Nothing stays open.
+/// An error that occurred while connecting to a server.
+///
+/// A failed attempt leaves no connection open.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The host name has no address.
+    /// The server's host name could not be resolved.
     #[error("failed to resolve {host}: {source}; check the host name and this machine's DNS settings")]
     Resolve {
-        /// The name.
+        /// The host name that was looked up.
         host: String,
-        /// The resolver's error.
+        /// The error returned by the resolver.
         r#source: io::Error,
     },
-    /// The node insists on a PRIVATE cluster, and the server, or the name server that would have to be asked for it,
-    /// is not in the private network. Nothing was sent.
+    /// The node requires a PRIVATE cluster, but the server is outside the private network.
+    ///
+    /// This is also returned if resolving the server's host name would require a name server
+    /// outside the private network. In both cases, nothing was sent.
     #[error("refusing to connect to {server}: {source}")]
     Sealed {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The address or look-up that was blocked.
+        /// The reason why the traffic was blocked.
         r#source: Blocked,
     },
-    /// Unprotected traffic to another machine.
+    /// The connection would have used plain HTTP to another machine, which was not allowed.
     #[error(
         "refusing plain HTTP to {remote} because it is not on this machine; use an https URL or a join token \
          that includes the server's fingerprint, or explicitly allow plain HTTP"
     )]
     PlainRefused {
-        /// The address.
+        /// The server address that is not on this machine.
         remote: SocketAddr,
     },
-    /// No address accepted a connection.
+    /// A TCP connection could not be established to any of the server's addresses.
     #[error(
         "failed to connect to {server}: {source}; check that the server is running and that no firewall \
          blocks it"
     )]
     Connect {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The last address's error.
+        /// The error for the last address that was tried.
         r#source: io::Error,
     },
-    /// The proxy gave no tunnel to the server.
+    /// A tunnel to the server could not be established through the proxy.
     #[error("failed to connect to {server}: {source}")]
     Proxy {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The proxy's name and its fault.
+        /// The underlying error, which identifies the proxy and describes the failure.
         r#source: io::Error,
     },
-    /// The server has only IPv4, this machine only IPv6, and nothing translates between them.
+    /// The server is IPv4-only, this machine is IPv6-only, and the server could not be reached
+    /// through NAT64.
     #[error(
         "failed to connect to {server}: this machine has no IPv4 connectivity and could not reach the server \
          through NAT64; give the server an IPv6 address"
     )]
     NoIpv4 {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
     },
-    /// The network answers requests in the server's place until the user has signed in.
+    /// A captive portal is intercepting connections until the user signs in to the network.
     #[error(
         "a captive portal appears to be intercepting connections to {server}; open {page} in a browser to \
          sign in"
     )]
     CaptivePortal {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The portal's page, as the network names it.
+        /// The URL of the portal's sign-in page, as reported by the network.
         page: String,
     },
-    /// The address is that of a seed, which cannot forward the connection to its home server.
+    /// The server is a seed that cannot forward the connection, because it is not connected to its
+    /// home server.
     #[error(
         "the seed {server} is running but is not connected to its home server, which is offline or cannot \
          reach the seed; run `meetpoint seeds list` on the home server"
     )]
     HomeOffline {
-        /// The seed.
+        /// The URL of the seed.
         server: ServerUrl,
     },
-    /// Nothing happened for too long.
+    /// The connection was not established within 10 seconds.
     #[error("connection to {server} timed out after {} s: {stage}", OPEN_TIMEOUT.as_secs())]
     TimedOut {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The stage that timed out.
+        /// The stage that was in progress when the timeout expired.
         stage: OpenStage,
     },
-    /// The server is not the one that the token is for.
+    /// The server's key does not match any pinned fingerprint, and its certificate is not trusted
+    /// by the system's root certificates either.
     #[error(
         "the server's certificate does not match the token's fingerprint (expected {expected}, found \
          {found}): {}",
         mismatch_hint(expected)
     )]
     PinMismatch {
-        /// The token's fingerprint, and others that were given.
+        /// The pinned fingerprints, from the join token and any other configuration.
         expected: Pins,
-        /// The server's.
+        /// The fingerprint of the key that the server presented.
         found: Fingerprint,
     },
-    /// Nobody this machine trusts vouches for the server.
+    /// The server's certificate is not trusted by the system's root certificates, and no
+    /// fingerprint was pinned.
     #[error(
         "the certificate of {server} is not trusted: {}; use a join token that includes the server's \
          fingerprint, or install a valid certificate for that name on the server", certificate_fault(.source)
     )]
     Untrusted {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The certificate's fault.
+        /// The reason why the certificate was rejected.
         r#source: rustls::Error,
     },
-    /// The node trusts servers by the cluster secret, and the server has another one.
+    /// The node authenticates servers using the cluster secret, and the server's secret does not
+    /// match the node's.
     #[error(
         "cluster secret mismatch: {server} could not prove that it knows this node's secret. Check that both \
          sides use the same secret and the same cluster name (case-sensitive). If they do, a TLS-terminating \
          proxy or an attacker is intercepting the connection. No credentials were disclosed"
     )]
     SecretDiffers {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
     },
-    /// The node trusts servers by the cluster secret, and the server does not answer that.
+    /// The node authenticates servers using the cluster secret, and the server did not provide a
+    /// proof that it knows the secret.
+    ///
+    /// The server may be running an older Meetpoint version, or may not be the intended server.
     #[error(
         "{server} did not prove that it knows the cluster secret, and its certificate is not trusted. If it \
          runs an older Meetpoint version, upgrade it or give the node a join token, which includes the \
@@ -178,34 +192,34 @@ pub enum OpenError {
          were disclosed"
     )]
     SecretUnproven {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
     },
-    /// TLS failed in another way.
+    /// The TLS handshake failed for a reason other than an untrusted certificate.
     #[error("TLS handshake with {server} failed: {source}; {}", tls_hint(.source))]
     Tls {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The TLS error.
+        /// The underlying TLS or I/O error.
         r#source: io::Error,
     },
-    /// An HTTP server that opens no control channel.
+    /// The server responded with an unexpected HTTP status instead of opening the control channel.
     #[error("{server} returned HTTP {status} for {CONTROL_PATH}: {}", status_hint(*status))]
     Status {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The HTTP status of the answer.
+        /// The HTTP status code of the response.
         status: u16,
     },
-    /// Not HTTP, or not a WebSocket.
+    /// The WebSocket handshake failed, for example because the response was not valid HTTP.
     #[error(
         "failed to open a WebSocket to {server}: {source}; check that a Meetpoint server is running at that \
          address"
     )]
     Upgrade {
-        /// The server.
+        /// The URL of the server.
         server: ServerUrl,
-        /// The WebSocket error.
+        /// The underlying WebSocket error.
         r#source: Box<tungstenite::Error>,
     },
 }

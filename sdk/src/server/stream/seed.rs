@@ -1,9 +1,9 @@
-//! Recognises a seed that has no link to its home server.
+//! Detects a seed that is not connected to its home server.
 //!
-//! A seed forwards TLS without reading it, and does not have the server's key, so it cannot send an
-//! error inside TLS. It sends the alert `internal_error` instead. Other programs send that alert
-//! too, so the node confirms the cause using the seed's `/readyz`. The response is not
-//! authenticated, and only selects the error message.
+//! A seed forwards TLS traffic without decrypting it and does not have the server's key, so it
+//! cannot report an error inside the TLS session. It sends an `internal_error` alert instead. Other
+//! software sends that alert too, so the node confirms the cause by querying the seed's `/readyz`
+//! endpoint. The response is not authenticated, and is only used to choose the error message.
 
 use meetpoint_proto::seed::HOME_OFFLINE;
 use rustls::AlertDescription;

@@ -1,4 +1,5 @@
-//! The TCP connection to a server: the shared dialer, with the SDK's rules and errors.
+//! Opens the TCP connection to a server, adding the SDK's restrictions and error types to the
+//! shared dialer.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! First packets of connections that arrive before their source is verified.
+//! Buffers the first packets of a connection if they arrive before their source has been verified.
 //!
-//! A peer sends its first packet together with its answer to this node's check. The packet overtakes the answer, which has to pass the
-//! driver, and QUIC would repeat it only after three round trips.
+//! A peer sends its first QUIC packet together with its response to this node's connectivity check.
+//! The response has to go through the driver, so the QUIC packet is processed first. If the packet
+//! were dropped, QUIC would take three round trips to retransmit it.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

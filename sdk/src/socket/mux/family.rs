@@ -1,7 +1,8 @@
-//! The sockets below the node's one: one for each address family.
+//! The operating system sockets behind the node's main socket, one per address family.
 //!
-//! `quinn-udp` sends and receives several datagrams in one call, and with ECN. Where the system refuses an option that it needs, as
-//! emulators, sandboxes and old kernels do, the socket is used plainly: one datagram in each call.
+//! `quinn-udp` is used to send and receive several datagrams per system call, with ECN support.
+//! Emulators, sandboxes and old kernels may reject the socket options that it needs. In that case,
+//! the socket falls back to plain calls that handle one datagram each.
 
 use std::fmt;
 use std::io::{self, IoSliceMut};

@@ -1,4 +1,4 @@
-//! Sends and takes datagrams that one peer forwards to another ([`crate::socket::forward`]).
+//! Sends and receives datagrams that travel through a third peer ([`crate::socket::forward`]).
 
 use std::io;
 use std::time::Instant;

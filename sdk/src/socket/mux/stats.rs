@@ -1,31 +1,42 @@
-//! Counts of a node's datagrams.
+//! Datagram counters for a node's sockets.
 
 use std::sync::atomic::AtomicU64;
 
-/// Datagrams counted since the start.
+/// Counters for a node's UDP traffic since it started.
+///
+/// Returned by [`Node::socket_stats`](crate::Node::socket_stats).
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SocketStats {
-    /// QUIC packets from verified peers.
+    /// The number of QUIC packets received from verified peers.
     pub quic: u64,
-    /// STUN messages given to the driver.
+    /// The number of STUN messages received and queued for processing.
     pub stun: u64,
-    /// STUN messages dropped because the driver was behind.
+    /// The number of STUN messages dropped because the node could not process them fast enough.
     pub stun_dropped: u64,
-    /// Datagrams other than STUN from a source no check has verified; dropped.
+    /// The number of non-STUN datagrams dropped because their source had not been verified by a
+    /// connectivity check.
     pub unverified: u64,
-    /// Datagrams of protocols that a node does not use; dropped.
+    /// The number of datagrams dropped because they did not belong to any protocol that the node
+    /// uses.
     pub stray: u64,
-    /// QUIC sends, of one datagram or a batch, dropped because the peer has no path.
+    /// The number of QUIC transmissions dropped because there was no path to the peer.
+    ///
+    /// A batch of datagrams counts as one transmission.
     pub no_path: u64,
-    /// QUIC sends, of one datagram or a batch, that the system refused.
+    /// The number of QUIC transmissions that the operating system rejected.
+    ///
+    /// A batch of datagrams counts as one transmission.
     pub send_failed: u64,
-    /// Reads that failed.
+    /// The number of socket reads that failed.
     pub receive_failed: u64,
-    /// Sends, connections and look-ups of names that were stopped because they would have left the private network, at a node that insists
-    /// on a PRIVATE cluster. Counted for the whole node, not only for its socket.
+    /// The number of datagrams, connections and DNS lookups that were blocked because they would
+    /// have left the private network.
+    ///
+    /// This only increases on a node that requires a PRIVATE cluster. It covers all of the node's
+    /// traffic, not just its UDP socket.
     pub blocked: u64,
-    /// Datagrams that this node has carried from one peer to another.
+    /// The number of datagrams that this node has forwarded from one peer to another.
     pub carried: u64,
 }
 

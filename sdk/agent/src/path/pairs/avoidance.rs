@@ -1,7 +1,10 @@
-//! The pairs that either side avoids. Both rank a pair by the reasons of both, so they leave it together.
+//! Lowers the rank of candidate pairs that either node wants to avoid.
 //!
-//! A relay is reached over UDP rather than over a stream. While a relayed pair is a black hole the opposite holds, at both sides, because
-//! neither can tell whose uplink is at fault.
+//! Each node takes its own reasons and its peer's into account, so both move off a pair together.
+//!
+//! Normally, reaching a relay over UDP is preferred to reaching it over a stream. While a relayed
+//! pair is a black hole, both nodes prefer streams instead, because neither can tell which uplink
+//! is dropping the packets.
 
 use std::time::Instant;
 

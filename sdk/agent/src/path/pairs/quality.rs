@@ -1,6 +1,7 @@
-//! Finds a relay that still forwards, but with much more delay or loss than the one on standby.
+//! Detects a relay that still works, but has much higher latency or loss than the standby relay.
 //!
-//! A suspected relay and its standby are checked in turns, so a full or lossy uplink counts against both.
+//! The suspected relay and the standby are checked alternately, so that a congested or lossy uplink
+//! affects both measurements equally.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

@@ -1,6 +1,7 @@
-//! The order of pairs by the chosen relays, and the failover to the relay on standby.
+//! Ranks relayed pairs by the server's choice of relays, and fails over to the standby relay.
 //!
-//! Checks go through the relay as data does, so they also find a relay that answers its clients and forwards nothing.
+//! Checks are forwarded by the relay just like data. They therefore also detect a relay that
+//! responds to its clients but no longer forwards their traffic.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The peer introducer of a node without the feature `rendezvous`: it accepts no guests.
+//! A stub introducer that accepts no guests, used when the `rendezvous` feature is disabled.
 
 use std::net::SocketAddr;
 use std::time::Instant;
