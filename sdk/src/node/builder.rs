@@ -66,6 +66,8 @@ const PORT_LEASE: Duration = Duration::from_secs(20 * 60);
 const PORT_LEASES: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(24 * 60 * 60));
 /// Upper limit for the path loss timeout, the linger timeout and the maximum age of a datagram.
 const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
+/// The cap for limits that may be effectively infinite. `Duration::MAX` would overflow an `Instant`.
+const FOREVER: Duration = Duration::from_hours(24 * 365 * 30);
 
 /// The future behind [`Builder::start`], boxed so that it is not compiled into the caller's crate.
 /// It is not `Sync` with the `dns` feature, because SRV lookups are not.
@@ -746,7 +748,7 @@ impl Builder {
     ///
     /// [`Event::GivenUp`]: crate::Event::GivenUp
     pub fn give_up_after(mut self, limit: Duration) -> Self {
-        self.backoff.give_up_after = Some(limit);
+        self.backoff.give_up_after = Some(limit.min(FOREVER));
         self
     }
 
@@ -788,7 +790,7 @@ impl Builder {
     /// # }
     /// ```
     pub fn start_timeout(mut self, timeout: Duration) -> Self {
-        self.start_timeout = timeout;
+        self.start_timeout = timeout.min(FOREVER);
         self
     }
 
@@ -937,9 +939,7 @@ impl Builder {
     ///
     /// # Panics
     ///
-    /// Panics if called outside of a Tokio runtime that has I/O and timers enabled. Also panics if
-    /// the start timeout or the [`Builder::give_up_after`] limit is too large to add to the current
-    /// time, as is the case for `Duration::MAX`.
+    /// Panics if called outside of a Tokio runtime that has I/O and timers enabled.
     ///
     /// # Cancel safety
     ///

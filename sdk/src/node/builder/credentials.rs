@@ -172,6 +172,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn unlimited_timeouts_do_not_overflow() {
+        let builder = Builder::default().seed("not a seed");
+
+        for builder in [builder.clone().start_timeout(Duration::MAX), builder.give_up_after(Duration::MAX)] {
+            assert!(builder.start().await.is_err());
+        }
+    }
+
+    #[tokio::test]
     async fn the_error_names_the_failure_of_the_backend() {
         let quick = || Builder::default().start_timeout(Duration::from_millis(20));
         for (mut builder, cause) in [
