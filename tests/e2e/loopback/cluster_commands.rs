@@ -94,11 +94,15 @@ fn shells_send_ask_and_answer() {
     assert!(words.terminate().expect("a clean end").success());
 
     let explained = members.says("ada", &["explain", "bea"]);
-    assert!(explained.contains("; bea: on the server's machine; they speak by a direct path"), "{explained}");
+    assert!(
+        explained
+            .contains("; bea is on the same machine as the server; they are connected over a direct path"),
+        "{explained}"
+    );
     let mut failing = members.listen("bea", &["receive", "words", "--", "false"]);
     let failed = members.run("ada", &["request", "bea", "words", "x"]);
     let why = String::from_utf8_lossy(&failed.stderr);
-    assert!(why.contains("dropped the request without an answer"), "{why}");
+    assert!(why.contains("dropped the request without responding"), "{why}");
     failing.terminate().expect("a clean end");
 
     let mut jobs = members.listen("bea", &["receive", "job", "--count", "1"]);
@@ -108,22 +112,21 @@ fn shells_send_ask_and_answer() {
 
     let nobody = members.run("ada", &["send", "eve", "job", "x"]);
     assert_eq!(nobody.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&nobody.stderr).contains("no living member is called eve"), "{nobody:?}");
+    assert!(String::from_utf8_lossy(&nobody.stderr).contains("no live member named eve"), "{nobody:?}");
 }
 
 #[test]
 fn the_quorum_rule_is_changed_from_the_shell() {
     let members = Members::start();
-    let own = "rule      majority (this member's own; none is set for the cluster)\nquorum    true\n";
+    let own = "rule      majority (local to this member; no cluster-wide rule is set)\nquorum    true\n";
     members.until("bea", &["quorum"], own);
-    for (rule, code, reason) in [("most", 2, "a quorum rule is"), ("with eve", 1, "its members are ada, bea")]
-    {
+    for (rule, code, reason) in [("most", 2, "invalid quorum rule"), ("with eve", 1, "(members: ada, bea)")] {
         let refused = members.run("ada", &["quorum", "set", rule]);
         assert_eq!(refused.status.code(), Some(code), "{refused:?}");
         assert!(String::from_utf8_lossy(&refused.stderr).contains(reason), "{refused:?}");
     }
     let set = members.says("bea", &["quorum", "set", "Members", "1"]);
-    assert!(set.contains("members 1 (set for the cluster)") && set.contains("both sides"), "{set}");
+    assert!(set.contains("members 1 (cluster-wide)") && set.contains("both sides"), "{set}");
     members.until("ada", &["quorum", "show"], &set);
     assert!(members.says("ada", &["status"]).contains("rule     members 1\n"));
 }
@@ -143,7 +146,7 @@ fn shells_keep_and_broadcast_messages() {
     let mut news = members.listen("bea", &["receive", "news"]);
     let partly = members.run("ada", &["broadcast", "news", "for all"]);
     assert_eq!((partly.status.code(), &partly.stdout[..]), (Some(1), &b"bea\n"[..]));
-    assert!(String::from_utf8_lossy(&partly.stderr).contains("ada: the member refused"), "{partly:?}");
+    assert!(String::from_utf8_lossy(&partly.stderr).contains("ada: the member rejected"), "{partly:?}");
     expect(&mut news, "for all");
 
     members.says("ada", &["send", "eve", "job", "x", "--keep", "1ms"]);
@@ -171,7 +174,7 @@ fn shells_share_topics_and_state() {
     assert!(members.says("bea", &["state", "list"]).contains("versions/web  2.1"));
     members.says("bea", &["state", "delete", "versions/web"]);
     let gone = members.run("bea", &["state", "get", "versions/web"]);
-    assert!(String::from_utf8_lossy(&gone.stderr).contains("there is no such key"), "{gone:?}");
+    assert!(String::from_utf8_lossy(&gone.stderr).contains("key not found"), "{gone:?}");
 }
 
 /// A worker as people write it in a shell, which is stopped and started again now and then.
@@ -230,7 +233,7 @@ fn a_slow_subscriber_is_warned_of_missed_messages() {
         member.read_to_end(&mut Vec::new()).expect("an answer");
     }
     send_signal(reader.id(), Signal::SIGCONT);
-    reader.expect_log("were missed here", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+    reader.expect_log("messages missed", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
 }
 
 /// The others declare the paused member dead, but it never loses them: so only one side resets its state.

@@ -133,7 +133,7 @@ fn the_operator_sees_nodes_and_revokes_tokens() {
     let nodes = |file: &str| run(&["nodes", "--server", &url, "--admin-token-file", file]);
     let table = nodes(server.data.join("admin-token").to_str().expect("UTF-8")).stdout;
     let table = String::from_utf8(table).expect("UTF-8");
-    assert!(table.starts_with("NAME") && table.contains("alice") && table.contains("present"), "{table}");
+    assert!(table.starts_with("NAME") && table.contains("alice") && table.contains("online"), "{table}");
     let denied = nodes("/dev/null");
     assert_eq!(denied.status.code(), Some(2), "{}", stderr(&denied));
 }
@@ -163,7 +163,7 @@ fn the_audit_log_is_checked_over_the_wire_and_on_disk() {
     let forged = format!("{}:{}", longer.split_once(':').expect("a number").0, "00".repeat(32));
     let output = verify(&["--data", dir, "--head", &forged]);
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    assert!(stderr(&output).contains("was made anew"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("the log has been rewritten"), "{}", stderr(&output));
     assert_eq!(verify(&["--data", "/nowhere"]).status.code(), Some(1));
     assert_eq!(verify(&["--data", dir, "--head", "x"]).status.code(), Some(2));
     let output = verify(&served);
@@ -175,7 +175,14 @@ fn the_demo_runs_without_root() {
     let output = run(&["demo", "--loopback", "--once"]);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{said}{}", stderr(&output));
-    for part in ["does not show", "joined", "private only", "direct in", "dry_run=true", "will be rejected"] {
+    for part in [
+        "skips the remaining steps",
+        "joined",
+        "private only",
+        "direct path established in",
+        "dry_run=true",
+        "will be rejected",
+    ] {
         assert!(said.contains(part), "{part}: {said}");
     }
 }

@@ -141,15 +141,15 @@ async fn a_failed_start_of_a_member_gives_the_reason() {
         Err(error) => error,
     };
     let why = refusal(member("worker1", port).secret("another")).await.to_string();
-    assert!(why.contains("the cluster secret differs"), "{why}");
+    assert!(why.contains("cluster secret mismatch"), "{why}");
     match refusal(member("seed1", port).temporary_data()).await {
         // The member's own name comes first, so it would found the cluster, but the port is taken.
-        StartError::Server(why) => assert!(why.contains("another program uses this port"), "{why}"),
+        StartError::Server(why) => assert!(why.contains("stop the process that is using this port"), "{why}"),
         why => panic!("{why}"),
     }
     let worker = member("worker1", port).start().await.unwrap_or_else(|error| panic!("{error}"));
     let why = refusal(member("worker1", port)).await.to_string();
-    assert!(why.contains("worker1 is at 127.0.0.1:") && why.contains("s ago"), "{why}");
+    assert!(why.contains("worker1 is in use by a node at 127.0.0.1:") && why.contains("s ago"), "{why}");
 
     // The secret is replaced while a member is there.
     for secrets in [&["a phrase", SECRET][..], &["a phrase"]] {
@@ -158,7 +158,7 @@ async fn a_failed_start_of_a_member_gives_the_reason() {
         }
     }
     let why = refusal(member("worker2", port)).await.to_string();
-    assert!(why.contains("the cluster secret differs"), "{why}");
+    assert!(why.contains("cluster secret mismatch"), "{why}");
     let late = member("worker2", port).secret("a phrase").start().await.expect("the new secret admits");
     sees(&late, 3).await;
     sees(&worker, 3).await;

@@ -108,7 +108,7 @@ fn an_invited_machine_needs_no_flags_afterwards_and_can_be_revoked_alone() {
     assert_eq!(code, Some(0), "{why}");
     let (machine, id) = invite
         .expect_line("who has joined", STEP_TIMEOUT, |line| {
-            let (machine, id) = line.split_once(" has joined the cluster default, with the token ")?;
+            let (machine, id) = line.split_once(" joined cluster default with token ")?;
             Some((machine.to_owned(), id.to_owned()))
         })
         .unwrap_or_else(|error| panic!("{error}"));
@@ -116,10 +116,10 @@ fn an_invited_machine_needs_no_flags_afterwards_and_can_be_revoked_alone() {
 
     // The laptop joins, and finds no node of this name.
     let (code, why) = laptop.complaint(&["offers", "nobody"]);
-    assert!(code == Some(1) && why.contains("no node is called nobody"), "{code:?} {why}");
+    assert!(code == Some(1) && why.contains("no node named nobody"), "{code:?} {why}");
 
     let (code, why) = second.complaint(&line);
-    assert!(code == Some(3) && why.contains("run `meetpoint invite` again"), "{code:?} {why}");
+    assert!(code == Some(3) && why.contains("run `meetpoint invite` to create a new one"), "{code:?} {why}");
     assert!(second.0.path().read_dir().expect("a directory").next().is_none(), "it remembers nothing");
 
     assert_eq!(cluster.token("invitation")["state"], "revoked");
@@ -141,19 +141,22 @@ fn interrupted_or_expired_invitations_are_unusable() {
         send_signal(interrupted.id(), signal);
         assert_eq!(interrupted.wait(STEP_TIMEOUT).expect("it ends").code(), Some(exit_code));
         let (code, why) = machine.complaint(&line);
-        assert!(code == Some(3) && why.contains("run `meetpoint invite` again"), "{code:?} {why}");
+        assert!(
+            code == Some(3) && why.contains("run `meetpoint invite` to create a new one"),
+            "{code:?} {why}"
+        );
         line
     });
 
     let (mut late, _) = cluster.invite(&["--expires-in", "1s"]);
-    late.expect_log("it has expired", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+    late.expect_log("the invitation expired", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(late.wait(STEP_TIMEOUT).expect("it ends").code(), Some(1));
 
     let (mut short, mut other) = (line.clone(), line);
     short.last_mut().expect("the invitation").pop();
     let text = other.last_mut().expect("the invitation");
     text.replace_range(..1, if text.starts_with('a') { "b" } else { "a" });
-    for (mistyped, says) in [(short, "copy the whole line"), (other, "the invitation has a typing error")] {
+    for (mistyped, says) in [(short, "copy the whole line"), (other, "check it for typos")] {
         let (code, why) = machine.complaint(&mistyped);
         assert!(code == Some(2) && why.contains(says), "{code:?} {why}");
     }
@@ -213,7 +216,10 @@ fn a_lost_machine_is_locked_out_by_its_name() {
     });
     let locked = cluster.operator(&["revocations", "add", "Laptop"]).output().expect("it runs");
     let text = String::from_utf8_lossy(&locked.stdout);
-    assert!(locked.status.success() && text.contains("Laptop is locked out, and its join token"), "{text}");
+    assert!(
+        locked.status.success() && text.contains("locked out Laptop and revoked its join token"),
+        "{text}"
+    );
     for (mut pipe, (mut service, _)) in sessions {
         service.set_read_timeout(Some(Duration::from_secs(10))).expect("an option");
         let broken = service.read(&mut [0]).expect_err("a session that was broken off");

@@ -76,25 +76,25 @@ fn each_change_of_a_machine_is_told_once_although_the_server_is_killed() {
     assert_eq!((&first.headers["webhook-id"], &first.body), (&again.headers["webhook-id"], &again.body));
     assert_eq!(
         (&again.json()["type"], &again.json()["title"]),
-        (&json!("node.joined"), &json!("home has joined"))
+        (&json!("node.joined"), &json!("home joined"))
     );
 
     drop(temporary);
     home.process.kill().expect("SIGKILL");
     assert_eq!(hook.next_title(), "home is offline");
     assert_eq!(machine(dir, &url, "stranger", None).exit_code(), Some(3));
-    assert_eq!(hook.next_title(), "stranger was refused");
+    assert_eq!(hook.next_title(), "stranger was rejected");
     let (_, created) =
         server.operate_here("POST", "/v1/clusters/default/join-tokens", r#"{"approval":true}"#);
     let _guest = machine(dir, &url, "guest", created["secret"].as_str());
-    assert_eq!(hook.next_title(), "guest waits for approval");
+    assert_eq!(hook.next_title(), "guest is waiting for approval");
     wait_for_deliveries(&server, 4);
 
     server.process.kill().expect("SIGKILL");
     let server = start();
     assert_eq!(machine(dir, &url, "stranger", None).exit_code(), Some(3));
     let _home = machine(dir, &url, "home", Some(&token));
-    assert_eq!(hook.next_title(), "home is back");
+    assert_eq!(hook.next_title(), "home is back online");
     wait_for_deliveries(&server, 5);
 }
 
@@ -119,7 +119,7 @@ fn test_reaches_each_channel_and_explains_failures_without_logging_secrets() {
         Server::on_loopback(&folder.path().join("data"), &["--config", config.to_str().expect("a path")]);
     assert_eq!(web.next().json()["type"], "disk.low");
     let overview = || String::from_utf8_lossy(&notifications(&server, &[]).stdout).into_owned();
-    wait_until(|| overview().contains("404 Not Found; check the URL: no route for"), overview);
+    wait_until(|| overview().contains("404 Not Found (check the URL): no route for"), overview);
 
     let working = format!(
         "notify-ntfy = 'http://{web_addr}/ntfy/topic'\nnotify-ntfy-token = '{SECRET}'\nnotify-slack = 'http://{web_addr}/slack?a=b'\n\
@@ -138,9 +138,12 @@ fn test_reaches_each_channel_and_explains_failures_without_logging_secrets() {
     requests.sort_by(|a, b| a.line.cmp(&b.line));
     let [ntfy, slack, matrix] = &requests[..] else { unreachable!() };
     assert_eq!((&*ntfy.line, &*ntfy.headers["title"]), ("POST /ntfy/topic HTTP/1.1", "Test notification"));
-    assert!(ntfy.body.starts_with("This channel works."), "{ntfy:?}");
+    assert!(ntfy.body.starts_with("This notification channel is working."), "{ntfy:?}");
     assert_eq!(slack.line, "POST /slack?a=b HTTP/1.1");
-    assert!(slack.body.contains(r#""text":"Test notification\nThis channel works."#), "{slack:?}");
+    assert!(
+        slack.body.contains(r#""text":"Test notification\nThis notification channel is working."#),
+        "{slack:?}"
+    );
     assert!(
         matrix.line.starts_with("PUT /_matrix/client/v3/rooms/%21ops%3Aexample.org/send/m.room.message/msg_"),
         "{matrix:?}"

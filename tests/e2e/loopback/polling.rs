@@ -105,7 +105,8 @@ async fn nodes_meet_through_proxies_that_break_websockets_and_lose_answers() {
         let own = node.explain("direct");
         let (_, told) = server.operate_here("GET", &format!("/v1/clusters/default/paths/{name}/direct"), "");
         for text in [&own, told["text"].as_str().expect("a sentence")] {
-            assert_eq!(text.matches("joined by HTTP long polling; direct: ").count(), 1, "{text}");
+            let (first, _) = text.split_once("; direct ").unwrap_or_else(|| panic!("{text}"));
+            assert!(first.contains("(using HTTP long polling)"), "{text}");
             assert_eq!(text.matches("long polling").count(), 1, "{text}");
         }
         // A doubled request would be a second introduction.
@@ -122,7 +123,7 @@ async fn nodes_meet_through_proxies_that_break_websockets_and_lose_answers() {
             vec![count as u8; 300_000]
         );
     }
-    server.process.expect_log("uses HTTP long polling", STEP_TIMEOUT).expect("the operator is told");
+    server.process.expect_log("node is using HTTP long polling", STEP_TIMEOUT).expect("the operator is told");
 
     let (mut events, leaving) = (direct.events(), nodes[0].id());
     nodes[0].leave().await;

@@ -101,9 +101,10 @@ fn requests_go_on_as_the_other_program_expects_them() {
     drop(waiting);
     is_gone.recv_timeout(STEP_TIMEOUT).expect("nobody waits for its answer any more");
 
-    for (url, why) in
-        [("http://example.com/", "NODE.meet:PORT only"), ("http://home.meet:1/", "home offers proxy-")]
-    {
+    for (url, why) in [
+        ("http://example.com/", "only connects to NODE.meet:PORT"),
+        ("http://home.meet:1/", "home does not offer 1 to proxy-"),
+    ] {
         let refused = curl(&["-w", "%{http_code}", url]);
         let text = String::from_utf8_lossy(&refused.stdout);
         assert!(text.contains(why) && text.ends_with("502"), "{url}: {text}");

@@ -157,13 +157,16 @@ fn only_offered_ports_are_usable_and_only_by_allowed_nodes() {
     let offers = [format!("back={port}"), format!("private={port}"), "gone=1".to_owned()].join(",");
     let _home = cluster.up("home", &["--offer", &offers, "--allow", "private=boss"]);
     for (target, says) in [
-        ("home:ssh", "no ssh, but back, gone"),
-        ("home:private", "no private, but back, gone"),
-        ("home:gone", "gone at home can't be reached: Connection refused"),
+        ("home:ssh", &["does not offer ssh to ", "(available offers: back, gone)"][..]),
+        ("home:private", &["does not offer private to ", "(available offers: back, gone)"]),
+        ("home:gone", &["failed to connect to offer gone on home: Connection refused"]),
     ] {
         let output = cluster.run(&["pipe", target], b"x");
         let text = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(1) && text.contains(says), "{target}: {text}");
+        assert!(
+            output.status.code() == Some(1) && says.iter().all(|part| text.contains(part)),
+            "{target}: {text}"
+        );
     }
     let _laptop = cluster.up("laptop", &["--offer", &format!("back={port}")]);
     let listed = cluster.run(&["offers", "home", "--json"], b"");
@@ -215,7 +218,7 @@ fn a_forwarded_port_waits_for_its_node_and_serves_many() {
     let _home = cluster.up("home", &["--offer", &format!("back={}", serve(backwards))]);
     assert_eq!(first.join().expect("an answer"), "ylrae");
     // But the command warns at once that no node has this name, in case that is a typing error.
-    let has_warned = || forward.output().stderr.iter().any(|line| line.contains("no node is called away"));
+    let has_warned = || forward.output().stderr.iter().any(|line| line.contains("no node named away"));
     wait_until(has_warned, || forward.output().to_string());
     let asked: Vec<_> =
         (0..50).map(|n| std::thread::spawn(move || (n, ask(addr, &format!("{n:03}"))))).collect();
@@ -311,31 +314,31 @@ fn files_and_folders_arrive_once_and_go_on_after_an_interruption() {
         (output.status.success(), String::from_utf8_lossy(&said).into_owned())
     };
     let (is_sent, why) = send("stranger");
-    assert!(!is_sent && why.contains("home takes no files from stranger"), "{why}");
+    assert!(!is_sent && why.contains("home does not accept files from stranger"), "{why}");
     assert!(!inbox.exists());
 
     // Half of the file has arrived in an earlier attempt.
     std::fs::create_dir_all(inbox.join("photos/march")).expect("a folder");
     std::fs::write(inbox.join("photos/march/.film.mp4.part"), &film[..2_000_000]).expect("a file");
     let (is_sent, said) = send("laptop");
-    assert!(is_sent && said.starts_with("2 files: 1.0 MB sent"), "{said}");
+    assert!(is_sent && said.starts_with("sent 2 files (1.0 MB)"), "{said}");
     assert_eq!(std::fs::read(inbox.join("photos/march/film.mp4")).expect("it is there"), film);
     assert_eq!(std::fs::read(inbox.join("photos/empty")).expect("it is there"), b"");
     let (is_sent, said) = send("laptop");
-    assert!(is_sent && said.starts_with("2 files: 0.0 MB sent"), "{said}");
+    assert!(is_sent && said.starts_with("sent 2 files (0.0 MB)"), "{said}");
 
     // The partial file is from another film.
     std::fs::remove_file(inbox.join("photos/march/film.mp4")).expect("it is there");
     std::fs::write(inbox.join("photos/march/.film.mp4.part"), vec![1; 2_000_000]).expect("a file");
     let (is_sent, said) = send("laptop");
-    assert!(is_sent && said.starts_with("2 files: 3.0 MB sent"), "{said}");
+    assert!(is_sent && said.starts_with("sent 2 files (3.0 MB)"), "{said}");
     assert_eq!(std::fs::read(inbox.join("photos/march/film.mp4")).expect("it is there"), film);
 
     // Another file of that name replaces nothing, whether its length is another one or not.
     for text in [&b"changed"[..], &vec![1; film.len()]] {
         std::fs::write(photos.join("march/film.mp4"), text).expect("a file");
         let (is_sent, why) = send("laptop");
-        assert!(!is_sent && why.contains("is there already"), "{why}");
+        assert!(!is_sent && why.contains("already exists"), "{why}");
         assert_eq!(std::fs::read(inbox.join("photos/march/film.mp4")).expect("it is there"), film);
     }
 }
@@ -360,5 +363,5 @@ fn a_login_to_an_open_cluster_remembers_the_server() {
     let (code, why) = run(&["login", &server.url(), "--fingerprint", &fingerprint]);
     assert_eq!(code, Some(0), "{why}");
     let (code, why) = run(&["offers", "nobody"]);
-    assert!(code == Some(1) && why.contains("no node is called nobody"), "{code:?} {why}");
+    assert!(code == Some(1) && why.contains("no node named nobody"), "{code:?} {why}");
 }

@@ -109,9 +109,12 @@ async fn a_connection_carries_streams_and_datagrams_and_reports_its_path() {
         );
     }
     let told = alice.explain("bob");
-    assert!(told.starts_with("alice: on the server's machine; bob: "), "{told}");
-    assert!(told.contains("they speak by a direct path of ") && told.contains(", found after "), "{told}");
-    assert_eq!(told.split(", found").next(), alice.explain(bob.id()).split(", found").next());
+    assert!(told.starts_with("alice is on the same machine as the server; bob "), "{told}");
+    assert!(
+        told.contains("they are connected over a direct path (RTT ") && told.contains(", established in "),
+        "{told}"
+    );
+    assert_eq!(told.split(", established").next(), alice.explain(bob.id()).split(", established").next());
     to_bob.close(7, "done");
     let why = timeout(STEP_TIMEOUT, to_alice.closed()).await.expect("in time").to_string();
     assert!(why.contains("done"), "{why}");
@@ -220,7 +223,7 @@ async fn mistyped_settings_are_reported_at_once() {
     let (alice, _home) = (start(&server, "alice").await, start(&server, "Home").await);
     match timeout(STEP_TIMEOUT, alice.connect("hoem")).await.expect("in time") {
         Err(ConnectError::Refused(refusal)) => {
-            assert_eq!(refusal.hint, "no node is called hoem; did you mean Home?");
+            assert_eq!(refusal.hint, "no node named hoem; did you mean Home?");
         }
         other => panic!("{other:?}"),
     }
@@ -229,7 +232,7 @@ async fn mistyped_settings_are_reported_at_once() {
     let mut node = Command::new(meetpoint());
     node.args(["node", "--rendezvous", "http://127.0.0.1:1", "--name", "a"]);
     let mut node = meetpoint_lab::Process::spawn("a node without a server", &mut node).expect("it starts");
-    node.expect_log("no server yet", LOG_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+    node.expect_log("no server is reachable yet", LOG_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
     assert!(matches!(node.wait(Duration::ZERO), Err(ProcessError::StillRunning { .. })));
 }
 

@@ -41,8 +41,8 @@ async fn the_secret_alone_admits() {
 
     let other = Server::on_loopback(&folder.path().join("other"), &[]);
     let why = refusal(builder(&server.url(), "alice", &new_secret(&other))).await;
-    assert!(why.contains("the cluster secret differs"), "{why}");
-    server.process.expect_log("the cluster secret differs", STEP_TIMEOUT).expect("the operator is told");
+    assert!(why.contains("cluster secret mismatch"), "{why}");
+    server.process.expect_log("cluster secret mismatch", STEP_TIMEOUT).expect("the operator is told");
     // With a fingerprint the certificate counts, as ever.
     let why =
         refusal(builder(&server.url(), "alice", &secret).fingerprint(Fingerprint::from_bytes([7; 32]))).await;
@@ -97,11 +97,11 @@ async fn a_relay_in_the_middle_gets_nothing() {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let url = relay(&server, Arc::clone(&heard)).await;
     let why = refusal(builder(&url, "alice", &secret)).await;
-    assert!(why.contains("the cluster secret differs") && why.contains("a proxy that ends TLS"), "{why}");
+    assert!(why.contains("cluster secret mismatch") && why.contains("a TLS-terminating proxy"), "{why}");
     let heard = String::from_utf8_lossy(&heard.lock()).into_owned();
     assert!(heard.starts_with("GET /v1/control ") && heard.contains("meetpoint-secret-proof"), "{heard}");
     assert!(!heard.contains("alice") && !heard.contains("default"), "{heard}");
-    server.process.expect_log("the cluster secret differs", STEP_TIMEOUT).expect("the operator is told");
+    server.process.expect_log("cluster secret mismatch", STEP_TIMEOUT).expect("the operator is told");
     // The relay works: a node that checks nothing of the server's would get through.
     let token = server.join_token().parse::<JoinToken>().expect("a token");
     let why = refusal(Node::builder(&url).name("alice").join_token(token.reveal())).await;
@@ -133,7 +133,7 @@ async fn a_secret_is_replaced_under_traffic() {
     assert_eq!(ids.len(), 2);
     operate(&server, &["secrets", "remove", ids[1]]);
     assert_echoes(&mut send, &mut recv, b"more").await;
-    assert!(refusal(builder(&url, "late", &old)).await.contains("the cluster secret differs"));
+    assert!(refusal(builder(&url, "late", &old)).await.contains("cluster secret mismatch"));
     builder(&url, "carol", &new).start().await.expect("the new one admits").leave().await;
 
     // The server comes back with another certificate, and has to prove the secret that is left.

@@ -39,7 +39,7 @@ fn when_no_seed_answers_each_is_listed_with_its_error() {
     let limit = ["--give-up-after", "1s"];
     let started = Instant::now();
     let args = [&["--seed", &one, "--seed", &two][..], &FAST_RETRY_FLAGS, &limit].concat();
-    check(&args, 4, &[&format!("{one}: cannot connect"), &format!("{two}: cannot connect")]);
+    check(&args, 4, &[&format!("{one}: failed to connect"), &format!("{two}: failed to connect")]);
     assert!(started.elapsed() >= Duration::from_secs(1));
 
     // A node that has joined gives up too, when it has lost its server for that long.

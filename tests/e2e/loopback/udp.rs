@@ -125,11 +125,15 @@ fn mixing_tcp_and_udp_ports_is_refused_with_a_hint() {
     let _home = cluster.up("home", &["--offer", &format!("dns=udp:{},web=1", echo())]);
     let output = cluster.run(&["pipe", "home:dns"], b"x");
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(!output.status.success() && text.contains("it is a UDP port"), "{text}");
-    for (target, hint) in [("home:web", "web is no UDP port"), ("home:ssh", "no ssh, but dns, web")] {
+    assert!(!output.status.success() && text.contains("the offer is a UDP port"), "{text}");
+    for (target, hints) in [
+        ("home:web", &["web is not a UDP port"][..]),
+        ("home:ssh", &["does not offer ssh to ", "(available offers: dns, web)"]),
+    ] {
         let (forward, addr) = forward(&cluster, target);
         socket().send_to(b"x", addr).expect("it is sent");
-        wait_until(|| forward.output().to_string().contains(hint), || forward.output().to_string());
+        let output = || forward.output().to_string();
+        wait_until(|| hints.iter().all(|hint| output().contains(hint)), output);
     }
 }
 

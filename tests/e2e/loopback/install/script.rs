@@ -30,7 +30,10 @@ fn the_line_installs_the_servers_own_program_and_logs_in_also_while_it_runs() {
     let site = Site::new();
     let (mut invite, line) = site.invite("sh", &[]);
     let said = succeeds(&mut site.shell(&format!("{line} --name attic")));
-    assert!(said.contains("this machine is called attic") && said.contains("export PATH="), "{said}");
+    assert!(
+        said.contains("logged in to cluster default as attic") && said.contains("export PATH="),
+        "{said}"
+    );
     assert!(invite.wait(STEP_TIMEOUT).expect("it ends").success());
     succeeds(Command::new("cmp").arg(meetpoint()).arg(site.program()));
 
@@ -49,7 +52,7 @@ fn the_line_is_the_only_output_and_can_be_run_again() {
         let (mut invite, line) = site.invite("sh", &[]);
         succeeds(&mut site.shell(&line));
         assert!(invite.wait(STEP_TIMEOUT).expect("it ends").success());
-        invite.expect_log("has joined the cluster", STEP_TIMEOUT).expect("a report on standard error");
+        invite.expect_log("joined cluster", STEP_TIMEOUT).expect("a report on standard error");
         assert_eq!(invite.output().stdout, [line.as_str()]);
         line
     });
@@ -131,7 +134,7 @@ fn a_failed_installation_leaves_the_former_program() {
         assert_eq!((site.version().trim(), site.installed().len()), ("meetpoint 1.0.0", 1), "{words}");
     };
     release_folder::write(&site.path("programs"), "2.0.0", &own_system(), b"\x7fELF for another processor\0");
-    check("does not run here");
+    check("failed to run the downloaded binary");
     site.publish("2.0.0");
     let curl = |download: &str| {
         site.stub(
@@ -140,10 +143,10 @@ fn a_failed_installation_leaves_the_former_program() {
         );
     };
     curl("echo the page of a proxy");
-    check("the download is damaged");
+    check("the download is corrupt");
     site.stub("sleep", "");
     curl("echo half; exit 18");
-    check("nothing is installed");
+    check("nothing was installed");
     curl("[ -e tried ] && exec /usr/bin/curl \"$@\"; touch tried; echo half; exit 28");
     succeeds(&mut site.script());
     assert_eq!(site.version().trim(), "meetpoint 2.0.0", "a second attempt begins anew");
@@ -173,7 +176,7 @@ fn each_machine_gets_the_program_of_its_kernel() {
         assert_eq!(site.version().trim(), format!("meetpoint {version}"), "{kernel} {processor}");
     }
     pretend("Linux", "armv7l", "exit 1");
-    fails(&mut site.script(), "no program for linux-armv7l, only for linux-aarch64");
+    fails(&mut site.script(), "no binary for linux-armv7l; available platforms: linux-aarch64");
     pretend("MINGW64_NT-10.0", "x86_64", "exit 1");
     fails(&mut site.script(), "PowerShell");
 }
@@ -205,7 +208,10 @@ fn only_programs_are_handed_out_and_none_if_that_is_off() {
 
     let closed = Server::on_loopback(&site.path("closed"), &["--programs", "off"]);
     assert_eq!(status(&closed, &format!("/programs/meetpoint-{}", own_system()), "Accept: */*"), "404");
-    fails(&mut site.shell(&format!("curl -fsSk {}/install | sh", closed.url())), "hands out no programs");
+    fails(
+        &mut site.shell(&format!("curl -fsSk {}/install | sh", closed.url())),
+        "has no binaries to download",
+    );
 }
 
 /// PowerShell runs here without Windows: a script stands in for the program, and there is no registry for the search path.
@@ -236,19 +242,22 @@ fn the_line_for_powershell_installs_and_logs_in() {
     };
     let (mut invite, line) = site.invite("powershell", &[]);
     let said = powershell(&line);
-    assert!(said.contains("no program for windows-x86_64") && said.contains("stays open"), "{said}");
+    assert!(said.contains("no binary for windows-x86_64") && said.contains("stays open"), "{said}");
 
     release_folder::write(&site.path("programs"), "9.0.0", "windows-x86_64", &stand_in("9.0.0"));
     let said = powershell(&format!("{line} --name Office"));
-    assert!(said.contains("meetpoint 9.0.0 is installed") && said.contains("is called Office"), "{said}");
+    assert!(
+        said.contains("installed meetpoint 9.0.0") && said.contains("logged in to cluster default as Office"),
+        "{said}"
+    );
     assert!(invite.wait(STEP_TIMEOUT).expect("it ends").success());
     assert_eq!(site.installed(), ["meetpoint.exe"]);
 
     // The function writes an error, as PowerShell 5.1 does in a remote session for each line on standard error.
     let said = powershell(&format!("function curl.exe {{ Write-Error 'a warning'; curl @args }}; {line}"));
-    assert!(said.contains("its login stays"), "{said}");
+    assert!(said.contains("keeping the existing login"), "{said}");
     let said = powershell(&format!("{line} --name Other"));
-    assert!(said.contains("installed, but this machine is not logged in"), "{said}");
+    assert!(said.contains("installed, but login failed"), "{said}");
 
     release_folder::write(
         &site.path("programs"),

@@ -66,10 +66,10 @@ fn a_launchd_agent_runs_keeps_new_offers_restarts_for_an_upgrade_and_is_removed(
 
     site.publish("9.0.0");
     let said = succeeds(&mut site.as_user(&["upgrade", "--release-key", &release_key()]));
-    assert!(said.contains("the service restarts"), "{said}");
+    assert!(said.contains("restarting the service"), "{said}");
     assert_eq!(service.wait(STEP_TIMEOUT).expect("it ends").code(), Some(75));
     let log = fs::read_to_string(site.path("home/Library/Logs/meetpoint-up.log")).expect("a log");
-    assert!(log.contains("with the new program"), "{log}");
+    assert!(log.contains("with the new binary"), "{log}");
     let mut service = start();
     let offers = service
         .expect_line("its offers", STEP_TIMEOUT, |line| line.contains(" offers ").then(|| line.to_owned()));

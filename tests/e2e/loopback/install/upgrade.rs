@@ -32,7 +32,9 @@ fn a_newer_signed_release_replaces_the_running_program_and_keeps_mode_and_links(
     let said =
         succeeds(site.shell("umask 077; exec ./link upgrade").env("MEETPOINT_RELEASE_KEY", release_key()));
     assert!(
-        said.contains("is meetpoint 9.0.0 now") && said.contains("goes on with the former program"),
+        said.contains("upgraded ")
+            && said.contains(" to 9.0.0")
+            && said.contains("keep using the previous version"),
         "{said}"
     );
     assert_eq!(succeeds(site.command(site.path("link")).arg("--version")).trim(), "meetpoint 9.0.0");
@@ -50,29 +52,29 @@ fn nothing_but_a_newer_release_with_the_right_signature_is_taken() {
         fails(command, words);
         assert_eq!((site.inode(), site.installed().len()), (before, 1), "{words}");
     };
-    refuses(&mut site.upgrade(&[]), "no signed release");
+    refuses(&mut site.upgrade(&[]), "does not offer a signed release");
 
     let file = site.publish("9.0.0");
-    refuses(site.upgrade(&[]).env_remove("MEETPOINT_RELEASE_KEY"), "without the key of a release");
+    refuses(site.upgrade(&[]).env_remove("MEETPOINT_RELEASE_KEY"), "has no release key");
     let other_key = data_encoding::HEXLOWER
         .encode(ed25519_dalek::SigningKey::from_bytes(&[8; 32]).verifying_key().as_bytes());
-    refuses(&mut site.upgrade(&["--release-key", &other_key]), "not signed with this program's key");
+    refuses(&mut site.upgrade(&["--release-key", &other_key]), "signed with a different key");
     let mut content = fs::read(&file).expect("the file");
     content[20] ^= 1;
     fs::write(&file, content).expect("a file");
-    refuses(&mut site.upgrade(&[]), "not the file that the list names");
+    refuses(&mut site.upgrade(&[]), "checksum mismatch");
 
     let list = site.path("programs/release.json");
     site.publish("0.0.1");
     let said = succeeds(&mut site.upgrade(&[]));
-    assert!(said.contains("0.0.1, which is not newer") && site.inode() == before, "{said}");
+    assert!(said.contains("is up to date (the server offers 0.0.1)") && site.inode() == before, "{said}");
     fs::write(&list, fs::read_to_string(&list).expect("the list").replace("0.0.1", "9.0.1")).expect("a file");
-    refuses(&mut site.upgrade(&[]), "was changed afterwards");
+    refuses(&mut site.upgrade(&[]), "modified after signing");
 
     release_folder::write(&site.path("programs"), "9.0.0", &own_system(), &stand_in("0.0.1"));
-    refuses(&mut site.upgrade(&[]), "its program says 0.0.1");
+    refuses(&mut site.upgrade(&[]), "its binary reports 0.0.1");
     release_folder::write(&site.path("programs"), "9.0.0", &own_system(), b"\x7fELF for another processor\0");
-    refuses(&mut site.upgrade(&[]), "does not run on this machine");
+    refuses(&mut site.upgrade(&[]), "failed to run on this machine");
 }
 
 #[test]
@@ -81,8 +83,9 @@ fn flags_take_an_unsigned_or_an_older_program() {
     site.log_in();
     site.publish("0.0.1");
     fs::remove_file(site.path("programs/release.json.sig")).expect("the file");
-    assert!(succeeds(&mut site.upgrade(&["--unsigned"])).contains("not newer"));
-    assert!(succeeds(&mut site.upgrade(&["--unsigned", "--force"])).contains("is meetpoint 0.0.1 now"));
+    assert!(succeeds(&mut site.upgrade(&["--unsigned"])).contains("is up to date"));
+    let said = succeeds(&mut site.upgrade(&["--unsigned", "--force"]));
+    assert!(said.contains("upgraded ") && said.contains(" to 0.0.1"), "{said}");
 }
 
 #[test]

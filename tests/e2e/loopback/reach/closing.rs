@@ -64,7 +64,7 @@ fn a_pipe_fails_if_the_service_does_not_take_all() {
             let output = pipe.wait_with_output().expect("it ends");
             let why = String::from_utf8_lossy(&output.stderr);
             assert!(
-                output.status.code() == Some(1) && why.contains("broke off"),
+                output.status.code() == Some(1) && why.contains(&format!("connection to {target} lost")),
                 "{machine}, {target}: {why}"
             );
         }

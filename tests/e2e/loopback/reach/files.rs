@@ -22,6 +22,11 @@ fn set_mode(path: &Path, mode: u32) {
     fs::set_permissions(path, Permissions::from_mode(mode)).expect("a mode");
 }
 
+/// Returns whether `meetpoint send` printed a "failed to send" line that contains `part`.
+fn reports_failure(stderr: &str, part: &str) -> bool {
+    stderr.lines().any(|line| line.contains("failed to send ") && line.contains(part))
+}
+
 /// Polls often, because the callers interrupt a transfer that is under way.
 fn wait_for_file(file: &Path) {
     let exists = || file.exists().then_some(()).ok_or_else(|| format!("{} is missing", file.display()));
@@ -54,12 +59,8 @@ fn an_unreadable_file_does_not_stop_the_others() {
     let output = send.args([&papers, &missing, Path::new("home")]).output().expect("it runs");
     let why = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{why}");
-    for part in [
-        "private.txt is not sent: Permission denied",
-        "missing.txt is not sent: No such file",
-        "2 of 4 files",
-    ] {
-        assert!(why.contains(part), "{why}");
+    for part in ["private.txt: Permission denied", "missing.txt: No such file", "2 of 4 files"] {
+        assert!(reports_failure(&why, part), "{why}");
     }
     for name in ["a.txt", "z.txt"] {
         assert_eq!(
@@ -84,7 +85,7 @@ fn a_file_truncated_while_sent_does_not_stop_the_others() {
     log.set_len(0).expect("it is emptied");
     let output = send.wait_with_output().expect("it ends");
     let why = String::from_utf8_lossy(&output.stderr);
-    assert!(why.contains("app.log is not sent: it has become shorter"), "{why}");
+    assert!(reports_failure(&why, "app.log: the file was truncated"), "{why}");
     assert_eq!(output.status.code(), Some(1));
     let there = fs::read_dir(&arrived).expect("a folder").map(|entry| entry.expect("a file").file_name());
     assert_eq!(there.collect::<Vec<_>>(), ["z.txt"]);
@@ -194,7 +195,7 @@ fn links_and_empty_folders_arrive_and_whatever_is_left_out_is_named() {
     assert!(output.status.code() == Some(1) && why.contains("4 of 6 files"), "{why}");
     for name in ["outward", "absolute", "socket", "text"] {
         assert!(
-            why.contains(&format!("{name} is not sent")) && !arrived.join(name).is_symlink(),
+            reports_failure(&why, &format!("{name}: ")) && !arrived.join(name).is_symlink(),
             "{name}: {why}"
         );
     }

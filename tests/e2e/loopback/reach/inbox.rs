@@ -47,7 +47,7 @@ fn the_inbox_asks_for_confirmation_on_a_terminal() {
     expect("home offers an inbox");
     for (answer, is_taken) in [("n", false), ("y", true)] {
         let sending = send(&cluster, &file);
-        expect("laptop sends 1 files, 0.0 MB (film.mp4): take them?");
+        expect("laptop wants to send 1 file, 0.0 MB (film.mp4). Accept?");
         writeln!(keys, "{answer}").expect("it reads");
         let (is_sent, why) = outcome(sending);
         assert_eq!(is_sent, is_taken, "{why}");

@@ -84,7 +84,7 @@ fn the_installed_service_runs_the_same_command() {
     let mut refused = service(Some("another.key"));
     refused
         .expect_log("rejected: name_taken", STEP_TIMEOUT)
-        .and_then(|()| refused.expect_log("the next attempt is in 1 min", STEP_TIMEOUT))
+        .and_then(|()| refused.expect_log("retrying in 1 min", STEP_TIMEOUT))
         .unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(refused.terminate().expect("a clean end").code(), Some(0));
 

@@ -29,7 +29,8 @@ fn rules_limit_offers_their_list_and_the_inbox_and_end_open_tunnels() {
     assert_eq!(listed, json!([{"name": "echo", "used_by": []}]));
     std::fs::write(&file, "a film").expect("a file");
     let refusal = |args: &[&str]| String::from_utf8_lossy(&cluster.run(args, b"").stderr).into_owned();
-    assert!(refusal(&["pipe", "home:secret"]).contains("no secret, but echo"));
+    let why = refusal(&["pipe", "home:secret"]);
+    assert!(why.contains("does not offer secret to ") && why.contains("(available offers: echo)"), "{why}");
     assert!(refusal(&["send", "--as", "laptop", &file, "home"]).contains("offer:inbox"));
 
     // The other offer keeps the connection between the nodes open.

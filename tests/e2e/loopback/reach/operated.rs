@@ -63,14 +63,14 @@ fn an_invitation_by_rest_logs_in_one_machine() {
 
     let line: Vec<&str> = made["login"]["line"].as_str().expect("a line").split(' ').skip(1).collect();
     let login = |machine| said(cluster.bare(machine, &[&line[..], &["--name", machine]].concat()));
-    expect(login("laptop"), 0, "this machine is called laptop");
-    expect(login("second"), 3, "used up");
+    expect(login("laptop"), 0, "logged in to cluster default as laptop");
+    expect(login("second"), 3, "has no uses left");
     let path = format!("{API}/invitations/{}", made["invitation"]["id"].as_str().expect("an id"));
     let (_, used) = cluster.server.operate_here("GET", &path, "");
     assert_eq!((&used["state"], &used["machine"]), (&json!("used"), &json!("laptop")), "{used}");
 
     let join = || said(cluster.bare("laptop", &["offers", "nobody"]));
-    expect(join(), 1, "no node is called nobody");
+    expect(join(), 1, "no node named nobody");
     expect(cluster.operate(&["revocations", "add", "laptop"]), 0, "locked out");
     expect(join(), 3, "bad_token");
 }
@@ -89,28 +89,30 @@ fn machines_wait_for_approval_and_go_on_by_themselves() {
         let mut command = cluster.bare(name, &[args, &["--name", name]].concat());
         let process =
             Process::spawn(name, command.env("MEETPOINT_JOIN_TOKEN", token.trim())).expect("it starts");
-        let says = format!("goes on by itself after `meetpoint nodes approve {name}`");
+        let says = format!("will continue once the operator runs `meetpoint nodes approve {name}`");
         process.expect_log(&says, STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
         process
     });
     let (_, list) = cluster.operate(&["nodes"]);
-    assert!(list.matches("waits for approval").count() == 3 && !list.contains("refused"), "{list}");
-    expect(cluster.operate(&["nodes", "approve", "NAS"]), 0, "from 127.0.0.1 is approved");
-    expect(cluster.operate(&["nodes", "approve", "laptop"]), 0, "is approved");
-    expect(cluster.operate(&["nodes", "deny", "stranger"]), 0, "is denied");
-    expect(cluster.operate(&["nodes", "approve", "stranger"]), 1, "no machine called stranger waits");
+    assert!(list.matches("is waiting for approval").count() == 3 && !list.contains("rejected"), "{list}");
+    let approved = cluster.operate(&["nodes", "approve", "NAS"]);
+    expect(approved.clone(), 0, "approved nas");
+    expect(approved, 0, "from 127.0.0.1");
+    expect(cluster.operate(&["nodes", "approve", "laptop"]), 0, "approved laptop");
+    expect(cluster.operate(&["nodes", "deny", "stranger"]), 0, "denied stranger");
+    expect(cluster.operate(&["nodes", "approve", "stranger"]), 1, "no machine named stranger is waiting");
 
     assert_eq!(stranger.wait(STEP_TIMEOUT).expect("it ends").code(), Some(3));
     assert!(laptop.wait(STEP_TIMEOUT).expect("it ends").success());
     expect_line(&mut nas, "nas offers nothing");
     // The laptop's commands join with new keys, and need no further approval.
-    expect(said(cluster.bare("laptop", &["offers", "nobody"])), 1, "no node is called nobody");
+    expect(said(cluster.bare("laptop", &["offers", "nobody"])), 1, "no node named nobody");
     let mut again = cluster.bare("laptop", &["login", &url, "--join-token", token.trim()]);
-    meetpoint_test_support::command::started(&mut again, "its login stays");
+    meetpoint_test_support::command::started(&mut again, "keeping the existing login");
     assert_eq!(cluster.audited("node.approve"), ["nas", "laptop"]);
     assert_eq!(cluster.audited("node.deny"), ["stranger"]);
     let (_, events) = cluster.operate(&["events", "--types", "node:approval"]);
-    for sentence in ["nas waits for approval", "nas is approved", "stranger is denied"] {
+    for sentence in ["nas is waiting for approval", "nas was approved", "stranger was denied"] {
         assert_eq!(events.matches(sentence).count(), 1, "{events}");
     }
 }
@@ -132,15 +134,15 @@ fn a_renamed_machine_keeps_its_connections_and_its_new_name() {
     round_trip();
 
     expect(cluster.operate(&["nodes", "rename", "laptop", "Home"]), 1, "name_taken");
-    expect(cluster.operate(&["nodes", "rename", "laptop", "work"]), 0, "laptop is called work");
-    laptop.expect_log("has named this machine work", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+    expect(cluster.operate(&["nodes", "rename", "laptop", "work"]), 0, "renamed laptop to work");
+    laptop.expect_log("renamed this machine to work", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
     round_trip();
     assert!(works("laptop", "home:after") && !works("laptop", "home:before"));
     assert!(works("home", "work:echo") && works("laptop", "work:echo") && !works("home", "laptop:echo"));
     assert_eq!(cluster.audited("node.rename"), ["work"]);
 
     let again = || cluster.command_at("laptop", &["up", "--name", "laptop"]);
-    expect(said(again()), 3, "already");
+    expect(said(again()), 3, "already running");
     laptop.terminate().expect("it ends");
     expect_line(&mut Process::spawn("laptop", &mut again()).expect("it starts"), "work offers nothing");
 }

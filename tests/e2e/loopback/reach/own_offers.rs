@@ -49,7 +49,8 @@ fn a_machine_reaches_its_own_offers_like_others() {
     let mut why = String::new();
     refused.read_to_string(&mut why).expect("the reason");
     assert!(
-        head.starts_with("HTTP/1.1 502") && why.contains("laptop offers laptop no private, but back, half"),
+        head.starts_with("HTTP/1.1 502")
+            && why.contains("laptop does not offer private to laptop (available offers: back, half)"),
         "{why}"
     );
 }

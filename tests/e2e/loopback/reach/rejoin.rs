@@ -45,9 +45,9 @@ fn a_laptop_comes_back_until_it_is_locked_out() {
     let mut notebook = is_in(&renamed);
 
     let said = operate(&["tokens", "revoke", "laptops", "--with-nodes"]);
-    assert!(said.contains("removed 1 nodes"), "{said}");
+    assert!(said.contains("removed 1 node that joined"), "{said}");
     assert_eq!(notebook.wait(STEP_TIMEOUT).expect("it ends").code(), Some(3));
     is_refused(&renamed, "rejected: removed");
     let nodes = operate(&["nodes"]);
-    assert!(nodes.contains("notebook is refused from 127.0.0.1 (removed)"), "{nodes}");
+    assert!(nodes.contains("notebook was rejected when joining from 127.0.0.1 (removed)"), "{nodes}");
 }

@@ -102,16 +102,22 @@ async fn todays_commands_reach_a_released_machine_and_send_it_files() {
     let film = cluster.data.path().join("film.mp4");
     std::fs::write(&film, FILM).expect("a file");
     let film = film.display().to_string();
-    for (args, said) in [(&["pipe", "former:back"][..], "ylrae"), (&["send", &film, "former"], "1 files: ")] {
+    for (args, said) in
+        [(&["pipe", "former:back"][..], "ylrae"), (&["send", &film, "former"], "sent 1 file (")]
+    {
         let output = block_in_place(|| cluster.run(args, b"early"));
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         assert!(output.stdout.starts_with(said.as_bytes()), "{}", String::from_utf8_lossy(&output.stdout));
     }
     let empty = tempfile::tempdir().expect("a directory");
     let mut send = cluster.command(&["send", &empty.path().display().to_string(), &film, "former"]);
-    block_in_place(|| fails(&mut send, "empty folders: update it\nmeetpoint: 1 of 2 files were not sent"));
+    block_in_place(|| {
+        fails(&mut send, "empty directories; upgrade it\nmeetpoint: failed to send 1 of 2 files")
+    });
     let mut proxy = cluster.command(&["proxy", "--listen", "127.0.0.1:0", "--via", "former"]);
-    block_in_place(|| started(&mut proxy, "by way of").expect_log("of an earlier release", STEP_TIMEOUT))
-        .expect("a warning");
+    block_in_place(|| {
+        started(&mut proxy, "to the internet via").expect_log("runs an older build", STEP_TIMEOUT)
+    })
+    .expect("a warning");
     serving.abort();
 }

@@ -46,7 +46,11 @@ fn commands_use_the_node_of_their_machine() {
     assert_eq!(ask(addr, "early"), "ylrae");
     let wrong = run(cluster.command_at("laptop", &["pipe", "home:ssh"]), b"x");
     let why = String::from_utf8_lossy(&wrong.stderr);
-    assert!(wrong.status.code() == Some(1) && why.contains("home offers laptop no ssh, but back"), "{why}");
+    assert!(
+        wrong.status.code() == Some(1)
+            && why.contains("home does not offer ssh to laptop (available offers: back"),
+        "{why}"
+    );
     laptop.terminate().expect("it ends");
 }
 

@@ -47,12 +47,12 @@ fn up_logs_server_loss_reconnection_and_a_changed_key() {
     let expect = |part: &str| up.expect_log(part, 2 * STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
     let mut server = cluster.server;
     server.process.kill().expect("SIGKILL");
-    expect("the server is lost");
+    expect("connection to the server lost");
     let mut server = start("data");
-    expect("connected to the server again");
+    expect("reconnected to the server");
     server.process.kill().expect("SIGKILL");
     let _anew = start("another");
-    expect("the server has another key");
+    expect("server key has changed");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn up_works_without_a_writable_home() {
     let cluster = Cluster::start();
     let mut command = cluster.command(&["up", "--name", "home", "--offer", "ssh=22"]);
     let mut up = Process::spawn("home", command.env("XDG_CONFIG_HOME", "/proc")).expect("it starts");
-    up.expect_log("give a file by --key", STEP_TIMEOUT)
+    up.expect_log("specify a key file with --key", STEP_TIMEOUT)
         .and_then(|()| {
             up.expect_line("its offers", STEP_TIMEOUT, |line| (line == "home offers ssh").then_some(()))
         })
@@ -104,7 +104,7 @@ fn a_token_with_a_line_break_is_read_to_its_end() {
     typed.write_all(format!("{}\n{}\n", &token[..80], &token[80..]).as_bytes()).expect("it reads");
     let mut text = String::new();
     login.stdout.take().expect("a pipe").read_to_string(&mut text).expect("text");
-    assert!(login.wait().expect("it ends").success() && text.contains("from now on"), "{text}");
+    assert!(login.wait().expect("it ends").success() && text.contains("logged in to cluster"), "{text}");
     // The other commands use what was remembered.
     let found = at_home(home.path(), &["netcheck", "--json"]).output().expect("it runs");
     assert!(found.status.success() && said(&found).contains(&cluster.server.url()), "{}", said(&found));
@@ -155,18 +155,24 @@ fn offers_change_while_up_runs_and_connections_go_on() {
 
     let change = |args: &[&str]| run(cluster.command_at("home", &[&["offer"], args].concat()), b"");
     let changed = change(&[&format!("back={port}"), "--remove", "echo"]);
-    assert_eq!(said(&changed), "home offers back, until `meetpoint up` ends\n");
+    assert_eq!(said(&changed), "home offers back (until `meetpoint up` exits)\n");
     talk();
     let (_forward, addr) = forward(cluster.command_at("laptop", &["forward", "home:back", "0"]), "home:back");
     assert_eq!(ask(addr, "early"), "ylrae");
     let gone = run(cluster.command_at("laptop", &["pipe", "home:echo"]), b"x");
-    assert!(said(&gone).contains("home offers laptop no echo, but back"), "{}", said(&gone));
-    for (args, why) in [(&["--remove", "echo"][..], "home offers no echo"), (&["x=y"], "is no port")] {
+    assert!(
+        said(&gone).contains("home does not offer echo to laptop (available offers: back)"),
+        "{}",
+        said(&gone)
+    );
+    for (args, why) in
+        [(&["--remove", "echo"][..], "home has no offer named echo"), (&["x=y"], "expected PORT")]
+    {
         let refused = change(args);
         assert!(refused.status.code() == Some(2) && said(&refused).contains(why), "{}", said(&refused));
     }
     let nowhere = run(cluster.command(&["offer", "web=80"]), b"");
-    assert!(said(&nowhere).contains("`meetpoint up` does not run"), "{}", said(&nowhere));
+    assert!(said(&nowhere).contains("`meetpoint up` is not running"), "{}", said(&nowhere));
 
     // Lists the offers of all machines, this one included, both through its own node and through another one.
     for machine in ["laptop", "stranger"] {
@@ -224,9 +230,10 @@ fn ssh_config_leaves_the_users_hosts_alone_and_checks_names() {
     let entries = || names.map(|name| text().contains(&format!("pipe {name}:ssh")));
     let told = succeeds(&mut command(&[]));
     assert_eq!(entries(), [true, false, false, false]);
-    assert_eq!(told.matches("gets no entry").count(), 3, "{told}");
+    let left_out = ["cannot add an entry for ", "skipped "].map(|text| told.matches(text).count());
+    assert_eq!(left_out, [1, 2], "{told}");
     for name in ["nas", "*", "Ada's PC", "a\nb", ""] {
-        fails(&mut command(&[name]), "gets no entry");
+        fails(&mut command(&[name]), "cannot add an entry for ");
     }
     succeeds(&mut command(&["pi", "git.example.com"]));
     std::fs::write(&file, text() + "Host home\n  ProxyJump nas\n").expect("a file");

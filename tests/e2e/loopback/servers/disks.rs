@@ -35,8 +35,8 @@ fn a_server_with_a_rolled_back_disk_catches_up() {
     std::fs::rename(&before, &data).expect("an older copy");
     servers.start(2, &[]);
     let set_back = &servers.running[2].process;
-    set_back.expect_log("older than what it had confirmed", STEP_TIMEOUT).expect("it notices");
-    set_back.expect_log("has all changes again", STEP_TIMEOUT).expect("it gets them");
+    set_back.expect_log("missing changes that it previously acknowledged", STEP_TIMEOUT).expect("it notices");
+    set_back.expect_log("recovered all previously acknowledged changes", STEP_TIMEOUT).expect("it gets them");
 
     // The leading server is lost: the other two have to have everything.
     servers.running.remove(0).process.kill().expect("SIGKILL");
@@ -56,8 +56,8 @@ fn a_wiped_first_server_founds_no_second_group() {
     let list = servers.raft.join(",");
     servers.start(0, &["--join", &list]);
     let wiped = &servers.running[1].process;
-    wiped.expect_log("no server leads at the moment", STEP_TIMEOUT).expect("it waits for the other one");
-    assert!(!servers.logs().contains("the first of several servers"), "{}", servers.logs());
+    wiped.expect_log("no leader is currently elected", STEP_TIMEOUT).expect("it waits for the other one");
+    assert!(!servers.logs().contains("initialized as the first replicated server"), "{}", servers.logs());
 }
 
 #[test]

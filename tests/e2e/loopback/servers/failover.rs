@@ -76,7 +76,11 @@ pub(super) fn recover(data: &Path, more: &[&str], code: Option<i32>) {
     let output = command.args(["servers", "recover", "--data"]).arg(data).args(more).output();
     let output = output.expect("it runs");
     assert_eq!(output.status.code(), code, "{output:?}");
-    let says = if code == Some(1) { "another server uses this directory" } else { "LATER CHANGES ARE LOST" };
+    let says = if code == Some(1) {
+        "the directory is in use by another server"
+    } else {
+        "LATER CHANGES WILL BE LOST"
+    };
     assert!(String::from_utf8_lossy(&output.stderr).contains(says), "{output:?}");
 }
 
@@ -144,7 +148,7 @@ fn a_server_without_a_majority_is_read_only() {
     servers.join(2);
     servers.running.truncate(1);
     let left = &servers.running[0];
-    left.process.expect_log("no server leads", STEP_TIMEOUT).expect("it notices");
+    left.process.expect_log("no leader available", STEP_TIMEOUT).expect("it notices");
     servers.until(|servers| {
         let silent = servers.iter().filter(|server| server["behind"].is_null()).count();
         silent == 2 && servers.iter().all(|server| server["role"] == "follower")

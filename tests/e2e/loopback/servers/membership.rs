@@ -76,7 +76,7 @@ fn all_servers_restart_in_turn() {
     }
     let output = restarting.wait_with_output().expect("its output");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success() && said.matches("is back").count() == 3, "{said}");
+    assert!(output.status.success() && said.matches("restarted ").count() == 3, "{said}");
     assert_eq!(order.last(), Some(&0), "the leading one comes last");
     servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));
 }
@@ -102,7 +102,7 @@ fn a_server_with_another_secret_is_refused() {
     let args = [&args[..], &["--join", &servers.raft[0]]].concat();
     let stranger = Server::on_loopback(&servers.data(1), &args);
     for server in [&stranger, &servers.running[0]] {
-        server.process.expect_log("the secret of the servers differs", STEP_TIMEOUT).expect("both say so");
+        server.process.expect_log("shared secret does not match", STEP_TIMEOUT).expect("both say so");
     }
 }
 
@@ -122,16 +122,16 @@ fn a_new_server_that_reaches_no_other_one_waits() {
     let alone = Server::on_loopback(&servers.data(9), &[]);
     let http = alone.http.to_string();
     let table = [
-        (own.as_str(), "leads to no other server"),
+        (own.as_str(), "does not resolve to any other server"),
         ("127.0.0.3:1", "Connection refused"),
-        ("name.invalid:1", "the name does not resolve"),
-        (&http, "this is an address of --http"),
+        ("name.invalid:1", "failed to resolve --join address"),
+        (&http, "this is the server's --http address"),
     ];
     for (number, (join, says)) in table.into_iter().enumerate() {
         let waiting = start(number + 1, &own, join);
         waiting.process.expect_log(says, STEP_TIMEOUT).unwrap_or_else(|error| panic!("{join}: {error}"));
         let said = waiting.process.output().to_string();
-        assert!(!said.contains("the first of several servers"), "{join}: {said}");
+        assert!(!said.contains("initialized as the first replicated server"), "{join}: {said}");
     }
 }
 
@@ -146,5 +146,5 @@ fn a_server_joins_by_host_name() {
     let (_, addr) = line.split_once("listening raft 127.0.0.1:").expect("its address");
     let port = addr.split_whitespace().next().expect("a port").to_owned();
     servers.start(1, &["--join", &format!("localhost:{port}")]);
-    servers.running[1].process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+    servers.running[1].process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
 }

@@ -17,7 +17,7 @@ fn new_leader_repeats_nothing_and_reports_the_return() {
         machine(servers.folder.path(), &format!("http://{}", servers.http[1]), "home", Some(&token))
     };
     let node = home(&servers);
-    assert_eq!(hook.next_title(), "home has joined");
+    assert_eq!(hook.next_title(), "home joined");
     drop(node);
     assert_eq!(hook.next_title(), "home is offline");
     wait_for_deliveries(&servers.running[0], 2);
@@ -25,5 +25,5 @@ fn new_leader_repeats_nothing_and_reports_the_return() {
     servers.running.remove(0).process.kill().expect("SIGKILL");
     servers.create_eventually("after");
     let _node = home(&servers);
-    assert_eq!(hook.next_title(), "home is back");
+    assert_eq!(hook.next_title(), "home is back online");
 }

@@ -87,6 +87,6 @@ fn a_server_that_founds_a_second_service_by_mistake_exits() {
     servers.kill(2);
     std::fs::remove_dir_all(servers.data(2)).expect("its disk");
     servers.start(2, &[]);
-    assert_exits_with(&mut servers, 2, "has founded a new service");
+    assert_exits_with(&mut servers, 2, "created a new Raft group");
     servers.create_eventually("unaffected");
 }

@@ -17,7 +17,10 @@ async fn a_short_stall_of_the_leader_causes_no_election_and_no_failed_write() {
     servers.join(1);
     servers.join(2);
     servers.until(|list| list.iter().all(|server| server["behind"] == 0));
-    let elections = || servers.logs().matches("this server leads").count();
+    let elections = || {
+        let logs = servers.logs();
+        ["became the leader", "no longer the leader"].map(|line| logs.matches(line).count())
+    };
     let before = elections();
 
     let options = SqliteConnectOptions::new().filename(servers.data(0).join("raft/log.db"));
