@@ -140,10 +140,8 @@ fn test_reaches_each_channel_and_explains_failures_without_logging_secrets() {
     assert_eq!((&*ntfy.line, &*ntfy.headers["title"]), ("POST /ntfy/topic HTTP/1.1", "Test notification"));
     assert!(ntfy.body.starts_with("This notification channel is working."), "{ntfy:?}");
     assert_eq!(slack.line, "POST /slack?a=b HTTP/1.1");
-    assert!(
-        slack.body.contains(r#""text":"Test notification\nThis notification channel is working."#),
-        "{slack:?}"
-    );
+    let text = r#""text":"Test notification\nThis notification channel is working."#;
+    assert!(slack.body.contains(text), "{slack:?}");
     assert!(
         matrix.line.starts_with("PUT /_matrix/client/v3/rooms/%21ops%3Aexample.org/send/m.room.message/msg_"),
         "{matrix:?}"
