@@ -1,4 +1,12 @@
-//! `docs/guides/troubleshooting.md` explains every reason code, and the messages that it quotes exist in the sources.
+//! Checks that `docs/guides/troubleshooting.md` has an entry for every reason code, and that the
+//! codes and messages in its entries exist in the source code.
+//!
+//! An entry is a list item that starts with a bold label. The label contains one or more codes or
+//! messages, each in a code span, and must fit on the first line of the item:
+//!
+//! ```text
+//! - **`first_code`, `a message with ... in it`**: The cause. The fix.
+//! ```
 
 use std::ffi::OsStr;
 use std::fs;
@@ -6,66 +14,78 @@ use std::path::Path;
 
 use meetpoint_proto::Code;
 
-use super::{Document, root};
+use super::{Document, Line, root};
 
-/// The header of the tables whose rows begin with a quoted message.
-const MESSAGE_TABLE_HEADER: &str = "| message ";
-/// Messages of the system or of libraries.
-const EXTERNAL_MESSAGES: [&str; 3] =
-    ["Connection refused", "Address already in use", "Cannot assign requested address"];
+/// Stands for a variable part of a quoted message.
+const PLACEHOLDER: &str = "...";
+/// Messages that come from the operating system.
+const EXTERNAL_MESSAGES: [&str; 2] = ["Address already in use", "Cannot assign requested address"];
 
 fn page() -> Document {
     Document::read(root().join("docs/guides/troubleshooting.md"))
 }
 
+/// Returns the codes and messages in the label of an entry, or nothing if the line does not start one.
+fn quotes(line: &Line) -> Vec<&str> {
+    let Some(entry) = line.text.strip_prefix("- **") else { return Vec::new() };
+    let (label, _) = entry.split_once("**:").unwrap_or_else(|| panic!("unterminated label: {}", line.text));
+    label.split('`').skip(1).step_by(2).collect()
+}
+
 #[test]
 fn every_reason_code_is_explained() {
     let page = page();
-    let rows = page.lines.iter().filter(|line| line.text.starts_with("| `"));
-    let named = rows.flat_map(|row| row.spans().0).collect::<Vec<_>>();
-    let missing = Code::ALL.iter().filter(|code| !named.contains(&code.as_str())).collect::<Vec<_>>();
+    let explained = page.lines.iter().flat_map(quotes).collect::<Vec<_>>();
+
+    let missing = Code::ALL.iter().filter(|code| !explained.contains(&code.as_str())).collect::<Vec<_>>();
     assert!(missing.is_empty(), "docs/guides/troubleshooting.md does not explain {missing:?}");
 }
 
-/// Collects the text of the sources. Strings that continue in the next line are joined.
-fn sources(folder: &Path, text: &mut String) {
-    for entry in fs::read_dir(folder).expect("a folder of the repository") {
-        let path = entry.expect("an entry").path();
-        let is_own = path.ends_with("documents") || path.ends_with("tests") || path.ends_with("target");
-        if path.is_dir() && !is_own {
-            sources(&path, text);
+/// Appends the Rust code in a directory to `text`. Comment lines are skipped, and string literals
+/// that continue on the next line are joined.
+fn collect_sources(directory: &Path, text: &mut String) {
+    for entry in fs::read_dir(directory).expect("the directory should be readable") {
+        let path = entry.expect("the directory entry should be readable").path();
+        let is_skipped = path.ends_with("tests") || path.ends_with("target");
+
+        if path.is_dir() && !is_skipped {
+            collect_sources(&path, text);
         } else if path.extension() == Some(OsStr::new("rs")) {
-            let source = fs::read_to_string(&path).expect("a readable source");
-            text.extend(source.split("\\\n").map(str::trim_start));
+            let source = fs::read_to_string(&path).expect("the source file should be readable");
+            for line in source.lines().map(str::trim_start).filter(|line| !line.starts_with("//")) {
+                match line.strip_suffix('\\') {
+                    Some(continued) => text.push_str(continued),
+                    None => text.extend([line, "\n"]),
+                }
+            }
         }
     }
 }
 
-/// The quoted messages that the sources do not contain.
+/// Returns the quoted codes and messages that do not appear in `sources`, with their locations.
 fn unknown_quotes(page: &Document, sources: &str) -> Vec<String> {
-    let mut quotes = false;
-    let mut found = Vec::new();
+    let mut unknown = Vec::new();
     for line in &page.lines {
-        quotes = line.text.starts_with('|') && (quotes || line.text.starts_with(MESSAGE_TABLE_HEADER));
-        let cell = line.text.split(" | ").next().filter(|cell| quotes && cell.starts_with("| `"));
-        let Some((quoted, _)) = cell.and_then(|cell| cell.strip_prefix("| `")?.split_once('`')) else {
-            continue;
-        };
-        if !EXTERNAL_MESSAGES.contains(&quoted) && !sources.contains(quoted) {
-            found.push(format!("{}: {quoted}", page.location(line)));
+        for quote in quotes(line) {
+            let exists = quote.split(PLACEHOLDER).all(|part| sources.contains(part));
+            if !exists && !EXTERNAL_MESSAGES.contains(&quote) {
+                unknown.push(format!("{}: {quote}", page.location(line)));
+            }
         }
     }
-    found
+    unknown
 }
 
 #[test]
 fn quoted_messages_exist() {
-    let mut text = String::new();
-    for folder in ["addons", "cli", "common", "sdk", "server"] {
-        sources(&root().join(folder), &mut text);
+    let mut sources = String::new();
+    for directory in ["addons", "cli", "common", "sdk", "server"] {
+        collect_sources(&root().join(directory), &mut sources);
     }
-    let unknown = unknown_quotes(&page(), &text);
-    assert!(unknown.is_empty(), "no source contains this message:\n{}", unknown.join("\n"));
-    let changed = text.replace("refusing plain HTTP to", "not by HTTP to");
-    assert_eq!(unknown_quotes(&page(), &changed).len(), 1, "a changed message is found");
+
+    let unknown = unknown_quotes(&page(), &sources);
+    assert!(unknown.is_empty(), "these messages are not in the source code:\n{}", unknown.join("\n"));
+
+    let changed = sources.replace("refusing plain HTTP to", "not using HTTP for");
+    assert_eq!(unknown_quotes(&page(), &changed).len(), 1, "a changed message should be detected");
 }
