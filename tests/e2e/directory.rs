@@ -105,10 +105,7 @@ async fn errors_name_the_lost_updates() {
     let directory = alice.directory();
     directory.touch("nothing", 1.0).await.expect("it is said");
     let lost = flush(&alice).await.expect_err("it is rejected").to_string();
-    assert_eq!(
-        lost,
-        "the directory did not take 1 of the updates, the first because of: nothing: nobody has it"
-    );
+    assert_eq!(lost, "the directory rejected 1 of the updates; first error: nothing: nobody has it");
     directory.announce("a", None).await.expect("it is said");
     rig.front.state().faults.extend([Fault::Status(403); 3]);
     let lost = flush(&alice).await.expect_err("it is given up").to_string();

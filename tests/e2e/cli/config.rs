@@ -12,8 +12,8 @@ type Row = (&'static str, &'static str, &'static str);
 /// The error message of a flag without a value.
 const SWITCH: &str = "no more were expected";
 const NUMBER: &str = "a whole number from 1 to";
-const BYTES: &str = "for example";
-const DURATION: &str = "as in 500ms";
+const BYTES: &str = "k, M or G suffix, such as";
+const DURATION: &str = "such as 500ms";
 const QUOTA: &str = "for example 600/60s";
 const CIDR: &str = "10.0.0.0/8";
 
@@ -38,15 +38,15 @@ const SERVE: &[Row] = &[
     ("--foreign-cluster", "nameless", "expected NAME=PUBLICKEY"),
     ("--http", "8080", "expected IP:PORT"),
     ("--join", "nowhere", "expected HOST:PORT"),
-    ("--join-token", "short", "characters"),
+    ("--join-token", "tiny", "characters"),
     ("--limit-connections", "0", NUMBER),
     ("--limit-introductions", "many", QUOTA),
     ("--limit-introductions-block", "never", "N/TIME|off"),
     ("--limit-join-failures", "1/0s", "from 1s to 24h"),
     ("--limit-join-failures-block", "1", "N/TIME|off"),
     ("--limit-joins", "-1x", NUMBER),
-    ("--limit-rest", "0/1s", "a whole one from 1"),
-    ("--limit-rest-block", "x/y", "a whole one from 1"),
+    ("--limit-rest", "0/1s", "a whole number from 1"),
+    ("--limit-rest-block", "x/y", "a whole number from 1"),
     ("--log-format", "xml", "text, json"),
     ("--log-level", "loud", "off, error, warn"),
     ("--logs-quota", "plenty", BYTES),
@@ -55,30 +55,30 @@ const SERVE: &[Row] = &[
     ("--max-nodes", "0", NUMBER),
     ("--region", "a!", "only ASCII letters"),
     ("--nodes-per-source", "0", NUMBER),
-    ("--notify-ca", "/dev/null", "no certificate in PEM"),
-    ("--notify-command", "/nonexistent/file", "No such file"),
+    ("--notify-ca", "/dev/null", "no PEM certificates"),
+    ("--notify-command", "/nonexistent/file", "no such file"),
     ("--notify-disk-below", "5%", BYTES),
-    ("--notify-email", "nobody", "expected an address"),
-    ("--notify-email-from", "nobody", "expected an address"),
+    ("--notify-email", "nobody", "expected an email address"),
+    ("--notify-email-from", "nobody", "expected an email address"),
     ("--notify-ignore", "two words", "letters"),
     ("--notify-kinds", "weather", "offline, online"),
     ("--notify-matrix", "nowhere", "https://"),
     ("--notify-matrix-room", "#ops:example.org", "not an alias"),
-    ("--notify-matrix-token", "two words", "the token alone"),
-    ("--notify-ntfy", "http://ada:hunter2@localhost", "lacks the topic"),
-    ("--notify-ntfy-token", "two words", "the token alone"),
+    ("--notify-matrix-token", "two words", "only the token"),
+    ("--notify-ntfy", "http://ada:hunter2@localhost", "missing a topic"),
+    ("--notify-ntfy-token", "two words", "only the token"),
     ("--notify-offline-after", "soon", "from 1s to 24h"),
     ("--notify-slack", "nowhere", "https://"),
     ("--notify-smtp", "localhost:587", "expected smtp://HOST"),
     ("--notify-smtp-password", "hunter2", "unencrypted"),
     ("--notify-smtp-user", "ada", "unencrypted"),
     ("--notify-webhook", "nowhere", "https://"),
-    ("--notify-webhook-secret", "hunter2", "24 to 64 bytes"),
+    ("--notify-webhook-secret", "hunter2", "24 to 64 base64-encoded bytes"),
     ("--open-join", "maybe", SWITCH),
-    ("--programs", "/dev/null", "expected a folder"),
-    ("--public", "https://example.org", "a name, an IP address or auto"),
+    ("--programs", "/dev/null", "expected a directory"),
+    ("--public", "https://example.org", "a host name, an IP address or `auto`"),
     ("--public-cert", "/nonexistent/cert", "No such file"),
-    ("--public-domain", "https://example.org", "without https://"),
+    ("--public-domain", "https://example.org", "without a scheme"),
     ("--public-http", "80", "IP:PORT"),
     ("--public-https", "443", "expected IP:PORT"),
     ("--public-key", "/nonexistent/key", "No such file"),
@@ -91,7 +91,7 @@ const SERVE: &[Row] = &[
     ("--relay-allocations", "0", NUMBER),
     ("--relay-allocations-per-source", "1.5", NUMBER),
     ("--relay-allocations-per-user", "x", NUMBER),
-    ("--relay-allow-peer", "10.0.0.0/40", "longer than the address"),
+    ("--relay-allow-peer", "10.0.0.0/40", "the maximum is 32 for IPv4"),
     ("--relay-credential-grace", "1d", "168h"),
     ("--relay-deny-peer", "everybody", CIDR),
     ("--relay-ip", "localhost", "expected an IP address"),
@@ -105,7 +105,7 @@ const SERVE: &[Row] = &[
     ("--relay-kernel", "x", SWITCH),
     ("--secret-file", "/nonexistent/file", "No such file"),
     ("--seed", "192.168.1.10:4369", "NAME@HOST:PORT"),
-    ("--seed-token", "short", "characters"),
+    ("--seed-token", "tiny", "characters"),
     ("--stun", "x", "expected IP:PORT"),
     ("--stun-alt-port", "70000", "from 0 to 65535"),
     ("--stun-budget", "0", NUMBER),
@@ -125,13 +125,13 @@ const NODE: &[Row] = &[
     ("--cluster", "a b", "letters, digits"),
     ("--cluster-network-type", "OPEN", "PRIVATE|PUBLIC|DYNAMIC"),
     ("--cluster-secret-file", "/nonexistent/file", "No such file"),
-    ("--connect", "a b", "a peer's name or id"),
+    ("--connect", "a b", "a peer name or ID"),
     ("--datacenter", "a b", "letters, digits"),
     ("--discover", "smoke", "expected mdns, multicast"),
     ("--discover-timeout", "soon", DURATION),
     ("--echo", "x", SWITCH),
-    ("--fingerprint", "abc", "52 characters"),
-    ("--give-up-after", "0", "1ms to a year"),
+    ("--fingerprint", "abc", "52 lowercase base32 characters"),
+    ("--give-up-after", "0", "between 1ms and 365d"),
     ("--insecure-http", "x", SWITCH),
     ("--join-token", "mpj1xx", "token"),
     ("--json", "x", SWITCH),
@@ -148,10 +148,10 @@ const NODE: &[Row] = &[
     ("--dormant", "x", SWITCH),
     ("--relay-only", "x", SWITCH),
     ("--port", "70000", "65535"),
-    ("--port-lease", "1s", "expected 4s to 24h"),
+    ("--port-lease", "1s", "between 4s and 24h"),
     ("--rack", "a b", "letters, digits"),
     ("--rendezvous", "ftp://x", "http"),
-    ("--retry-base", "40s", "at most --retry-max"),
+    ("--retry-base", "40s", "must not be greater than --retry-max"),
     ("--retry-max", "never", DURATION),
     ("--seed", "192.168.1.10:4369", "NAME@HOST:PORT"),
     ("--seeds-of", "-", "DNS name"),
@@ -256,7 +256,7 @@ fn check(command: &str, rows: &[Row]) {
     for &row in rows {
         let (flag, value, allowed) = row;
         // A file that the server needs may appear later, so a restart may help.
-        let code = if command == "serve" && allowed == "No such file" { 1 } else { 2 };
+        let code = if command == "serve" && allowed.eq_ignore_ascii_case("no such file") { 1 } else { 2 };
         let mut args = base(command, flag);
         let by_variable = args.clone();
         args.push(format!("{flag}={value}"));

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use nix::fcntl::{FcntlArg, fcntl};
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::pty::openpty;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::fstat;
@@ -112,7 +112,7 @@ fn a_closed_pipe_ends_each_command_quietly() {
     let output = meetpoint().args(["completions", "bash"]).stdout(full).output().expect("it runs");
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!((output.status.code(), said.lines().count()), (Some(1), 1), "{said}");
-    assert!(said.starts_with("meetpoint: stdout: No space left"), "{said}");
+    assert!(said.starts_with("meetpoint: failed to write to stdout: No space left"), "{said}");
     server.stop();
 }
 
@@ -151,7 +151,7 @@ fn a_server_does_not_wait_for_a_stuck_reader_of_its_log() {
     });
     server.stop();
     let log = log.join().expect("a log");
-    assert!(log.contains("lines of the log were lost"), "{log}");
+    assert!(log.contains("dropped log lines"), "{log}");
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn a_repeated_complaint_is_logged_once_and_counted() {
     let log = std::thread::spawn(move || {
         let mut lines = Vec::new();
         for line in BufReader::new(&mut reader).lines().map_while(Result::ok) {
-            if line.contains("accepting a connection failed") {
+            if line.contains("failed to accept connection") {
                 let _ = failing.send(());
             }
             lines.push(line);
@@ -181,7 +181,7 @@ fn a_repeated_complaint_is_logged_once_and_counted() {
     server.serves();
     server.stop();
     let mut lines = log.join().expect("a log");
-    lines.retain(|line| line.contains("accepting a connection failed"));
+    lines.retain(|line| line.contains("failed to accept connection"));
     let counted = lines.iter().filter(|line| line.contains("repeated: ") && line.contains("count=")).count();
     assert_eq!((lines.len(), counted), (2, 1), "{lines:#?}");
 }
@@ -233,9 +233,10 @@ fn certificate_sha256(data: &std::path::Path) -> String {
     hash.iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
 }
 
-/// The output ends with the dashboard's address, and with the fingerprint to compare with the browser's warning.
+/// The output ends with a summary: the dashboard's address, the fingerprint to compare with the
+/// browser's warning, the token files and the join command. With a JSON log, the summary is omitted.
 #[test]
-fn the_dashboards_address_comes_last_on_a_terminal() {
+fn the_summary_comes_last_on_a_terminal() {
     let dir = Scratch::new();
     let data = dir.path().join("data");
     for format in ["text", "json"] {
@@ -251,22 +252,48 @@ fn the_dashboards_address_comes_last_on_a_terminal() {
         let serving = log.find(|line| line.contains("serving")).expect("a line of the log");
         let fingerprint = certificate_sha256(&data);
         assert!(serving.contains(&fingerprint) && serving.contains("https://127.0.0.1:"), "{serving}");
-        let lines = BufReader::new(File::from(terminal.master)).lines().map_while(Result::ok);
+
+        let master = File::from(terminal.master);
+        let lines = BufReader::new(&master).lines().map_while(Result::ok);
+        let mut lines = lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
         let mut printed = Vec::new();
-        for line in lines {
+        for line in lines.by_ref() {
+            let is_join_command = line.contains("--join-token mpj1");
             printed.push(line);
-            // Without the block the token of the first start is the last word.
-            let text = printed.join("\n");
-            if text.contains(&fingerprint[48..]) || (format == "json" && text.contains("--join-token mpj1")) {
+            if is_join_command {
                 break;
             }
         }
         kill(Pid::from_raw(process.id().try_into().expect("a process id")), Signal::SIGTERM)
             .expect("a signal");
         assert_eq!(process.wait().expect("an end").code(), Some(0));
-        let last: Vec<&str> = printed.iter().rev().take(2).rev().map(|line| line.trim()).collect();
-        let is_there = last == [&fingerprint[..47], &fingerprint[48..]];
-        assert_eq!(is_there, format == "text", "{printed:?}");
-        assert!(printed[0].starts_with("listening http "), "{printed:?}");
+        // Processes of other tests may have inherited the terminal, so do not wait for it to close.
+        fcntl(&master, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).expect("a non-blocking terminal");
+        printed.extend(lines);
+        printed.retain(|line| !line.is_empty());
+
+        let http = printed[0].strip_prefix("listening http ").unwrap_or_else(|| panic!("{printed:?}"));
+        let token = read_to_string(data.join("join-token")).expect("a join token");
+        let join =
+            format!("meetpoint node --rendezvous https://{http} --name NAME --join-token {}", token.trim());
+        assert_eq!(printed.last(), Some(&join), "{printed:?}");
+        if format == "json" {
+            assert!(!printed.iter().any(|line| line.contains(&fingerprint[48..])), "{printed:?}");
+            continue;
+        }
+
+        let start = printed.iter().position(|line| line == "Meetpoint is running.");
+        let summary = &printed[start.unwrap_or_else(|| panic!("{printed:?}"))..];
+        assert!(!summary.iter().any(|line| line.starts_with("listening ")), "{printed:?}");
+        for expected in [
+            format!("Dashboard https://{http}/ (sign in with the viewer token)"),
+            format!("Certificate SHA-256 {}", &fingerprint[..47]),
+            fingerprint[48..].to_owned(),
+            format!("Viewer token file {}", data.join("viewer-token").display()),
+            format!("Admin token file {}", data.join("admin-token").display()),
+            format!("Join token file {}", data.join("join-token").display()),
+        ] {
+            assert!(summary.contains(&expected), "{expected}: {printed:?}");
+        }
     }
 }

@@ -78,7 +78,7 @@ fn tilde_is_the_home_unless_the_path_exists_as_written() {
     assert_eq!(run(&dir, EXPLAIN, &[("MEETPOINT_CONFIG", "~/a.toml")]), (Some(0), String::new()));
     fs::create_dir(dir.path().join("~")).expect("a folder");
     fs::write(dir.path().join("~/token"), "short").expect("written");
-    assert_refused(run(&dir, &by_flag, &[]), "has 5 characters");
+    assert_refused(run(&dir, &by_flag, &[]), "invalid token length 5;");
 }
 
 #[test]
@@ -90,7 +90,10 @@ fn large_file_is_refused_by_name() {
         "config explain serve --config",
         "serve --http=127.0.0.1:0 --stun=127.0.0.1:0 --stun-alt-port=0 --tls-key=disk.img --tls-cert",
     ] {
-        assert_refused(run(&dir, &format!("{args} disk.img"), &[]), "disk.img: the file has more than 2 MiB");
+        assert_refused(
+            run(&dir, &format!("{args} disk.img"), &[]),
+            "disk.img: file is too large for this setting (limit 2 MiB)",
+        );
     }
 }
 
@@ -99,8 +102,8 @@ fn error_names_the_mistake_in_the_value() {
     let dir = Scratch::new();
     for (name, value, cause) in [
         ("MEETPOINT_HTTP", "0.0.0.0:8080 # all", "comment"),
-        ("MEETPOINT_HTTP", "0.0.0.0:80800", "above 65535"),
-        ("MEETPOINT_HTTP", "localhost:8080", "no IP address"),
+        ("MEETPOINT_HTTP", "0.0.0.0:80800", "out of range (maximum 65535)"),
+        ("MEETPOINT_HTTP", "localhost:8080", "not an IP address"),
         ("MEETPOINT_HTTP", "0.0.0.0", "port is missing"),
         ("MEETPOINT_TRUSTED_PROXY", "10.0.0.0/8;10.1.0.0/16", "semicolon"),
         ("MEETPOINT_ADMIN_TOKEN", "correct horse battery", "character 8 of the token is a space"),

@@ -147,10 +147,7 @@ async fn requests_end_with_an_answer_or_the_reason() {
     assert_eq!(ada.request("bea", "sum", vec![1, 2, 3]).await.as_deref(), Ok(&b"6"[..]));
     assert_eq!(ada.request("bea", "sum", "panic").await, Err(RequestError::Dropped));
     let long = ada.request("bea", "sum", "long").await;
-    assert!(
-        matches!(&long, Err(RequestError::Failed(why)) if why.contains("16777216 is the limit")),
-        "{long:?}"
-    );
+    assert!(matches!(&long, Err(RequestError::Failed(why)) if why.contains("(limit 16777216)")), "{long:?}");
     assert_eq!(ada.request("bea", "sum", "longest").await.map(|answer| answer.len()), Ok(MAX_PAYLOAD_LEN));
     let within = Duration::from_millis(300);
     let late = ada.request_within("bea", Message::new("sum", "slow"), within).await;

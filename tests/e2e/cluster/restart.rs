@@ -90,12 +90,12 @@ async fn no_call_fails_during_a_rolling_restart() {
     // The supervisors do not start these members again.
     let stopped = boss.rolling_restart().only("services").patience(Duration::from_secs(3)).run(drop).await;
     assert!(
-        matches!(&stopped, Err(RestartError::NotBack { member, state: "away", .. }) if member == "ada"),
+        matches!(&stopped, Err(RestartError::NotBack { member, state: "offline", .. }) if member == "ada"),
         "{stopped:?}"
     );
     boss.describe(|details| drop(details.metadata.insert("role".to_owned(), "boss".to_owned())))
         .await
         .expect("told");
     let refused = boss.rolling_restart().only("role=boss").run(drop).await.expect_err("its program goes on");
-    assert!(refused.to_string().contains("boss was not restarted"), "{refused}");
+    assert!(refused.to_string().contains("failed to restart boss"), "{refused}");
 }

@@ -218,7 +218,7 @@ async fn a_member_that_answers_with_errors_loses_its_weight() {
         errors
     };
     let learned = async {
-        while !ada.explain("bea").contains("calls of search: weight 0.") {
+        while !ada.explain("bea").contains("service search: routing weight 0.") {
             errors(10).await;
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -227,9 +227,11 @@ async fn a_member_that_answers_with_errors_loses_its_weight() {
     errors(50).await;
     assert!(errors(200).await <= 4, "only trial calls: {}", ada.explain("bea"));
     let (bad, good) = (ada.explain("BEA"), ada.explain("cleo"));
-    assert!(bad.contains("more than the best member. Lately 100 in 100 failed"), "{bad}");
+    assert!(bad.contains("higher than the best member's. Recently, 100% of calls failed"), "{bad}");
     assert!(
-        good.contains("calls of search: full weight. Lately 0 in 100 failed, and an answer took"),
+        good.contains(
+            "service search: full routing weight. Recently, 0% of calls failed, and the response time was"
+        ),
         "{good}"
     );
 }

@@ -150,7 +150,7 @@ async fn transaction_is_atomic_whichever_member_crashes() {
     transfer(cid, 10).await.expect("it is committed");
     assert_eq!(bank.balances().await, [990, 10]);
     let refused = transfer(cid, 5_000).await.expect_err("there is not enough").to_string();
-    assert_eq!(refused, "account at ada can't do its part: there are only 990 left");
+    assert_eq!(refused, "participant account on ada rejected the transaction: there are only 990 left");
     assert_eq!(bank.balances().await, [990, 10]);
     let twice = cid.transaction().add("ada", "account", "1").add("ada", "account", "2").commit().await;
     assert!(matches!(twice, Err(TransactionError::Twice { .. })));

@@ -93,7 +93,7 @@ async fn a_block_comes_whole_from_the_first_holder_that_has_it() {
     };
     assert_eq!(misses.len(), 4, "{misses:?}");
     assert!(
-        misses[2].ends_with("it has sent something else") && misses[3].ends_with("it is too slow"),
+        misses[2].ends_with("size or checksum mismatch") && misses[3].ends_with("timed out"),
         "{misses:?}"
     );
     assert_eq!(files(&inbox), 1, "nothing is left of the attempts");

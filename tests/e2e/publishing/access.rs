@@ -63,7 +63,7 @@ fn address_of_an_absent_machine_shows_a_page_and_stays_its_own() {
     let page = rig.ingress.visit(&["-H", "Accept: text/html", url]);
     assert_has(&page, &[" 503", "retry-after: 30", "text/html", "has been offline since"]);
     let mut other = rig.up("other", &flags, "other offers");
-    other.expect_log("belongs to another machine", STEP_TIMEOUT).expect("a refusal");
+    other.expect_log("is in use by another node", STEP_TIMEOUT).expect("a refusal");
     succeeds(&mut rig.operator(&["publish", "release", "photos"]));
     expect_line(&mut other, "is published");
     succeeds(&mut rig.operator(&["revocations", "add", "other"]));

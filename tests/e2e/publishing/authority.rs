@@ -86,7 +86,7 @@ fn publish_until(words: &str, mut answer: impl FnMut(&str, &str, Value) -> (u16,
 fn revoked_certificate_is_ordered_again_as_the_rate_limit_allows() {
     let mut chain = None;
     let mut was_named = false;
-    publish_until("the authority asks to wait 3600 s", move |url, path, payload| match path {
+    publish_until("authority asked to retry after 3600 s", move |url, path, payload| match path {
         "/newOrder" | "/order" if chain.is_none() => (200, order(url, "ready")),
         "/finalize" | "/order" => {
             chain.get_or_insert_with(|| certificate(&decode(&payload["csr"])));
@@ -108,7 +108,7 @@ fn revoked_certificate_is_ordered_again_as_the_rate_limit_allows() {
 
 #[test]
 fn refusal_by_caa_is_named() {
-    publish_until("a CAA record for web-home.example.test forbids", |url, _, _| {
+    publish_until("a CAA record for web-home.example.test does not allow", |url, _, _| {
         let mut order = order(url, "invalid");
         order["error"] = problem("caa");
         (200, order)

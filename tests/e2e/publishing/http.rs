@@ -43,7 +43,7 @@ fn service_gets_the_request_as_it_was_sent_with_the_visitors_address() {
         assert_has(&ingress.visit(&[version, &format!("{WEB}/v1/status")]), &["get /v1/status"]);
         assert_has(
             &ingress.visit(&[version, "https://other.example.test/v1/status"]),
-            &[" 404", "nothing is published"],
+            &[" 404", "no site is published"],
         );
         let range = ingress.visit(&[version, "--range", "4800040-", &format!("{WEB}/sound.wav")]);
         assert_has(&range, &[" 206", "content-range: bytes 4800040-4800043/4800044"]);
@@ -116,19 +116,19 @@ fn each_limit_has_its_own_answer() {
     expect_line(&mut up, "web is published");
     assert_has(
         &rig.ingress.visit(&["https://dead-home.example.test"]),
-        &[" 502", "its service gives no valid answer"],
+        &[" 502", "the service did not return a valid response"],
     );
     let hold =
         |url: &str| started(&mut rig.ingress.curl(&["--no-buffer", &format!("{url}/events")]), "first");
     let _first = hold("https://one-home.example.test");
     assert_has(
         &rig.ingress.visit(&["https://one-home.example.test"]),
-        &[" 503", "retry-after", "as its owner allows"],
+        &[" 503", "retry-after", "visitor limit set by its owner"],
     );
-    assert_has(&rig.ingress.visit(&[WEB]), &[" 503", "as the server allows it"]);
+    assert_has(&rig.ingress.visit(&[WEB]), &[" 503", "hosting this site has reached its visitor limit"]);
     succeeds(&mut rig.operator(&["publish", "allow", "home"]));
     let _second = hold(WEB);
-    assert_has(&rig.ingress.visit(&[WEB]), &[" 429", "your address has too many"]);
+    assert_has(&rig.ingress.visit(&[WEB]), &[" 429", "too many concurrent requests from your ip address"]);
     assert_has(&rig.ingress.visit(&["--interface", "127.0.0.2", WEB]), &[" 200"]);
 }
 

@@ -88,7 +88,7 @@ fn one_line_makes_a_bare_debian_reachable_and_it_upgrades_over_its_own_connectio
     // The restart cuts this session, so its exit code says nothing.
     ssh(&format!("meetpoint upgrade --force --release-key {}", release_key())).output().expect("it runs");
     let log = || fs::read_to_string(root.join("var/log/meetpoint-up.log")).unwrap_or_default();
-    wait_until(|| log().contains("with the new program"), log);
+    wait_until(|| log().contains("with the new binary"), log);
     wait_until(|| ssh("true").output().expect("it runs").status.success(), log);
 
     assert!(succeeds(&mut inside(&home, &root, "meetpoint up --uninstall")).contains("stopped and removed"));

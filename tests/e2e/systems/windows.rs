@@ -146,7 +146,9 @@ fn windows_and_linux_use_each_others_ports() {
     // Wine makes Ctrl-C of this signal.
     send_signal(office.id(), Signal::SIGINT);
     assert_eq!(office.wait(STEP_TIMEOUT).expect("it ends").code(), Some(0), "{}", office.output());
-    from_office.expect_log("joins by itself", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+    from_office
+        .expect_log("joining the cluster as a separate node", STEP_TIMEOUT)
+        .unwrap_or_else(|error| panic!("{error}"));
     let is_listening =
         || pair.office.run_in(|| TcpStream::connect("127.0.0.1:7003").is_ok()).expect("the host");
     wait_until(is_listening, || from_office.output().to_string());
@@ -221,7 +223,7 @@ fn windows_and_linux_send_each_other_files() {
     fs::rename(pair.folder.path().join("appdata"), &folder).expect("a new name");
 
     fs::write(folder.join("KEY"), "another file").expect("a file");
-    fails(&mut pair.linux(&["send", "papers", "office"]), "two files are called");
+    fails(&mut pair.linux(&["send", "papers", "office"]), "duplicate file name");
 
     succeeds(&mut pair.windows.meetpoint(&["send", r"In Box\papers\*.TXT", r"C:\In Box\papers\key", "home"]));
     let inbox = pair.folder.path().join("in");
@@ -254,12 +256,12 @@ fn a_service_on_windows_keeps_its_offers_over_an_upgrade_and_is_removed() {
     );
     let said =
         succeeds(&mut pair.windows.meetpoint(&["upgrade", "--force", "--release-key", &release_key()]));
-    assert!(said.contains("the service restarts"), "{said}");
+    assert!(said.contains("restarting the service"), "{said}");
     for copy in ["My Programs/meetpoint.exe", "Program Files/Meetpoint/meetpoint.exe"] {
         assert!(fs::read(pair.windows.path(copy)).expect("the program") == program, "{copy}");
     }
     let log = || fs::read_to_string(pair.windows.path("Program Files/Meetpoint/up.log")).unwrap_or_default();
-    wait_until(|| log().contains("with the new program"), log);
+    wait_until(|| log().contains("with the new binary"), log);
     let is_started =
         || pair.windows.run("net", &["start", "meetpoint-up"]).output().expect("it runs").status.success();
     wait_until(is_started, log);
@@ -267,7 +269,7 @@ fn a_service_on_windows_keeps_its_offers_over_an_upgrade_and_is_removed() {
     assert!(!pair.offers_of_office().contains("first"));
 
     assert!(succeeds(&mut pair.windows.meetpoint(&["up", "--uninstall"])).contains("stopped and removed"));
-    fails(&mut pair.windows.meetpoint(&["offer", "more=1"]), "does not run");
+    fails(&mut pair.windows.meetpoint(&["offer", "more=1"]), "is not running");
 }
 
 #[test]

@@ -64,17 +64,17 @@ fn explain_names_the_rule_for_an_owner_and_a_tag() {
     admin.run("nodes", 0, "ben db,eu");
     admin.run("nodes bob", 0, "owner ben tags db,eu");
     admin.write("rules.json", RULES);
-    admin.run("rules set rules.json", 0, "rules: 1");
+    admin.run("rules set rules.json", 0, "(1 rule,");
     admin.write("shown.json", &admin.run("rules show", 0, "backups"));
-    admin.run("rules set shown.json", 0, "rules: 1");
+    admin.run("rules set shown.json", 0, "(1 rule,");
     admin.run(
         "explain alice bob",
         0,
-        "rules[0] (backups) lets alice reach bob: connect No rule lets bob reach alice.",
+        "rules[0] (backups) allows alice to reach bob: connect No rule allows bob to reach alice.",
     );
     admin.run("explain alice bob --json", 0, "access_b_to_a");
     admin.run("nodes set bob --clear", 0, "owner -, tags -");
-    admin.run("explain alice bob", 0, "No rule lets alice reach bob.");
+    admin.run("explain alice bob", 0, "No rule allows alice to reach bob.");
     admin.run("rules remove", 0, "removed");
     assert!(!admin.run("explain alice bob", 0, "alice").contains("No rule"));
 }
@@ -87,7 +87,7 @@ fn join_tokens_and_invitations_take_an_owner_and_tags() {
     invite(&admin, "ann");
     // These rules let no machine reach the node of `invite`.
     admin.write("rules.json", RULES);
-    admin.run("rules set rules.json", 0, "rules: 1");
+    admin.run("rules set rules.json", 0, "(1 rule,");
     invite(&admin, "ben");
 }
 
@@ -119,7 +119,7 @@ fn an_issuer_is_added_by_its_public_key_only() {
     admin.write("key", KEY);
     admin.run("issuers add app --key key --issuer backend", 0, "meetpoint:default");
     admin.run("issuers list", 0, "app backend meetpoint:default EdDSA");
-    admin.run("issuers remove app", 0, "removed app");
+    admin.run("issuers remove app", 0, "removed issuer app");
     admin.run("issuers remove app", 1, "unknown_issuer");
 }
 
@@ -128,7 +128,7 @@ fn a_user_is_locked_out_and_let_in_again() {
     let admin = Operator::new();
     admin.run("users lock idp|a/b?c", 0, "locked out");
     admin.run("users list", 0, "idp|a/b?c");
-    admin.run("users unlock idp|a/b?c", 0, "may join again");
+    admin.run("users unlock idp|a/b?c", 0, "unlocked user");
     admin.run("users list --json", 0, "[]");
 }
 
@@ -141,8 +141,8 @@ fn a_scoped_token_works_within_its_scopes_until_it_is_revoked() {
     admin.run("api-tokens list", 0, "ci read,invite default 20");
     admin.run("tokens create --admin-token-file token", 0, "mpj1");
     admin.run("users lock ann --admin-token-file token", 1, "scope");
-    admin.run("api-tokens revoke ci", 0, "revoked ci");
-    admin.run("tokens create --admin-token-file token", 1, "does not accept");
+    admin.run("api-tokens revoke ci", 0, "revoked API token ci");
+    admin.run("tokens create --admin-token-file token", 1, "rejected the token");
 }
 
 #[test]

@@ -139,7 +139,7 @@ fn failed_backup_leaves_no_incomplete_file() {
     let output = limited.args(command.get_args()).arg(&file).output().expect("it runs");
     assert_eq!(output.status.code(), Some(1));
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("too large") && said.contains("nothing was written"), "{said}");
+    assert!(said.contains("too large") && said.contains("no backup was saved"), "{said}");
     assert!(names(&target).is_empty(), "{:?}", names(&target));
 
     // A killed command leaves a partial file, which the next one removes.
@@ -156,10 +156,10 @@ fn failed_backup_leaves_no_incomplete_file() {
     let damaged = dir.path().join("damaged");
     for (bytes, says) in [
         (whole[..whole.len() / 2].to_vec(), "damaged"),
-        (b"SQLite format 3\0".to_vec(), "not a backup"),
-        (Vec::new(), "not a backup"),
+        (b"SQLite format 3\0".to_vec(), "not a Meetpoint backup"),
+        (Vec::new(), "not a Meetpoint backup"),
         (b"\x1F\x8B\x08".to_vec(), "gunzip"),
-        (std::fs::read(server.data.join("admin-token")).expect("a token"), "not a backup"),
+        (std::fs::read(server.data.join("admin-token")).expect("a token"), "not a Meetpoint backup"),
     ] {
         std::fs::write(&damaged, bytes).expect("written");
         let output = run(&["restore", "--verify", text(&damaged)]);
@@ -174,9 +174,9 @@ fn failed_backup_leaves_no_incomplete_file() {
     for (target, says) in [
         (target.as_path(), "is a directory"),
         (Path::new("/dev/null"), "not a regular file"),
-        (&registry, "belongs to a server"),
-        (&token, "belongs to a server"),
-        (&unmounted, "is a link to a file that is not there"),
+        (&registry, "is reserved for a server's own data"),
+        (&token, "is reserved for a server's own data"),
+        (&unmounted, "is a broken symbolic link"),
     ] {
         let output = server.operate(&["backup", "--force"]).arg(target).output().expect("it runs");
         let said = String::from_utf8_lossy(&output.stderr);
@@ -200,7 +200,7 @@ fn failed_backup_leaves_no_incomplete_file() {
     // A registry alone is not a backup: it has no keys.
     server.process.terminate().expect("a clean end");
     let output = run(&["restore", "--verify", text(&server.data.join("meetpoint.db"))]);
-    assert!(String::from_utf8_lossy(&output.stderr).contains("not a backup"));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("not a Meetpoint backup"));
 }
 
 /// A backup is piped into a restoration, as with ssh from one machine to another.
@@ -262,7 +262,7 @@ fn an_interrupted_backup_leaves_nothing() {
         assert_eq!(process.wait().expect("an end").code(), Some(INTERRUPTED));
         let mut said = String::new();
         process.stderr.take().expect("a pipe").read_to_string(&mut said).expect("text");
-        assert!(said.contains("interrupted; nothing was written"), "{said}");
+        assert!(said.contains("interrupted; no backup was saved"), "{said}");
         assert_eq!(names(dir.path()), ["a", "token"]);
         assert_eq!(std::fs::read(&file).expect("the older one"), b"an older one");
     }
@@ -292,7 +292,7 @@ fn backup_on_a_full_server_disk_fails_without_harm() {
         let output = back_up();
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{said}");
-        assert!(said.contains("disk_full") && said.contains("free space"), "{said}");
+        assert!(said.contains("disk_full") && said.contains("free up space"), "{said}");
         assert_eq!(names(dir.path()), ["disk"]);
         let drafts = names(&server.data).into_iter().filter(|name| name.contains("draft"));
         assert_eq!(drafts.collect::<Vec<_>>(), [""; 0]);

@@ -31,7 +31,7 @@ impl Pair {
         };
 
         let leader = start("first", &[]);
-        leader.logs("this server leads");
+        leader.logs("became the leader");
         let follower = start("second", &["--join", &leader.raft.expect("an address").to_string()]);
         let pair = Self { leader, follower };
         pair.until(&pair.follower, "/v1/servers", |_, list| {

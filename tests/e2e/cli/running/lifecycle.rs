@@ -63,7 +63,7 @@ async fn a_reload_applies_to_the_server_that_received_it() {
     for (server, other) in [(&pair.follower, &pair.leader), (&pair.leader, &pair.follower)] {
         write(server, "relay-allow-peer = [\"127.0.0.0/8\"]");
         server.signal(Signal::SIGHUP);
-        server.logs("changed=[\"relay-allow-peer\"]");
+        server.logs("changed=\"relay-allow-peer\"");
         assert!(permits_loopback(&pair, server).await);
         assert!(!permits_loopback(&pair, other).await);
 
@@ -90,7 +90,7 @@ async fn a_follower_keeps_its_reloaded_settings_when_it_begins_to_lead() {
     let mut held = client(&pair, &pair.leader).await;
     held.allocate().await;
     pair.leader.signal(Signal::SIGTERM);
-    pair.follower.logs("this server leads");
+    pair.follower.logs("became the leader");
 
     let stream = TcpStream::connect(pair.follower.http).expect("a connection");
     let response = raw_request(stream, "", "GET", "/v1/status", "").expect("a response");
@@ -107,10 +107,10 @@ async fn check_drain(drains_leader: bool, begin: impl Fn(&Pair, &Server)) {
     let mut alice = node(server, "alice", &[]);
 
     begin(&pair, server);
-    server.logs("draining: no new nodes");
+    server.logs("draining: rejecting new nodes");
     pair.until(server, "/readyz", |status, body| status == 503 && body.to_string().contains("draining"));
     pair.until(server, "/node/status", |_, body| body["status"] == "draining");
-    other.logs("this server leads");
+    other.logs("became the leader");
     pair.until(other, "/readyz", |status, _| status == 200);
     pair.until(other, "/node/status", |_, body| body["status"] == "running");
 
@@ -121,7 +121,7 @@ async fn check_drain(drains_leader: bool, begin: impl Fn(&Pair, &Server)) {
 
     alice.terminate().expect("an exit");
     allocation.stop().await.release().await;
-    server.logs("drained: no node is connected");
+    server.logs("drain complete; all nodes have disconnected");
     bob.terminate().expect("an exit");
     said(&mut bob, "left");
 
@@ -155,7 +155,7 @@ fn the_nodes_of_a_draining_follower_move_to_another_server() {
     pair.follower.signal(Signal::SIGTERM);
     let moved = said(&mut alice, "joined");
     assert!(moved["server"].to_string().contains(&pair.leader.http.to_string()), "{moved}");
-    pair.follower.logs("drained: no node is connected");
+    pair.follower.logs("drain complete; all nodes have disconnected");
 }
 
 #[test]
@@ -167,6 +167,6 @@ fn a_seed_reloads_on_sighup_and_drains_on_sigterm() {
     send_signal(seed.id(), Signal::SIGHUP);
     seed.expect_log("reloaded", STEP_TIMEOUT).expect("a reload");
     send_signal(seed.id(), Signal::SIGTERM);
-    seed.expect_log("drained: no node is connected", STEP_TIMEOUT).expect("a drain");
+    seed.expect_log("drain complete; all nodes have disconnected", STEP_TIMEOUT).expect("a drain");
     assert_eq!(seed.wait(STEP_TIMEOUT).expect("an exit").code(), Some(0), "{}", seed.output());
 }

@@ -14,7 +14,7 @@ use crate::cli::scratch::Scratch;
 use meetpoint_test_support::turn_client::{Client, Stream, TRANSPORT, Wire};
 
 /// The server's debug log about a rejected node.
-const REJECTION_LOG: &str = "rejected source=";
+const REJECTION_LOG: &str = "join rejected source=";
 /// RFC 8656, section 19: the codes for a forbidden peer, and for too many allocations.
 const FORBIDDEN: Option<u16> = Some(403);
 const INSUFFICIENT_CAPACITY: Option<u16> = Some(508);
@@ -63,7 +63,7 @@ async fn reload_applies_reloadable_settings_and_keeps_connections() {
     intrude(&server);
     std::fs::write(&file, INITIAL_CONFIG.replace("info", "debug")).expect("written");
     server.signal(Signal::SIGHUP);
-    server.logs("reloaded certificate=\"same\" tokens=[] changed=[\"log-level\"]");
+    server.logs("reloaded certificate=\"same\" changed=\"log-level\"");
     assert!(server.log(REJECTION_LOG).is_empty(), "{}", server.process.output());
     intrude(&server);
     server.logs(REJECTION_LOG);
@@ -73,7 +73,7 @@ async fn reload_applies_reloadable_settings_and_keeps_connections() {
         ("log-level = \"info\"\nrelay-allocations = 1\nrelay-rate = \"fast\"\n", "relay-rate"),
         (
             "log-level = \"info\"\nrelay-allocations = 1\nrelay-alocations = 1\n",
-            "did you mean relay-allocations",
+            "did you mean `relay-allocations`",
         ),
         ("log-level = \"info\"\nrelay-allocations = 1\nrelay-allow-peer = [\"x\"]\n", "relay-allow-peer"),
         ("log-level = \"loud\"\nrelay-allocations = 1\n", "log-level"),
@@ -84,7 +84,7 @@ async fn reload_applies_reloadable_settings_and_keeps_connections() {
         assert_eq!((status, &told["code"]), (422, &json!("config_refused")), "{told}");
         assert!(told["detail"].as_str().is_some_and(|detail| detail.contains(part)), "{part}: {told}");
         server.signal(Signal::SIGHUP);
-        server.logs_until("reload refused; nothing was changed", |lines| {
+        server.logs_until("failed to reload configuration; keeping the current settings", |lines| {
             lines.iter().any(|line| line.contains(part))
         });
     }
@@ -114,7 +114,7 @@ async fn reload_applies_reloadable_settings_and_keeps_connections() {
     // A token by signal. From here on, the caller's own token is outdated.
     std::fs::write(server.data.join("admin-token"), "another-admin-token\n").expect("written");
     server.signal(Signal::SIGHUP);
-    server.logs("tokens=[\"admin\"]");
+    server.logs("tokens=\"admin\"");
     assert_eq!(server.log(REJECTION_LOG).len(), heard, "it is at info again: {}", server.process.output());
     assert_eq!(reload(&mut caller).0, 401);
     assert_eq!(reload(&mut server.caller()).0, 200);
@@ -176,8 +176,8 @@ async fn reloaded_certificate_applies_only_to_new_connections() {
     let (status, told) = reload(&mut server.caller());
     assert_eq!((status, &told["code"]), (422, &json!("config_refused")), "{told}");
     server.signal(Signal::SIGHUP);
-    server.logs("reload refused; nothing was changed");
-    assert!(!server.log("does not match the key").is_empty(), "{}", server.process.output());
+    server.logs("failed to reload configuration; keeping the current settings");
+    assert!(!server.log("does not match the private key").is_empty(), "{}", server.process.output());
     assert_eq!(shown().await, [first.clone(), first.clone()]);
 
     for by_signal in [true, false] {

@@ -43,27 +43,32 @@ fn json_of(server: &Server, words: &str) -> Value {
 fn entries_go_in_and_come_out_unchanged() {
     let dir = Scratch::new();
     let server = Server::start(&dir.path().join("data"), 0);
-    check(&server, "log read orders", b"", (1, b"", "there is no log orders"));
+    check(&server, "log read orders", b"", (1, b"", "log orders does not exist"));
     check(&server, "log append orders apple --id a", b"", (0, b"1\n", ""));
     check(&server, "log append Orders apple --id a", b"", (0, b"1\n", "an earlier append"));
-    check(&server, "log append orders pear --expect 1", b"", (1, b"", "next number is 2"));
+    check(&server, "log append orders pear --expect 1", b"", (1, b"", "next entry number is 2"));
     check(&server, "log append orders -", b"\xff\r\n\0", (0, b"2\n", ""));
     check(&server, "log read orders --from 2 --raw", b"", (0, b"\xff\r\n\0", ""));
     let lines = "log append orders --lines --id import";
-    check(&server, lines, b"a\r\n\n", (0, b"appended 2 lines, from number 3 to 4\n", ""));
+    check(&server, lines, b"a\r\n\n", (0, b"appended 2 lines as entries 3 to 4\n", ""));
     check(
         &server,
         lines,
         b"a\r\n\nc",
-        (0, b"appended 3 lines, from number 3 to 5 (2 by an earlier attempt)\n", ""),
+        (0, b"appended 3 lines as entries 3 to 5 (2 already stored by an earlier attempt)\n", ""),
     );
     check(&server, "log read orders", b"", (0, b"apple\n\xff\r\n\0\na\n\nc\n", ""));
-    check(&server, "log read orders --from 7", b"", (1, b"", "only 6"));
+    check(
+        &server,
+        "log read orders --from 7",
+        b"",
+        (1, b"", "past the end of the log (the next entry number is 6)"),
+    );
     check(
         &server,
         "log trim orders --before 3",
         b"",
-        (0, b"removing the entries of orders before number 3\n", ""),
+        (0, b"removing entries before number 3 from log orders\n", ""),
     );
     for read in ["log read orders --from 1 --count 1", "log read orders --from 1 --count 1 --follow"] {
         check(&server, read, b"", (0, b"a\n", "entries 1 to 2 were removed"));
@@ -74,7 +79,7 @@ fn entries_go_in_and_come_out_unchanged() {
     json_of(&server, "log configure orders --max-age 7d --max-bytes 140 --refuse-when-full");
     let settings = &json_of(&server, "log configure orders --max-age off")["settings"];
     assert_eq!([&settings["max_age_ms"], &settings["max_bytes"]], [&json!(null), &json!(140)]);
-    check(&server, "log append orders --lines", b"d\ne\n", (1, b"", "line 2 was refused"));
+    check(&server, "log append orders --lines", b"d\ne\n", (1, b"", "line 2 was rejected"));
     let table = b"NAME    ENTRIES  LAST  SIZE   GROUPS  BEHIND  DEAD LETTERS\norders  4        6     131 B  0       -       -\n";
     check(&server, "log list", b"", (0, table, ""));
     assert_eq!(json_of(&server, &format!("backup {}", dir.path().join("backup").display()))["entries"], 4);
@@ -102,13 +107,18 @@ async fn operator_settles_dead_letters_and_deletes_kept_messages() {
     check(&server, "log retry orders billing 2", b"", (0, b"retried entry 2\n", ""));
     assert_eq!(billing.next().await.expect("a job").number, 2);
     check(&server, "log dismiss orders billing 1", b"", (0, b"dismissed entry 1\n", ""));
-    check(&server, "log delete-group orders billing", b"", (0, b"deleted the group billing of orders\n", ""));
+    check(
+        &server,
+        "log delete-group orders billing",
+        b"",
+        (0, b"deleted group billing from log orders\n", ""),
+    );
     check(&server, "log dead-letters orders billing", b"", (1, b"", "billing"));
 
     anna.send("Bob", Message::new("job", "a text").keep(STEP_TIMEOUT)).await.expect("it is kept");
     let waiting = &json_of(&server, "log mailboxes")[0];
     assert_eq!([&waiting["member"], &waiting["messages"]], [&json!("Bob"), &json!(1)]);
-    check(&server, "log mailboxes delete bob", b"", (0, b"nothing is kept for bob any more\n", ""));
+    check(&server, "log mailboxes delete bob", b"", (0, b"deleted all kept messages for bob\n", ""));
     assert_eq!(json_of(&server, "log mailboxes"), json!([]));
 }
 
@@ -145,7 +155,7 @@ fn writer_and_follower_outlive_the_server() {
     let Output { status, stderr, .. } = reader.wait_with_output().expect("it ends");
     assert_eq!((status.code(), &stderr[..]), (Some(0), &b""[..]));
 
-    check(&server, "log delete numbers", b"", (0, b"deleted numbers\n", ""));
+    check(&server, "log delete numbers", b"", (0, b"deleted log numbers\n", ""));
     assert_eq!(follower.wait(STEP_TIMEOUT).expect("it ends").code(), Some(1));
     assert_eq!(json_of(&server, "log list"), json!([]));
 }

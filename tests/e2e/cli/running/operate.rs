@@ -112,7 +112,7 @@ fn events_are_followed_over_a_restart() {
     };
     put(&server, "one@127.0.0.1:4001");
     let kept = String::from_utf8(done(&mut server.operate(&["events"])).stdout).expect("UTF-8");
-    assert!(kept.contains(" UTC  the seed one at 127.0.0.1:4001 is "), "{kept}");
+    assert!(kept.contains(" UTC  seed one at 127.0.0.1:4001 is "), "{kept}");
     let mut follow =
         server.operate(&["events", "--follow", "--json", "--types", "seed:status", "--after", "0"]);
     let mut follow = Process::spawn("follower", &mut follow).expect("it starts");
@@ -187,10 +187,10 @@ fn healthcheck_reports_by_exit_code() {
     check(&["--server", &tls, "--fingerprint", &server.fingerprint], 0, "ready");
     check(&["--http", &format!("0.0.0.0:{}", server.http.port()), "--json"], 0, "true");
     check(&["--server", &tls, "--data", "/nonexistent"], 1, "not trusted");
-    check(&["--server", &silent, "--timeout", "200ms"], 1, "did not answer");
+    check(&["--server", &silent, "--timeout", "200ms"], 1, "no response from");
     check(&["--server", "ftp://x"], 2, "--server");
     server.process.terminate().expect("a clean end");
-    check(&["--server", &plain], 1, "check that the server runs there");
+    check(&["--server", &plain], 1, "check that the server is running");
 }
 
 /// With two servers on a machine, the default address is that of one of them.
@@ -220,7 +220,7 @@ fn wrong_token_error_names_server_and_token_file() {
 fn start_reports_that_nodes_without_udp_are_still_admitted() {
     let dir = Scratch::new();
     let data = dir.path().join("data");
-    let told = "nodes without UDP are admitted";
+    let told = "nodes without UDP connectivity are allowed to join";
     let mut first = Server::start_with(&data, 0, &["--admit-relayed"]);
     assert!(first.log(told).is_empty(), "{}", first.process.output());
     first.process.terminate().expect("a clean end");
@@ -260,7 +260,7 @@ fn commands_print_json_or_text() {
         }
     }
     let alice = String::from_utf8(done(&mut server.operate(&["nodes", "alice"])).stdout).expect("UTF-8");
-    assert!(alice.contains("state      present\n") && alice.contains(" UTC\n"), "{alice}");
+    assert!(alice.contains("state        online\n") && alice.contains(" UTC\n"), "{alice}");
     assert_eq!(json(&mut server.operate(&["relay", "sessions"])), Value::Array(vec![]));
     let unknown = server.operate(&["relay", "kill", "1"]).output().expect("it runs");
     let said = String::from_utf8_lossy(&unknown.stderr);

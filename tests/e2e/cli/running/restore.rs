@@ -32,7 +32,7 @@ fn prepared(dir: &Path, label: &str) -> (std::path::PathBuf, std::path::PathBuf)
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let refused = run(&["restore", "--force", "--data", text(&data), text(&file)]);
     let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(refused.status.code() == Some(1) && said.contains("another server uses"), "{said}");
+    assert!(refused.status.code() == Some(1) && said.contains("in use by another server"), "{said}");
     server.process.terminate().expect("a clean end");
     (data, file)
 }
