@@ -63,13 +63,13 @@ static void null_pointers(void) {
 static void wrong_settings(void) {
     meetpoint_node *node;
     const char *unknown[] = {"server", url, "nmae", "alice", NULL};
-    FAILS(MEETPOINT_ARGUMENT, "there is no setting \"nmae\"", meetpoint_node_start(unknown, &node));
+    FAILS(MEETPOINT_ARGUMENT, "unknown setting \"nmae\"", meetpoint_node_start(unknown, &node));
     const char *unreadable[] = {"server", url, "name", "alice", "start_timeout", "soon", NULL};
     FAILS(MEETPOINT_START, "start_timeout: ", meetpoint_node_start(unreadable, &node));
     const char *odd[] = {"server", url, "name", NULL};
     FAILS(MEETPOINT_ARGUMENT, "name is a null pointer", meetpoint_node_start(odd, &node));
     const char *no_text[] = {"name", "\xff", NULL};
-    FAILS(MEETPOINT_ARGUMENT, "name is not UTF-8", meetpoint_node_start(no_text, &node));
+    FAILS(MEETPOINT_ARGUMENT, "name is not valid UTF-8", meetpoint_node_start(no_text, &node));
     const char *elsewhere[] = {"server", url, "name", "alice", "join_token", token, "cluster", "elsewhere", NULL};
     FAILS(MEETPOINT_REJECTED, "unknown_cluster: ", meetpoint_node_start(elsewhere, &node));
     EXPECT(!strcmp(meetpoint_error_code(), "unknown_cluster"));
@@ -85,13 +85,13 @@ static void streams(meetpoint_connection *to_bob, meetpoint_connection *to_alice
     WORKS(meetpoint_send_write(send, NULL, 0));
     FAILS(MEETPOINT_ARGUMENT, "data is a null pointer", meetpoint_send_write(send, NULL, 1));
     WORKS(meetpoint_connection_accept_bi(to_alice, &back, &recv));
-    FAILS(MEETPOINT_ARGUMENT, "buffer can't have 0 bytes", meetpoint_recv_read(recv, buffer, 0, &length));
+    FAILS(MEETPOINT_ARGUMENT, "invalid length for buffer: 0 bytes", meetpoint_recv_read(recv, buffer, 0, &length));
     FAILS(MEETPOINT_ARGUMENT, "buffer is a null pointer", meetpoint_recv_read(recv, NULL, 1, &length));
     WORKS(meetpoint_recv_read(recv, buffer, sizeof buffer, &length));
     EXPECT(length == 5 && !memcmp(buffer, "hello", 5));
 
     meetpoint_set_timeout(1);
-    FAILS(MEETPOINT_TIMEOUT, "not done within 1 ms", meetpoint_recv_read(recv, buffer, sizeof buffer, &length));
+    FAILS(MEETPOINT_TIMEOUT, "timed out after 1 ms", meetpoint_recv_read(recv, buffer, sizeof buffer, &length));
     meetpoint_set_timeout(PATIENCE);
     WORKS(meetpoint_send_finish(send));
     WORKS(meetpoint_recv_read(recv, buffer, sizeof buffer, &length));
@@ -140,7 +140,7 @@ static void suspension(void) {
     WORKS(meetpoint_node_suspend(phone));
     WORKS(meetpoint_node_network_changed(phone));
     meetpoint_set_timeout(200);
-    FAILS(MEETPOINT_TIMEOUT, "not done", meetpoint_node_connect(phone, "nobody", &connection));
+    FAILS(MEETPOINT_TIMEOUT, "timed out after", meetpoint_node_connect(phone, "nobody", &connection));
     meetpoint_set_timeout(PATIENCE);
     WORKS(meetpoint_node_resume(phone));
     FAILS(MEETPOINT_REFUSED, "peer_offline: ", meetpoint_node_connect(phone, "nobody", &connection));
@@ -151,7 +151,7 @@ static void suspension(void) {
 /* Another thread waits for connections until the node leaves. */
 static void *wait_for_the_end(void *node) {
     meetpoint_connection *connection;
-    FAILS(MEETPOINT_NODE_ENDED, "this node has ended", meetpoint_node_accept(node, &connection));
+    FAILS(MEETPOINT_NODE_ENDED, "this node has shut down", meetpoint_node_accept(node, &connection));
     return NULL;
 }
 

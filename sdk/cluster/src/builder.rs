@@ -427,9 +427,9 @@ mod tests {
     #[tokio::test]
     async fn invalid_settings_are_reported_with_the_right_form() {
         for (seed, says) in [
-            ("192.168.1.10:4369", "write NAME@192.168.1.10:4369"),
-            ("seed1@192.168.1.10", "write seed1@192.168.1.10:PORT"),
-            ("seed1:192.168.1.10:4369", "write seed1@192.168.1.10:4369"),
+            ("192.168.1.10:4369", "use NAME@192.168.1.10:4369"),
+            ("seed1@192.168.1.10", "use seed1@192.168.1.10:PORT"),
+            ("seed1:192.168.1.10:4369", "use seed1@192.168.1.10:4369"),
         ] {
             let why = refusal(Cluster::builder("worker1").secret("x").seed(seed)).await;
             assert!(why.contains(seed) && why.contains(says), "{why}");
@@ -438,7 +438,7 @@ mod tests {
         let builder = || Cluster::builder("worker1").seed("seed1@127.0.0.1:1");
         assert!(refusal(builder().host("eth0")).await.contains("eth0"));
         assert!(refusal(builder().secret(" ")).await.contains("empty"));
-        assert!(refusal(builder().secret("mps1abc")).await.contains("typing error"));
+        assert!(refusal(builder().secret("mps1abc")).await.contains("mistyped"));
         assert!(refusal(builder().secrets(["a", "b", "c"])).await.contains("at most 2"));
     }
 

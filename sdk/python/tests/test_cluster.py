@@ -94,7 +94,7 @@ class Members(unittest.IsolatedAsyncioTestCase):
 
     async def test_the_quorum_rule_is_changed(self) -> None:
         seen = self.bob.watch()
-        with self.assertRaisesRegex(ValueError, "a quorum rule is"):
+        with self.assertRaisesRegex(ValueError, "invalid quorum rule: expected"):
             await self.alice.set_quorum("most")
         with self.assertRaisesRegex(QuorumError, "all work would stop"):
             await self.alice.set_quorum("members 3")
@@ -313,9 +313,9 @@ class Alone(unittest.IsolatedAsyncioTestCase):
     async def test_member_start_errors(self) -> None:
         with self.assertRaisesRegex(meetpoint.StartError, "seed1@192.168.1.10:4369"):
             await Cluster("worker1", seed="127.0.0.1").start()
-        with self.assertRaisesRegex(meetpoint.StartError, "port: "):
+        with self.assertRaisesRegex(meetpoint.StartError, 'invalid port "70000": '):
             await Cluster("worker1", port=70_000).start()
-        with self.assertRaisesRegex(meetpoint.StartError, "has not started"):
+        with self.assertRaisesRegex(meetpoint.StartError, "has not been started"):
             await Cluster("worker1").send("x", "y", b"")
 
 

@@ -62,7 +62,7 @@ class Logs(unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(ArgumentError):
                 await mistake
         await self.log.delete()
-        with self.assertRaisesRegex(LogError, "no log"):
+        with self.assertRaisesRegex(LogError, r"log \S+ does not exist"):
             await soon(reader.__anext__())
 
     async def test_a_block_settles_its_job(self) -> None:
@@ -86,7 +86,7 @@ class Logs(unittest.IsolatedAsyncioTestCase):
         group = (await self.log.info()).groups["billing"]
         self.assertEqual((group.behind, group.aside, group.readers), (0, 0, 1))
         await self.log.delete_group("billing")
-        with self.assertRaisesRegex(LogError, "no group"):
+        with self.assertRaisesRegex(LogError, "group billing does not exist"):
             await soon(billing.__anext__())
 
     async def test_a_cancelled_worker_counts_no_failure(self) -> None:

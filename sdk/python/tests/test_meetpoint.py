@@ -247,12 +247,12 @@ class Alone(unittest.IsolatedAsyncioTestCase):
             (node("alice", expect_network="no"), meetpoint.StartError, "expect_network: expected one of"),
             (node("no name"), meetpoint.StartError, "node name: "),
             (node("alice", cluster="elsewhere"), meetpoint.Rejected, "unknown_cluster: "),
-            (Node("http://127.0.0.1:1", name="alice", start_timeout=0.1), meetpoint.NoServer, "no server: "),
+            (Node("http://127.0.0.1:1", name="alice", start_timeout=0.1), meetpoint.NoServer, "failed to join the cluster: "),
         ]:
             with self.assertRaisesRegex(kind, text) as caught:
                 await wrong.start()
             self.assertIs(type(caught.exception), kind)
-        with self.assertRaisesRegex(meetpoint.StartError, "has not started"):
+        with self.assertRaisesRegex(meetpoint.StartError, "has not been started"):
             await node("alice").connect("bob")
 
     async def test_settings_arrive(self) -> None:

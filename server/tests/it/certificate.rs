@@ -73,7 +73,7 @@ async fn torn_copy_of_the_registry_is_refused() {
     let half = moments[0].len() / 2;
     std::fs::write(&registry, [&moments[0][..half], &moments[1][half..]].concat()).unwrap();
     let refused = Running::start(config(dir.path(), &[])).await.err().unwrap().to_string();
-    assert!(refused.contains("damaged") && refused.contains("meetpoint backup"), "{refused}");
+    assert!(refused.contains("database is corrupt") && refused.contains("meetpoint backup"), "{refused}");
     std::fs::write(&registry, &moments[1]).unwrap();
     Running::start(config(dir.path(), &[])).await.unwrap().stop().await.unwrap();
 }

@@ -43,57 +43,61 @@ async fn a_bad_public_address_is_named() {
     for value in ["https://meet.example.org", "meet.example.org:0", "main@20.0.0.1:8080", "20.0.0"] {
         check(&["--public", value], &["--public", value, "optional port"]).await;
     }
-    check(&["--public", "0.0.0.0"], &["--public 0.0.0.0", "reserved"]).await;
+    check(&["--public", "0.0.0.0"], &["--public 0.0.0.0", "special-purpose"]).await;
     check(&["--public", "20.0.0.1", "--http", "127.0.0.1:0"], &["--public 20.0.0.1", "--http"]).await;
     check(&["--public", "20.0.0.1", "--cluster-network-type", "PRIVATE"], &["--public 20.0.0.1", "PRIVATE"])
         .await;
-    check(&["--relay-ip", "off,auto"], &["--relay-ip", "not both"]).await;
+    check(&["--relay-ip", "off,auto"], &["--relay-ip", "cannot be combined"]).await;
 }
 
 #[tokio::test]
 async fn each_bad_flag_is_named() {
     check(&["--http", "nonsense"], &["--http", "nonsense", "IP:PORT"]).await;
     check(&["--http", "localhost:80"], &["--http", "localhost:80", "IP:PORT"]).await;
-    check(&["--http", "239.1.1.1:80"], &["--http 239.1.1.1", "not an address of one host"]).await;
-    check(&["--http", "20.255.255.1:0"], &["--http 20.255.255.1:0", "does not have this address"]).await;
+    check(&["--http", "239.1.1.1:80"], &["--http 239.1.1.1", "not a valid host address"]).await;
+    check(&["--http", "20.255.255.1:0"], &["--http 20.255.255.1:0", "not assigned to this machine"]).await;
     check(&["--stun", "x"], &["--stun", "IP:PORT"]).await;
-    check(&["--stun", "20.255.255.1:0"], &["--stun 20.255.255.1:0", "does not have this address"]).await;
+    check(&["--stun", "20.255.255.1:0"], &["--stun 20.255.255.1:0", "not assigned to this machine"]).await;
     let three = "127.0.0.1:1,127.0.0.2:1,127.0.0.3:1";
     check(&["--stun", three], &["--stun 127.0.0.3:1", "at most 2"]).await;
     check(&["--stun", "127.0.0.1:7000,127.0.0.2:7001"], &["--stun 127.0.0.2:7001", "same port"]).await;
     check(&["--stun", "127.0.0.1:7000,127.0.0.1:7000"], &["--stun 127.0.0.1:7000", "different"]).await;
-    check(&["--stun", "127.0.0.1:7000,0.0.0.0:7000"], &["--stun 0.0.0.0:7000", "concrete"]).await;
+    check(&["--stun", "127.0.0.1:7000,0.0.0.0:7000"], &["--stun 0.0.0.0:7000", "non-wildcard"]).await;
     check(&["--stun", "127.0.0.1:7000", "--stun-alt-port", "7000"], &["--stun-alt-port 7000"]).await;
     check(&["--stun-alt-port", "70000"], &["--stun-alt-port", "70000"]).await;
     check(&["--stun-tcp", "here"], &["--stun-tcp", "here", "IP:PORT", "off"]).await;
-    check(&["--stun-tcp", "off,127.0.0.1:0"], &["--stun-tcp", "not both"]).await;
+    check(&["--stun-tcp", "off,127.0.0.1:0"], &["--stun-tcp", "cannot be combined"]).await;
     check(&["--relay-kernel"], &["--relay-kernel", "--relay-ip"]).await;
-    check(&["--stun-tls", "239.1.1.1:80"], &["--stun-tls 239.1.1.1", "not an address of one host"]).await;
-    check(&["--stun-tls", "20.255.255.1:0"], &["--stun-tls 20.255.255.1:0", "does not have this address"])
+    check(&["--stun-tls", "239.1.1.1:80"], &["--stun-tls 239.1.1.1", "not a valid host address"]).await;
+    check(&["--stun-tls", "20.255.255.1:0"], &["--stun-tls 20.255.255.1:0", "not assigned to this machine"])
         .await;
     let three = "127.0.0.1:0,[::1]:0,127.0.0.2:0,127.0.0.3:0";
-    check(&["--stun-tls", three], &["--stun-tls 127.0.0.3:0", "at most 2 addresses per family"]).await;
+    check(&["--stun-tls", three], &["--stun-tls 127.0.0.3:0", "at most 2 per address family"]).await;
     check(&["--external-ip", "20.0.0.1:8080"], &["--external-ip", "IP address"]).await;
     check(&["--external-ip", "0.0.0.0"], &["--external-ip 0.0.0.0"]).await;
     check(&["--relay-ip", "here"], &["--relay-ip", "IP address"]).await;
-    check(&["--relay-ip", "0.0.0.0"], &["--relay-ip 0.0.0.0", "not an address of one host"]).await;
-    check(&["--relay-ip", "20.255.255.1"], &["--relay-ip 20.255.255.1:0", "does not have this address"])
+    check(&["--relay-ip", "0.0.0.0"], &["--relay-ip 0.0.0.0", "not a valid host address"]).await;
+    check(&["--relay-ip", "20.255.255.1"], &["--relay-ip 20.255.255.1:0", "not assigned to this machine"])
         .await;
-    check(&["--relay-ip", "127.0.0.1,127.0.0.2"], &["--relay-ip 127.0.0.2", "one address per family"]).await;
+    check(
+        &["--relay-ip", "127.0.0.1,127.0.0.2"],
+        &["--relay-ip 127.0.0.2", "at most one per address family"],
+    )
+    .await;
     for ports in ["5", "0-5", "6-5", "1-65536", "a-b"] {
         check(&["--relay-ports", ports], &["--relay-ports", ports, "MIN-MAX"]).await;
     }
-    check(&["--relay-allow-peer", "10.0.0.1/8"], &["--relay-allow-peer", "behind its prefix"]).await;
+    check(&["--relay-allow-peer", "10.0.0.1/8"], &["--relay-allow-peer", "host bits are set"]).await;
     check(&["--relay-deny-peer", "x"], &["--relay-deny-peer", "ADDRESS/BITS"]).await;
     check(&["--cluster-network-type", "OPEN"], &["--cluster-network-type", "OPEN", "PRIVATE|PUBLIC|DYNAMIC"])
         .await;
     check(&["--node-network-type", "X"], &["--node-network-type", "X", "PRIVATE|PUBLIC"]).await;
     check(&["--seed", "10.0.0.1:80"], &["--seed", "NAME@10.0.0.1:80"]).await;
     check(&["--seed", "a@h"], &["--seed", "a@h:PORT"]).await;
-    check(&["--seed", "a@10.0.0.1:80,a@10.0.0.2:80"], &["--seed a@10.0.0.2:80", "twice"]).await;
-    check(&["--seed", "a@10.0.0.1:80,b@10.0.0.1:80"], &["--seed b@10.0.0.1:80", "twice"]).await;
-    check(&["--join-token", "tooshort"], &["--join-token", "at least 16"]).await;
-    check(&["--join-token", "mpj1aaaaaaaaaaaaaaaaaaaa"], &["--join-token", "typing error"]).await;
+    check(&["--seed", "a@10.0.0.1:80,a@10.0.0.2:80"], &["--seed a@10.0.0.2:80", "duplicate seed"]).await;
+    check(&["--seed", "a@10.0.0.1:80,b@10.0.0.1:80"], &["--seed b@10.0.0.1:80", "duplicate seed"]).await;
+    check(&["--join-token", "tooshort"], &["--join-token", "minimum 16"]).await;
+    check(&["--join-token", "mpj1aaaaaaaaaaaaaaaaaaaa"], &["--join-token", "mistyped"]).await;
     check(&["--admin-token", "tooshort"], &["--admin-token", "16 to 256"]).await;
     check(&["--admin-token-file", "/nonexistent/f"], &["--admin-token-file /nonexistent/f"]).await;
     check(&["--admin-token", "aaaaaaaaaaaaaaaa", "--admin-token-file", "f"], &["--admin-token-file"]).await;
@@ -165,7 +169,7 @@ async fn default_tcp_port_may_be_in_use() {
     let (server, _dir) = Running::fresh(&flags).await;
     assert_eq!((&server.info.stun_tcp, &server.info.stun_tls), (&vec![], &vec![]));
     let told = server.info.warnings.iter().find(|warning| warning.code() == "no_stun_stream").unwrap();
-    assert!(told.to_string().contains(&format!("{addr}, the default of --stun-tcp")), "{told}");
+    assert!(told.to_string().contains(&format!("{addr}, the default for --stun-tcp")), "{told}");
     server.stop().await.unwrap();
     let (server, _dir) = Running::fresh(&["--stun-tcp", "127.0.0.1:0,[::1]:0"]).await;
     assert_eq!((server.info.stun_tcp.len(), server.info.stun_tls.len()), (2, 1));
@@ -191,8 +195,11 @@ async fn bad_certificates_are_named() {
     let (other, garbage) = (write("other", &other_key), write("garbage", "no PEM"));
     check(&["--tls-cert", &garbage, "--tls-key", &key], &["--tls-cert", &garbage, "PEM certificate"]).await;
     check(&["--tls-cert", &cert, "--tls-key", &garbage], &["--tls-key", &garbage, "PEM private key"]).await;
-    check(&["--tls-cert", &cert, "--tls-key", &other], &["--tls-cert", &cert, "does not match the key"])
-        .await;
+    check(
+        &["--tls-cert", &cert, "--tls-key", &other],
+        &["--tls-cert", &cert, "does not match the private key"],
+    )
+    .await;
     let locked =
         write("locked", "-----BEGIN ENCRYPTED PRIVATE KEY-----\nMA==\n-----END ENCRYPTED PRIVATE KEY-----\n");
     check(&["--tls-cert", &cert, "--tls-key", &locked], &["--tls-key", &locked, "passphrase"]).await;

@@ -43,7 +43,7 @@ async fn check_list(server: &Running, nodes: &[Node; 2]) {
 async fn check_explanation(server: &Running, nodes: &[Node; 2]) {
     let pair = told(server, "alice", "bob").await;
     let text = pair["text"].as_str().unwrap();
-    assert!(text.contains("they met directly ") && text.ends_with(" ago, after 84 ms"), "{text}");
+    assert!(text.contains("they established a direct path ") && text.ends_with(" ago (in 84 ms)"), "{text}");
     let introduction = &pair["introductions"][0];
     assert_eq!((&introduction["outcome"], &introduction["elapsed_ms"]), (&json!("direct"), &json!(84)));
     let [asker, target] = [0, 1].map(|at| &introduction["sides"][at]);
@@ -66,7 +66,7 @@ async fn path_is_explained_by_its_introductions() {
     let pair = told(&server, "alice", "bob").await;
     assert_eq!(pair["introductions"], json!([]));
     let text = pair["text"].as_str().unwrap();
-    assert!(text.ends_with("they were not introduced lately"), "{text}");
+    assert!(text.ends_with("they have not tried to connect recently"), "{text}");
 
     let mut behavior = NatBehavior::default();
     (behavior.mapping, behavior.filtering) =
@@ -166,7 +166,7 @@ async fn a_refused_node_is_shown_with_its_reason() {
         let pair = told(&server, "alice", name).await;
         assert_eq!(pair["nodes"][1]["refused"]["code"], reason);
         let text = pair["text"].as_str().unwrap();
-        assert!(text.contains(&format!("; {name} was refused ({reason}): ")), "{text}");
+        assert!(text.contains(&format!("; {name} was rejected ({reason}): ")), "{text}");
     }
     drop(bob.joins(server.info.http).await);
     let shown = get(&format!("{nodes}/{}", bob.id())).viewer(&server).await.json();

@@ -107,17 +107,27 @@ async fn visitors_certificate_is_checked() {
             "another node's",
             changed(&|c| c.node = Node::new(2, "x", &token).id()),
             Code::BadCertificate,
-            "another",
+            "issued for a different",
         ),
-        ("another name's", changed(&|c| c.name = "bob".parse().unwrap()), Code::BadCertificate, "another"),
+        (
+            "another name's",
+            changed(&|c| c.name = "bob".parse().unwrap()),
+            Code::BadCertificate,
+            "issued for a different",
+        ),
         (
             "another cluster's",
             changed(&|c| c.cluster = "default".parse().unwrap()),
             Code::BadCertificate,
-            "another",
+            "issued for a different",
         ),
         ("over", changed(&|c| c.not_after_unix_s = now_s() - 7200), Code::CertificateExpired, "expired 72"),
-        ("not begun", changed(&|c| c.not_before_unix_s = now_s() + 900), Code::CertificateExpired, "begins "),
+        (
+            "not begun",
+            changed(&|c| c.not_before_unix_s = now_s() + 900),
+            Code::CertificateExpired,
+            "not valid for another ",
+        ),
     ];
     for (what, text, code, detail) in cases {
         let refusal = shows(text).await.unwrap_err();

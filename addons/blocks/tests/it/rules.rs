@@ -43,7 +43,7 @@ async fn invalid_updates_are_reported_by_index_and_the_rest_is_applied() {
         ),
         (r#"{"type":"LOCATION","blockId":"a","data":{}}"#.to_owned(), Some("missing field `held`")),
         (r#"{"type":"TEMPERATURE","blockId":"a","data":{"amount":1e999}}"#.to_owned(), Some("out of range")),
-        (r#"{"type":"TEMPERATURE","blockId":"a","data":{"amount":-1}}"#.to_owned(), Some("more than 0")),
+        (r#"{"type":"TEMPERATURE","blockId":"a","data":{"amount":-1}}"#.to_owned(), Some("greater than 0")),
         (r#"{"type":"WARMTH","blockId":"a","data":{}}"#.to_owned(), Some("unknown variant `WARMTH`")),
         (format!(r#"{{"type":"{long}","blockId":"a","data":{{}}}}"#), Some("...")),
         (
@@ -80,11 +80,11 @@ async fn invalid_batch_is_rejected_with_a_reason() {
         ("", NOW_MS, 1, "1 to 64 visible"),
         ("a b", NOW_MS, 1, "1 to 64 visible"),
         (long.as_str(), NOW_MS, 1, "1 to 64 visible"),
-        ("a", NOW_MS + DAY_MS, 1, "86400 seconds from now"),
-        ("a", NOW_MS - 2 * DAY_MS, 1, "172800 seconds ago"),
-        ("a", 0, 1, "seconds ago"),
-        ("a", u64::MAX, 1, "seconds from now"),
-        ("a", NOW_MS, 1_001, "at most 1000"),
+        ("a", NOW_MS + DAY_MS, 1, "86400 seconds in the future"),
+        ("a", NOW_MS - 2 * DAY_MS, 1, "172800 seconds in the past"),
+        ("a", 0, 1, "seconds in the past"),
+        ("a", u64::MAX, 1, "seconds in the future"),
+        ("a", NOW_MS, 1_001, "(limit 1000)"),
     ] {
         let raw = serde_json::value::to_raw_value(&location("a", true)).expect("JSON");
         let batch =

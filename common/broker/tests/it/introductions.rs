@@ -248,7 +248,7 @@ fn requests_wait_or_fail_with_a_reason() {
     rig.pass(Limits::default().candidate_timeout);
     let refusal = rig.connect_refusal(a).unwrap();
     assert_eq!(refusal.code, Code::NoCandidates);
-    assert!(refusal.hint.contains("no address of node-3"), "{refusal:?}");
+    assert!(refusal.hint.contains("not observed an address for node-3"), "{refusal:?}");
 
     // Cancelled: nothing comes any more.
     let (mut rig, a, _) = two_behind_nats();

@@ -13,10 +13,10 @@ fn settings_are_parsed_and_checked() {
         ("udp_addr", "127.0.0.1:0", ""),
         ("udp_addr", "127.0.0.1", "udp_addr: invalid socket address syntax"),
         ("start_timeout", "2.5", ""),
-        ("start_timeout", "-1", "start_timeout: expected seconds, at most a year"),
-        ("start_timeout", "NaN", "start_timeout: expected seconds, at most a year"),
+        ("start_timeout", "-1", "start_timeout: expected a duration in seconds, between 0 and one year"),
+        ("start_timeout", "NaN", "start_timeout: expected a duration in seconds, between 0 and one year"),
         ("insecure_http", "yes", "insecure_http: provided string was not `true` or `false`"),
-        ("nmae", "alice", "there is no setting \"nmae\""),
+        ("nmae", "alice", "unknown setting \"nmae\""),
     ] {
         let text = builder([(name, value)]).err().map(|failure| failure.text);
         assert_eq!(text.unwrap_or_default(), expect, "{name} = {value}");

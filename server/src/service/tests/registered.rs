@@ -156,8 +156,8 @@ async fn mistyped_name_gets_a_suggestion() {
     let found = service.registered_ids(&cluster, &peers).await.unwrap();
     assert_eq!(found, [Some(home), None, Some(laptop), None, None, Some(laptop), Some(home)]);
     for (peer, hint) in [
-        ("hoem", "no node is called hoem; did you mean home?"),
-        ("printer", "no node is called printer; check the name, or wait until the node has joined"),
+        ("hoem", "no node named hoem; did you mean home?"),
+        ("printer", "no node named printer; check the name, or wait for the node to join"),
     ] {
         let refusal = service.unknown_peer(&cluster, peer).await;
         assert_eq!((refusal.code, refusal.hint.as_str()), (Code::PeerOffline, hint), "{peer}");

@@ -72,7 +72,7 @@ async fn leader_with_a_hung_disk_hands_over_and_recovers() {
     until_metric(first, "meetpoint_disk_hung 1").await;
     let ready = get("/readyz").send(first.http).await;
     ready.assert_problem(503, "not_ready");
-    assert!(ready.text.contains("the disk does not complete writes"), "{ready:?}");
+    assert!(ready.text.contains("disk writes are hanging"), "{ready:?}");
     group
         .until_listed(1, "s0", |one| one["role"] == "follower" && one["warnings"][0]["code"] == "disk_hung")
         .await;
@@ -98,7 +98,7 @@ async fn leader_stays_if_all_disks_hang() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn diverged_copy_is_reported_until_it_is_removed() {
-    const WARNING: &str = "server s1: 3 entries were lost; the former copy is in diverged/17-logs";
+    const WARNING: &str = "server s1: 3 entries were lost; the previous data was saved to diverged/17-logs";
     let dir = tempfile::tempdir().unwrap();
     let group = Group::start(dir.path(), 2).await;
     let second = &group.members[1];
@@ -136,7 +136,7 @@ async fn server_that_lacks_a_store_is_behind_everywhere() {
         group
             .until_listed(0, "s2", |one| one["caught_up"] == false && one["behind"].as_u64() > Some(0))
             .await;
-        until(first.http, "/v1/status", "", |reply| reply.text.contains("server s2 has not caught up")).await;
+        until(first.http, "/v1/status", "", |reply| reply.text.contains("server s2 is lagging behind")).await;
         until_metric(&third, "meetpoint_replication_caught_up 0").await;
         fs::remove_file(obstacle).unwrap();
     }
