@@ -230,7 +230,7 @@ async fn a_port_that_this_machine_translates_is_left_to_the_process() {
 async fn the_process_relays_while_the_other_end_of_a_veth_would_drop_packets() {
     let Some((rig, _, mut call)) = offloaded_call("veth", &[]).await else { return };
     shell(&rig.lab.switch(), "ethtool -K server gro off");
-    rig.expect_log("the kernel does not relay on wan, the process does: the other end of this veth");
+    rig.expect_log("kernel relaying is unavailable on wan; falling back to user space: the veth peer");
     call.until_relayed(100).await;
     shell(&rig.lab.switch(), "ethtool -K server gro on");
     call.until_offloaded(&rig).await;
@@ -247,7 +247,10 @@ async fn two_capabilities_are_enough_and_their_lack_is_logged() {
 
     let rig =
         Rig::start("capabilities", RelayPath::Process, &with("-all"), &["--relay-kernel"]).expect("a lab");
-    rig.expect_log("the kernel does not relay, the process does: loading a program needs the capabilities");
+    rig.expect_log(
+        "kernel relaying is unavailable; falling back to user space: not permitted to load the XDP program; \
+         this requires CAP_BPF",
+    );
     let (_rig, _, mut plain) = call(rig).await;
     for _ in 0..100 {
         plain.round_trip(100).await;

@@ -66,7 +66,7 @@ impl Rig {
         command.args(wrapper).arg(meetpoint());
         let rig = Self { server: Server::start(command, &data.path().join("data"), &args), lab, _data: data };
         if path == RelayPath::Kernel {
-            rig.expect_log("the kernel relays on wan");
+            rig.expect_log("kernel relaying enabled on wan");
         }
         Some(rig)
     }

@@ -204,7 +204,7 @@ pub(crate) mod g5 {
     const DETECTION_TIME: Duration = Duration::from_secs(15);
 
     /// Advice that is wrong here, because each deployment has a relay and speaks TLS.
-    const GUESSES: [&str; 3] = ["no relay", "--public", "answers tls"];
+    const GUESSES: [&str; 3] = ["no relay", "--public", "check that tls is enabled"];
 
     pub(crate) fn failure_is_named(world: &World, fault: &Fault, remains: Remains) {
         let is_outage =

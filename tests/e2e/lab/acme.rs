@@ -248,7 +248,7 @@ fn sealed_offer_has_its_certificate_at_home_and_the_server_one_for_its_name() {
     ]);
     let mut up = started(&mut up, "home offers");
     expect_line(&mut up, "web is published");
-    assert_has(&up.output().to_string(), &["meet.example.test is the name of the server itself"]);
+    assert_has(&up.output().to_string(), &["meet.example.test is reserved for the server itself"]);
     let seen = succeeds(&mut authority.curl(&friend, WEB));
     assert_has(&seen, &["HTTP/2 200", &format!("X-Forwarded-For: {}", friend.public_addr())]);
     assert!(
@@ -257,7 +257,7 @@ fn sealed_offer_has_its_certificate_at_home_and_the_server_one_for_its_name() {
     );
     assert_has(
         &succeeds(&mut authority.curl(&friend, &format!("http://{OWN_NAME}/v1/status"))),
-        &["Nothing is published"],
+        &["No site is published"],
     );
 }
 
@@ -276,7 +276,7 @@ fn name_is_validated_by_http_if_tls_does_not_reach_the_ingress() {
     );
     assert_has(
         &up.output().to_string(),
-        &["has not found this server at web-home.example.test, port 443", "connect"],
+        &["could not reach this server at web-home.example.test on port 443", "connect"],
     );
 }
 

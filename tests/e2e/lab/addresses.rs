@@ -38,14 +38,17 @@ fn a_lost_relay_address_is_reported_or_replaced() {
     shell(&host, &format!("ip addr del {before}/24 dev wan"));
     // Removing a primary address also removes the secondary ones of its network, unless the system promotes them.
     shell(&host, &format!("ip addr replace {after}/24 dev wan"));
-    given.process.expect_log(&format!("does not have the address {before}"), STEP_TIMEOUT).expect("it tells");
+    given
+        .process
+        .expect_log(&format!("address {before} is no longer assigned"), STEP_TIMEOUT)
+        .expect("it tells");
     found.process.expect_log(after, STEP_TIMEOUT).expect("it takes the new one");
     let (status, relay, warnings) = told(&given, &host);
     assert_eq!((status, relay, warnings.contains(&missing)), (503, Value::Bool(false), true));
     let (status, relay, warnings) = told(&found, &host);
     assert_eq!((status, relay, warnings.contains(&missing)), (200, Value::Bool(true), false));
     shell(&host, &format!("ip addr add {before}/24 dev wan"));
-    given.process.expect_log("does not hold any more", STEP_TIMEOUT).expect("it goes on");
+    given.process.expect_log("warning cleared", STEP_TIMEOUT).expect("it goes on");
     // The result of `/readyz` is cached for a moment.
     wait_until(|| told(&given, &host).0 == 200, || format!("{:?}", told(&given, &host)));
     assert!(!told(&given, &host).2.contains(&missing));

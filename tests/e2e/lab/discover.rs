@@ -119,7 +119,10 @@ fn a_node_that_discovers_no_server_exits_with_the_reason() {
         node(&server, &["--discover", &url, "--discover", "file:/nonexistent", "--give-up-after", "1s"]);
     assert_eq!(node.exit_code(), Some(4));
     let said = node.process.output().stderr.join("\n");
-    assert!(said.contains("/other.json: it answers HTTP 404") && said.contains("/nonexistent"), "{said}");
+    assert!(
+        said.contains("/other.json: request failed with HTTP 404") && said.contains("/nonexistent"),
+        "{said}"
+    );
 }
 
 fn on_a_lan(lab: &mut Lab, data: &Path) -> (Server, meetpoint_lab::Host) {

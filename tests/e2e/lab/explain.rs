@@ -12,11 +12,19 @@ use serde_json::Value;
 const CASES: [([NatKind; 2], [&str; 3]); 2] = [
     (
         [NatKind::PortRestricted, NatKind::AddressRestricted],
-        ["alice: a port-restricted NAT", "bob: an address-restricted NAT", "they met directly "],
+        [
+            "alice is behind a port-restricted NAT",
+            "bob is behind an address-restricted NAT",
+            "they established a direct path ",
+        ],
     ),
     (
         [NatKind::SymmetricRandom, NatKind::SymmetricRandom],
-        ["alice: a symmetric NAT", "bob: a symmetric NAT", "both NATs use another port for each destination"],
+        [
+            "alice is behind a symmetric NAT",
+            "bob is behind a symmetric NAT",
+            "both NATs use a different port for each destination",
+        ],
     ),
 ];
 
@@ -58,7 +66,7 @@ fn explain_gives_the_reason_for_a_pairs_path() {
         let pair: Value = serde_json::from_str(&json).expect("JSON");
         let introduction = &pair["introductions"][0];
         let outcome = introduction["outcome"].as_str().expect("an outcome");
-        let is_direct = text.contains("they met directly");
+        let is_direct = text.contains("they established a direct path");
         assert!(if is_direct { outcome == "direct" } else { outcome != "direct" }, "{pair}");
         let offered = introduction["sides"][0]["offered"].as_array().expect("candidates");
         assert!(offered.contains(&"srflx".into()), "{pair}");
@@ -74,8 +82,8 @@ fn ping_tells_why_a_path_is_only_relayed_and_why_there_is_none() {
     let [alice, bob] = [NatKind::SymmetricRandom; 2].map(|kind| lab.node(kind).expect("a host"));
     let (data, relay) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
     for (folder, args, expect) in [
-        ("relay", &["--relay-ip", &relay][..], (Some(0), "relayed; 4 sent, 4 answered")),
-        ("none", &[], (Some(1), "no path to bob: no_path")),
+        ("relay", &["--relay-ip", &relay][..], (Some(0), "relayed; 4 sent, 4 received")),
+        ("none", &[], (Some(1), "failed to connect to bob: no_path")),
     ] {
         let mut server = Server::on_the_internet(&lab, &data.path().join(folder), args);
         let (url, token) = (server.url(), server.join_token());
@@ -87,7 +95,9 @@ fn ping_tells_why_a_path_is_only_relayed_and_why_there_is_none() {
         let output = ping.output().expect("it runs");
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_eq!(output.status.code(), expect.0, "{said}");
-        for part in [expect.1, "bob: a symmetric NAT", "both NATs use another port for each destination"] {
+        for part in
+            [expect.1, "bob is behind a symmetric NAT", "both NATs use a different port for each destination"]
+        {
             assert!(said.contains(part), "{part}: {said}");
         }
         server.process.terminate().expect("a clean end");

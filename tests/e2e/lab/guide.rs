@@ -59,7 +59,7 @@ fn a_program_that_ends_after_its_write_is_heard() {
 fn the_streams_of_the_programs_arrive() {
     let Some(machine) = Machine::new("the_streams_of_the_programs_arrive") else { return };
     let mut bob = started(&mut machine.program("accept"), "listening");
-    greets(example(machine.lab.server(), "", &machine.server, "hello"), "bob answers hello", &mut bob);
+    greets(example(machine.lab.server(), "", &machine.server, "hello"), "bob replied: hello", &mut bob);
     greets(machine.program("send"), "", &mut bob);
     greets(machine.program("path"), "the path is direct", &mut bob);
 }

@@ -126,13 +126,13 @@ fn a_laptop_has_its_homes_address_and_never_the_hotels() {
     let Some(mut lab) = lab_or_skip("a_laptop_has_its_homes_address_and_never_the_hotels") else { return };
     let world = World::new(&mut lab);
     let mut up = started(&mut world.at_home("up --name home --offer internet=20.0.0.1:80"), "home offers");
-    let proxy = world.start_at_laptop("proxy --as laptop --via Home", "by way of");
+    let proxy = world.start_at_laptop("proxy --as laptop --via Home", "to the internet via");
     // A port that is called `internet` is no consent.
-    proxy.expect_log("does not offer laptop the internet", STEP_TIMEOUT).expect("a warning");
+    proxy.expect_log("does not offer internet access to laptop", STEP_TIMEOUT).expect("a warning");
     world.assert_page("home.meet", HOME_V4);
     world.assert_refused("20.0.0.1", 80, NOT_ALLOWED, "meetpoint offer internet");
     succeeds(&mut world.at_home("offer internet web=80 --allow internet=other"));
-    world.assert_refused("20.0.0.1", 80, NOT_ALLOWED, "does not offer laptop");
+    world.assert_refused("20.0.0.1", 80, NOT_ALLOWED, "does not offer internet access to laptop");
 
     succeeds(&mut world.at_home("offer internet --allow internet=laptop"));
     for (host, expect) in [
@@ -150,9 +150,9 @@ fn a_laptop_has_its_homes_address_and_never_the_hotels() {
         let mut curl = world.laptop.command("curl");
         assert_eq!(succeeds(curl.args(["-sS", "--noproxy", "", "--socks5", PROXY, url])), expect);
     }
-    world.assert_refused("site.test", 81, (5, 502), "home can't connect to site.test:81");
-    world.assert_refused("nowhere.test", 80, (4, 502), "home finds no address");
-    world.assert_refused("[2a0f:2::1]", 80, (3, 502), "home can't connect");
+    world.assert_refused("site.test", 81, (5, 502), "home failed to connect to site.test:81");
+    world.assert_refused("nowhere.test", 80, (4, 502), "home failed to resolve");
+    world.assert_refused("[2a0f:2::1]", 80, (3, 502), "home failed to connect");
     world.assert_refused("site.test", 0, (1, 400), "a port from 1");
 
     up.terminate().expect("it ends");
@@ -160,7 +160,7 @@ fn a_laptop_has_its_homes_address_and_never_the_hotels() {
         String::from_utf8_lossy(&world.exchange(b"CONNECT 20.0.0.1:80 HTTP/1.1\r\n\r\n")).contains(" 502 ")
     };
     wait_until(is_absent, || "the home's absence is not reported".to_owned());
-    world.assert_refused("20.0.0.1", 80, (3, 502), "no internet by way of Home");
+    world.assert_refused("20.0.0.1", 80, (3, 502), "cannot reach the internet via Home");
     let _up = started(&mut world.at_home("up --name home --offer internet"), "home offers internet");
     world.assert_page("site.test", HOME_V4);
 }
@@ -175,7 +175,7 @@ fn an_exit_leads_to_its_private_networks_only_if_it_says_so() {
     let up =
         started(&mut world.at_home("up --name home --offer internet,lan --allow lan=other"), "home offers");
     let _shared = world.start_at_laptop("up --name laptop", "laptop offers");
-    let _proxy = world.start_at_laptop("proxy --via home", "by way of");
+    let _proxy = world.start_at_laptop("proxy --via home", "to the internet via");
     // A device in four notations, the home machine twice, a neighbour on its IPv6 link, and its router's public address.
     for host in [
         "nas.test",
@@ -187,18 +187,18 @@ fn an_exit_leads_to_its_private_networks_only_if_it_says_so() {
         "[2a0f::1]",
         "20.0.0.11",
     ] {
-        world.assert_refused(host, 80, NOT_ALLOWED, "does not offer laptop `lan`");
+        world.assert_refused(host, 80, NOT_ALLOWED, "does not offer `lan` to laptop");
     }
 
     succeeds(&mut world.at_home("offer lan --allow lan=laptop"));
     world.assert_page("nas.test", "from 10.0.1.2");
     world.assert_page("[2a0f::1]", HOME_V6);
     for host in ["back.test", "127.0.0.1", "0.0.0.0", "[::1]", "[::ffff:127.0.0.1]", "[fe80::1]"] {
-        world.assert_refused(host, 80, NOT_ALLOWED, "no exit leads");
+        world.assert_refused(host, 80, NOT_ALLOWED, "does not forward to");
     }
 
     world.server.process.kill().expect("SIGKILL");
-    up.expect_log("the server is lost", STEP_TIMEOUT).expect("the loss is noticed");
+    up.expect_log("connection to the server lost", STEP_TIMEOUT).expect("the loss is noticed");
     succeeds(&mut world.at_home("offer --remove lan"));
     world.assert_refused("20.0.0.11", 80, NOT_ALLOWED, "`lan`");
     world.assert_refused("nas.test", 80, NOT_ALLOWED, "`lan`");

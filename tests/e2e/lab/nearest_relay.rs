@@ -66,5 +66,5 @@ fn a_stream_follows_the_nearest_relay() {
     seed.kill().expect("SIGKILL");
     talk_until(&mut alice, |ms| ms > FAR_MS);
     let output = alice.process.output().to_string();
-    assert!(!output.contains("the connection ended"), "{output}");
+    assert!(!output.contains("connection lost; waiting for the peer"), "{output}");
 }

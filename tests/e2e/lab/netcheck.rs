@@ -101,8 +101,8 @@ fn netcheck_finds_the_routers_that_translate() {
     let (url, token) = (server.url(), server.join_token());
     let silence = "add table ip mute; add chain ip mute out { type filter hook output priority filter; }; \
                    add rule ip mute out ip protocol icmp drop";
-    let one_by_its_name = "one address translator: the first router answers from the public address";
-    let two_at_most = "likely 2 address translators, at most";
+    let one_by_its_name = "one NAT (the first router responds from the public address)";
+    let two_at_most = "probably at most 2 NATs";
     let cases: [(NatKind, &[&str], &str); 4] = [
         (NatKind::PortRestricted, &["nft", silence], "unknown"),
         (NatKind::DoubleNat, &["nft", silence], "unknown"),

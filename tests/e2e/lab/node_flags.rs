@@ -56,7 +56,7 @@ fn a_node_without_a_seed_tries_its_own_machine() {
     let output = command(lab.server(), &home, "node --name a --give-up-after 1s").output().expect("it runs");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{errors}");
-    assert!(errors.contains("no seed is given") && errors.contains("127.0.0.1:8080"), "{errors}");
+    assert!(errors.contains("no seed configured") && errors.contains("127.0.0.1:8080"), "{errors}");
     let server = Server::start(lab.server().command(meetpoint()), &home.path().join("data"), &[]);
     started(command(lab.server(), &home, "node --name a --join-token").arg(server.join_token()), "joined");
 }
@@ -71,7 +71,7 @@ fn members_without_a_seed_meet_on_one_machine_and_count_in_their_regions() {
     let first = found(lab.server(), &home, "--datacenter north");
     let second =
         started(&mut command(lab.server(), &home, "cluster start --name second --datacenter south"), "first");
-    second.expect_log("no seed is given", STEP_TIMEOUT).expect("a warning");
+    second.expect_log("no seed configured", STEP_TIMEOUT).expect("a warning");
     let (_, blocks) = first.operate(lab.server(), "GET", "/v1/clusters/default/blocks", "");
     assert_eq!(blocks["regionDistribution"], json!({ "north": 1, "south": 1 }));
 }

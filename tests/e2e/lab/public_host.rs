@@ -68,9 +68,11 @@ fn behind_a_one_to_one_nat_the_address_has_to_be_named() {
     let _names =
         EtcFiles::of(&host, &[("hosts", &format!("{} meet.test\n127.0.1.1 own.test\n", gateway.addr()))]);
     let data = tempfile::tempdir().expect("a directory");
-    for (address, words) in
-        [("auto", "has no public address"), ("10.0.1.2", "is private"), ("own.test", "/etc/hosts")]
-    {
+    for (address, words) in [
+        ("auto", "no public address found"),
+        ("10.0.1.2", "is a private address"),
+        ("own.test", "/etc/hosts"),
+    ] {
         fails(
             host.command(meetpoint()).arg("serve").current_dir(&data).env("MEETPOINT_PUBLIC", address),
             words,

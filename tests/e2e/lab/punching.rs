@@ -96,7 +96,7 @@ fn outcome(mut alice: Node) -> Option<Node> {
             let said = alice.process.output().to_string();
             println!("the punch in flight failed: {said}");
             assert_eq!(status.code(), Some(1), "{said}");
-            assert!(said.contains("no path to bob"), "{said}");
+            assert!(said.contains("failed to connect to bob"), "{said}");
             return None;
         }
         assert!(Instant::now() < end, "neither a path nor a reason: {}", alice.process.output());

@@ -81,7 +81,8 @@ fn an_upgrade_and_its_reversal_are_foretold_and_shown() {
     assert_eq!(rig.check(&mut alice, "alice", "private_only"), Value::Null);
 
     let printed = succeeds(&mut rig.command("seeds put --dry-run main@20.0.0.1:8080"));
-    for part in ["dry run", "becomes effectively PUBLIC", "1 node will be upgraded", "no relay"] {
+    for part in ["dry run", "effective network type changes to PUBLIC", "1 node will be upgraded", "no relay"]
+    {
         assert!(printed.contains(part), "{part}: {printed}");
     }
     let foretold = rig.rest("PUT", "/seeds/main?dry_run=true", PUBLIC_SEED, 200);

@@ -94,7 +94,7 @@ fn a_pair_that_is_relayed_over_tcp_is_listed_and_counted() {
     nodes[0].event("echo");
     let is_counted = |line: &str| line.contains("outcome=\"relay") && !line.ends_with(" 0");
     let metrics = || shell(lab.server(), "curl -sS --noproxy '*' http://127.0.0.1:8080/metrics");
-    server.process.expect_log("introduction ended", FALLBACK_TIMEOUT).expect("the ticket ends");
+    server.process.expect_log("introduction finished", FALLBACK_TIMEOUT).expect("the ticket ends");
     wait_until(|| metrics().lines().any(is_counted), metrics);
     let (_, paths) = server.operate(lab.server(), "GET", "/v1/clusters/default/paths", "");
     assert_eq!(paths["items"][0]["path"], "relay", "{paths}");

@@ -48,7 +48,7 @@ fn start(lab: &mut Lab, data: &Path) -> [Server; 3] {
         let host = lab.node(NatKind::Open).expect("a host");
         let ip = host.addr().to_string();
         let server = serve(&host, &ip, &data.join(number.to_string()), &["--join", &join]);
-        server.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+        server.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
         server
     });
     let [second, third] = others;
@@ -90,13 +90,16 @@ fn relayed_data_goes_on_without_the_leading_server() {
     alice.event("joined");
     alice.event("echo");
     drop(third);
-    second.process.expect_log("no server leads", STEP_TIMEOUT).expect("it notices");
+    second.process.expect_log("no leader available", STEP_TIMEOUT).expect("it notices");
     alice.event("joined");
     alice.event("echo");
     let mut carol = node(&hosts[2], "carol", &["--connect", "bob"]);
     carol.event("echo");
     let stranger = node(&hosts[2], "dave", &[]);
-    second.process.expect_log("a join could not be stored", STEP_TIMEOUT).expect("a new node can't join");
+    second
+        .process
+        .expect_log("failed to save join to the registry", STEP_TIMEOUT)
+        .expect("a new node can't join");
     let said = [&alice, &bob, &carol, &stranger].map(|node| node.process.output().to_string());
     assert!(!said.iter().any(|said| said.contains("\"disconnected\"")), "{said:?}");
 }
@@ -110,7 +113,7 @@ fn a_follower_serves_again_after_a_firewall_has_forgotten_its_connections() {
     let leader = serve(lab.server(), &first_ip, &data.path().join("0"), &[]);
     let join = format!("{first_ip}:8081");
     let follower = serve(&host, &host.addr().to_string(), &data.path().join("1"), &["--join", &join]);
-    follower.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+    follower.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
     let mut alice =
         Node::start(client.command(meetpoint()), &follower.url(), "alice", Some(&leader.join_token()), &[]);
     alice.event("joined");
@@ -143,7 +146,7 @@ fn a_node_leaves_a_server_that_is_cut_off_from_the_others() {
     let [host, alices, bobs] = [(); 3].map(|()| lab.node(NatKind::Open).expect("a host"));
     let join = format!("{}:8081", SERVER_ADDRS[0]);
     let lonely = serve(&host, &host.addr().to_string(), &data.path().join("3"), &["--join", &join]);
-    lonely.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+    lonely.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
     let (token, seeds) = (first.join_token(), data.path().join("seeds"));
     std::fs::write(&seeds, "").expect("a file");
     let more = ["--connect", "bob", "--discover", &format!("file:{}", seeds.display())];
@@ -153,7 +156,7 @@ fn a_node_leaves_a_server_that_is_cut_off_from_the_others() {
     let cut = "nft add table ip f; nft add chain ip f c '{ type filter hook input priority 0; }'
                nft add rule ip f c tcp dport 8081 drop; nft add rule ip f c tcp sport 8081 drop";
     shell(&host, cut);
-    lonely.process.expect_log("no server leads", STEP_TIMEOUT).expect("it notices");
+    lonely.process.expect_log("no leader available", STEP_TIMEOUT).expect("it notices");
     let _bob = Node::start(bobs.command(meetpoint()), &first.url(), "bob", Some(&token), &["--echo"]);
     alice.event("echo");
 }
@@ -169,7 +172,7 @@ fn a_followers_nodes_are_relayed_after_its_relay_address_has_changed() {
     shell(&host, &add);
     let join = format!("{first_ip}:8081");
     let follower = serve_with_relay(&host, stays, "auto", &data.path().join("1"), &["--join", &join]);
-    follower.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+    follower.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
     let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
     let (url, token) = (follower.url(), leader.join_token());
     let mut bob = Node::start(hosts[0].command(meetpoint()), &url, "bob", Some(&token), &["--echo"]);

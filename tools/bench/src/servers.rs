@@ -148,6 +148,17 @@ pub struct MeasuredServer {
     _lab: Lab,
 }
 
+/// Waits until the server logs that the kernel relays. Older builds use a different message.
+fn await_kernel_relaying(server: &Process) -> Result<(), HarnessError> {
+    // Both messages contain this text, but so does the warning that kernel relaying is unavailable.
+    server.expect_log("kernel relay", START_TIMEOUT)?;
+    let is_older_build = server.expect_log("the kernel relays on", Duration::ZERO).is_ok();
+    if !is_older_build {
+        server.expect_log("kernel relaying enabled on", START_TIMEOUT)?;
+    }
+    Ok(())
+}
+
 impl MeasuredServer {
     /// Lays the cable, starts the server for that work, and waits until it answers. `data` is an empty directory.
     pub fn new(contestant: &Contestant, workload: Workload, data: &Path) -> Result<Self, HarnessError> {
@@ -163,7 +174,7 @@ impl MeasuredServer {
         let mut process = Process::spawn(&contestant.name, &mut command)?;
         let mut meter = Meter::new(process.id())?;
         if in_kernel {
-            process.expect_log("the kernel relays on", START_TIMEOUT)?;
+            await_kernel_relaying(&process)?;
             meter = meter.with_kernel_thread(receive_in_thread(lab.server())?)?;
         }
         let mut target = Target {

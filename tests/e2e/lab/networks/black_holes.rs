@@ -19,7 +19,7 @@ fn a_direct_path_that_drops_long_packets_is_left_and_named() {
     };
     let server = SERVER_ADDRS[0];
     rig.site.filter(&format!("ip saddr != {server} ip daddr != {server} meta length > 1000 drop"));
-    echoes(&rig, "drops packets of 1,200 bytes");
+    echoes(&rig, "drops 1,200-byte packets");
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn an_uplink_with_a_small_mtu_is_passed_over_tcp_and_named() {
     };
     rig.site.shrink_mtu();
     prints(&mut rig.ping(&url(8080)), "raise the MTU");
-    prints(&mut rig.command(&url(8080), &["netcheck"]), "raise the MTU");
+    prints(&mut rig.command(&url(8080), &["netcheck"]), "increase the MTU");
 }
 
 #[test]

@@ -11,9 +11,9 @@ use super::{Rig, prints, url};
 fn the_control_port_is_enough() {
     let Some(rig) = Rig::new("the_control_port_is_enough", &[], &[]) else { return };
     rig.site.pass_only(8080);
-    prints(&mut rig.ping(&url(8080)), "gets no answer from the server's UDP port 3478");
+    prints(&mut rig.ping(&url(8080)), "gets no response from UDP port 3478 on the server");
     let found = succeeds(&mut rig.command(&url(8080), &["netcheck"]));
-    assert!(found.contains(":3478 gets no answer") && !found.contains("rejected"), "{found}");
+    assert!(found.contains("no UDP response from 20.0.0.1:3478") && !found.contains("rejected"), "{found}");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_proxy_that_inspects_tls_and_passes_no_websocket_is_named_and_works_once_tru
     const TEST: &str = "a_proxy_that_inspects_tls_and_passes_no_websocket_is_named_and_works_once_trusted";
     let Some(rig) = Rig::new(TEST, &["nginx"], &["--trusted-proxy", "127.0.0.1"]) else { return };
     let (_nginx, authority) = rig.site.behind_reverse_proxy(&rig.lab, "");
-    fails(&mut rig.ping(&url(443)), "signed by \"Office CA\"");
+    fails(&mut rig.ping(&url(443)), "issued by \"Office CA\"");
     let mut node = rig.command(&url(443), &["node", "--json", "--name", "laptop", "--connect", "home"]);
     let _node = started(node.env("SSL_CERT_FILE", authority), r#""event":"echo""#);
     rig.explains("laptop/home", "long polling");
@@ -95,7 +95,7 @@ fn a_captive_portal_is_named_and_waited_for() {
     prints(&mut rig.command(&url(8080), &["netcheck"]), "captive portal");
     let mut up =
         Process::spawn("up", &mut rig.command(&url(8080), &["up", "--name", "laptop"])).expect("it starts");
-    up.expect_log("sign in with a browser at http://hotel.test/login", STEP_TIMEOUT)
+    up.expect_log("open http://hotel.test/login in a browser to sign in", STEP_TIMEOUT)
         .unwrap_or_else(|error| panic!("{error}"));
     shell(&rig.site.router, "nft delete table ip portal");
     let is_up = |line: &str| line.starts_with("laptop offers").then_some(());

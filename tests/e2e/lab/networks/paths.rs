@@ -33,7 +33,10 @@ fn the_prefix_of_nat64_is_looked_up() {
     const TEST: &str = "the_prefix_of_nat64_is_looked_up";
     let Some(rig) = Rig::new(TEST, &["tayga"], &[]).filter(|_| has_tun(TEST)) else { return };
     let _tayga = rig.site.nat64("2a0f:64::");
-    fails(&mut rig.command(&url(8080), &["ping", "home", "--timeout", "12s"]), "no NAT64 led there");
+    fails(
+        &mut rig.command(&url(8080), &["ping", "home", "--timeout", "12s"]),
+        "could not reach the server through NAT64",
+    );
     let _names = EtcFiles::of(&rig.site.host, &[("hosts", "2a0f:64::192.0.0.170 ipv4only.arpa.\n")]);
     prints(&mut rig.ping(&url(8080)), "direct;");
 }
@@ -55,7 +58,7 @@ fn a_network_specific_prefix_leads_to_private_servers_and_peers() {
     shell(&rig.site.host, "ip addr add fd00:2::2/64 dev wan nodad");
     let _names = EtcFiles::of(&rig.site.host, &[("hosts", "fd64:1::192.0.0.170 ipv4only.arpa.\n")]);
     let mut ping = rig.command(url, &["ping", "printer", "--count", "1", "--timeout", "20s"]);
-    prints(ping.env("MEETPOINT_JOIN_TOKEN", token), "1 answered");
+    prints(ping.env("MEETPOINT_JOIN_TOKEN", token), "1 received");
 }
 
 #[test]
@@ -103,8 +106,8 @@ fn ipv6_at_the_server_is_advised() {
         );
         rig.node(&host, &format!("dual{number}"), &[])
     });
-    rig.explains("dual1/dual2", "an IPv6 address at the server");
-    rig.explains("dual1/home", "not introduced lately\"");
+    rig.explains("dual1/dual2", "giving the server an IPv6 address");
+    rig.explains("dual1/home", "have not tried to connect recently\"");
 }
 
 #[test]

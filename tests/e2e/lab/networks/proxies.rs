@@ -43,7 +43,7 @@ fn a_socks_proxy_is_enough() {
     rig.site.filter("drop");
     prints(
         rig.ping(&url(8080)).env("ALL_PROXY", rig.site.proxy("socks5://anna:p%40ss@")),
-        &format!("has the proxy {};", rig.site.proxy("socks5://")),
+        &format!("uses the proxy {};", rig.site.proxy("socks5://")),
     );
 }
 
@@ -59,7 +59,10 @@ fn a_proxy_is_reached_by_tls_if_it_is_trusted() {
     let _tls = listening(&rig.site.router, 443, "socat", &[&listen, &format!("TCP:127.0.0.1:{PROXY_PORT}")]);
     rig.site.filter("reject");
     let proxy = format!("https://{}", rig.site.gateway.addr());
-    fails(rig.command(&url(8080), &["ping", "home", "--timeout", "8s"]).env("HTTPS_PROXY", &proxy), "no TLS");
+    fails(
+        rig.command(&url(8080), &["ping", "home", "--timeout", "8s"]).env("HTTPS_PROXY", &proxy),
+        "TLS handshake failed",
+    );
     prints(rig.ping(&url(8080)).env("HTTPS_PROXY", &proxy).env("SSL_CERT_FILE", authority), "relayed;");
 }
 
@@ -69,10 +72,10 @@ fn the_faults_of_a_proxy_are_named() {
     let _proxy = rig.site.tinyproxy(STRICT);
     rig.site.filter("reject");
     for (start, port, words) in [
-        ("http://", 8080, "a login is required"),
-        ("http://anna:summer@", 8080, "user or password is wrong"),
-        ("http://anna:winter26@", 8443, "many proxies allow port 443 only"),
-        ("ftp://", 8080, "HTTPS_PROXY: expected a proxy"),
+        ("http://", 8080, "authentication required"),
+        ("http://anna:summer@", 8080, "check the username and password"),
+        ("http://anna:winter26@", 8443, "many proxies only allow port 443"),
+        ("ftp://", 8080, "HTTPS_PROXY: invalid proxy URL"),
     ] {
         fails(
             rig.command(&url(port), &["ping", "home", "--timeout", "4s"])

@@ -83,7 +83,7 @@ fn commands_work_on_the_machine_of_a_public_server() {
         let _up = started(&mut home.command("up --name here --offer echo=9001"), "here offers");
         for flags in ["", " --rendezvous https://localhost:8080"] {
             let printed = home.run(&format!("ping here --count 1 --timeout 20s{flags}"));
-            assert!(printed.contains("1 answered"), "{printed}");
+            assert!(printed.contains("1 received"), "{printed}");
         }
         home.node(host, "127.0.0.1", "embedded", &[]).event("classified");
     }

@@ -12,7 +12,7 @@ use meetpoint_test_support::lab::lab_or_skip;
 use super::{CLUSTER, Home, is_seen_at};
 
 /// The words in the log of a seed that is refused.
-const UNKNOWN: &str = "does not know this seed's key";
+const UNKNOWN: &str = "does not recognize this seed's key";
 const NOBODY: u32 = 65_534;
 
 #[test]
@@ -20,7 +20,7 @@ fn a_seed_without_an_address_prints_the_command_that_registers_it() {
     let Some(mut lab) = lab_or_skip("a_seed_without_an_address_prints_the_command") else { return };
     let (home, _office) = Home::in_office(&mut lab, &[]);
     let mut seed = home.start_seed(lab.server(), "cloud", &[&home.invite("cloud")]);
-    let command = |line: &str| Some(line.split_once("run there: meetpoint ")?.1.to_owned());
+    let command = |line: &str| Some(line.split_once("run this on the home server: meetpoint ")?.1.to_owned());
     home.run(&seed.expect_line("a command", STEP_TIMEOUT, command).expect("it is printed"));
     home.wait_for_seed("cloud", "status", "up");
 }
@@ -29,7 +29,7 @@ fn a_seed_without_an_address_prints_the_command_that_registers_it() {
 fn an_invitation_changes_nothing_until_it_is_used_and_enrols_one_machine() {
     let Some(mut lab) = lab_or_skip("an_invitation_enrols_one_machine") else { return };
     let (home, _office) = Home::in_office(&mut lab, &[]);
-    fails(&mut home.command("seeds invite cloud@10.0.9.9:8080"), "10.0.9.9 is private");
+    fails(&mut home.command("seeds invite cloud@10.0.9.9:8080"), "10.0.9.9 is a private address");
     let [withdrawn, invitation] = [(); 2].map(|()| home.invite("cloud@20.0.0.1:8080"));
     home.start_seed(lab.server(), "cloud", &[&withdrawn])
         .expect_log(UNKNOWN, STEP_TIMEOUT)

@@ -58,7 +58,9 @@ fn a_server_links_through_its_proxy_and_reports_why_it_cannot() {
     let seed = format!("{CLUSTER}/seeds/cloud");
     home.wait_for(&seed, |seed| seed["link_error"].to_string().contains("HTTP 403"));
     let list = home.run("seeds list");
-    assert!(list.contains(&format!("proxy {}: HTTP 403", site.proxy("http://"))), "{list}");
+    let proxy = site.proxy("http://");
+    let cause = format!("proxy {proxy}: tunnel to 20.0.0.1:8080 was rejected with HTTP 403");
+    assert!(list.contains(&cause), "{list}");
 
     drop(strict_proxy);
     let _proxy = site.tinyproxy("ConnectPort 8080");
@@ -80,8 +82,8 @@ fn errors_name_the_end_of_the_link_that_is_down() {
     drop(home.add_seed("cloud", lab.server()));
     let is_reported = || {
         let status = home.run("status");
-        assert!(!status.contains("NO RELAY"), "{status}");
-        status.contains("no link to the seed cloud")
+        assert!(!status.contains("no relay is available"), "{status}");
+        status.contains("not connected to seed cloud")
     };
     wait_until(is_reported, || home.run("status"));
 
@@ -96,7 +98,7 @@ fn errors_name_the_end_of_the_link_that_is_down() {
         "--join-token",
         &home.server.join_token(),
     ]);
-    fails(&mut ping, "has no link to its home server");
+    fails(&mut ping, "is not connected to its home server");
 }
 
 /// The office lets out no UDP and no plain TURN, and the seed is behind a cloud's NAT.

@@ -88,7 +88,7 @@ fn a_refused_node_returns_to_the_server_when_that_has_room() {
     );
     home.wait_for("/v1/sites", |sites| sites["items"][0]["state"] == "full");
     let _carol = site.node(&home, lab.server(), "carol", &["--echo"]);
-    home.server.process.expect_log("makes no more (508)", STEP_TIMEOUT).expect("a refusal");
+    home.server.process.expect_log("(508): total allocation limit reached", STEP_TIMEOUT).expect("a refusal");
     drop((alice, bob));
     home.wait_for("/v1/sites", |sites| sites["items"][0]["state"] == "open");
     connects(&mut home.node(&laptop, SERVER_ADDRS[0], "dave", &["--connect", "carol"]), "relayed");

@@ -68,9 +68,9 @@ fn a_turn_client_uses_the_open_seeds_of_a_server_without_a_relay() {
     let call = Process::spawn("call", &mut uclient(&client, &at_west, "tcp", "100000")).expect("it starts");
     home.wait_for_seed("west", "state", "full");
     offers(&home, "region", "us", &[&east]);
-    fails(&mut home.command("seeds drain west --wait --patience 1s"), "not empty yet");
+    fails(&mut home.command("seeds drain west --wait --patience 1s"), "which is still draining");
     drop(call);
-    assert!(home.run("seeds drain west --wait --patience 20s").contains("west is empty"));
+    assert!(home.run("seeds drain west --wait --patience 20s").contains("west is drained"));
     let list = home.run("seeds list");
     let words: Vec<&str> = list.split_whitespace().collect();
     assert!(words.ends_with(&["us", "draining", "0/2"]), "{list}");
@@ -104,7 +104,7 @@ fn a_seed_keeps_the_region_of_its_invitation_and_its_drain_across_a_restart() {
     home.run("seeds drain cloud");
     let mut command = home.command("events --follow --after 0 --types seed:relay");
     let mut events = Process::spawn("events", &mut command).expect("it starts");
-    let is_told = |line: &str| line.ends_with("the seed cloud is draining").then_some(());
+    let is_told = |line: &str| line.ends_with("seed cloud is draining").then_some(());
     events.expect_line("the drain", STEP_TIMEOUT, is_told).expect("an event");
     seed.kill().expect("SIGKILL");
     is_listed("down");
