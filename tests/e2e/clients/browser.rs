@@ -129,8 +129,8 @@ fn check(name: &str, path: RelayPath) {
     let unchanged = &outcomes[TRANSPORTS.len()];
     let is_relayed = (0..2_usize).all(|side| unchanged["selected"][side]["local"] == "relay");
     assert!(is_relayed, "with `iceServers` as they come: {unchanged}");
-    let mut table = Table::new("Chromium", &["connection to the relay", "shows"]);
-    let shows = "data channel messages both ways between two relayed candidates";
+    let mut table = Table::new("Chromium", &["Relay URL", "Test case"]);
+    let shows = "Two-way data channel between two relayed candidates";
     for ((url, protocol), at) in TRANSPORTS.iter().zip(0..) {
         table.row(&[&format!("`{}`", url.replace("ADDR", "HOST")), shows], &judge(&outcomes[at], protocol));
     }

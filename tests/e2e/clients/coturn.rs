@@ -217,7 +217,7 @@ fn check(name: &str, path: RelayPath) {
         threads.into_iter().map(outcome).collect::<Vec<_>>()
     });
     let after = scene.is_serving();
-    let mut table = Table::new("coturn's tools", &["command", "shows"]);
+    let mut table = Table::new("coturn", &["Command", "Test case"]);
     for (case, outcome) in CASES.iter().zip(outcomes) {
         let outcome = match (&after, case.run) {
             (Err(why), Run::Measured(Expected::Unharmed)) => Outcome::Fails(why.clone()),

@@ -1,36 +1,38 @@
-//! `docs/reference/conformance.md`: its sections are printed from the measurements, its introduction is written by hand.
+//! Generates and checks the result tables in `docs/reference/conformance.md`.
+//!
+//! Each table is the entire content of its section. The other sections are written by hand.
 
 use std::fmt;
 use std::fs::File;
 use std::path::Path;
 
-/// Set to write what was measured instead of comparing it.
+/// If this environment variable is set, the tests update the document instead of checking it.
 const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
 
-/// The result of one measurement with a client.
+/// The result of one test case.
 #[derive(Debug, Clone)]
 pub(crate) enum Outcome {
-    /// The client works as the standards say.
+    /// The client and the server behaved as the standards require.
     Passes,
-    /// The client fails. The text is for debugging and not for the document, since it may differ from run to run.
+    /// The test failed. The message is left out of the document because it can vary between runs.
     Fails(String),
-    /// Nothing to measure, with the reason.
+    /// The test was skipped for the given reason.
     DoesNotApply(&'static str),
 }
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Passes => f.write_str("passes"),
-            Self::Fails(_) => f.write_str("**fails**"),
-            Self::DoesNotApply(reason) => write!(f, "does not apply: {reason}"),
+            Self::Passes => f.write_str("Pass"),
+            Self::Fails(_) => f.write_str("**Fail**"),
+            Self::DoesNotApply(reason) => write!(f, "Skipped ({reason})"),
         }
     }
 }
 
-/// A table of the document.
+/// The results for one client, as a Markdown table.
 pub(crate) struct Table {
-    /// The title of the document's section.
+    /// The heading of the section that contains this table.
     title: &'static str,
     text: String,
     failures: Vec<String>,
@@ -39,12 +41,12 @@ pub(crate) struct Table {
 impl Table {
     pub(crate) fn new(title: &'static str, columns: &[&str]) -> Self {
         let mut table = Self { title, text: String::new(), failures: Vec::new() };
-        table.line(columns.iter().copied().chain(["outcome"]));
-        table.line(columns.iter().copied().chain(["outcome"]).map(|_| "---"));
+        table.line(columns.iter().copied().chain(["Result"]));
+        table.line(columns.iter().copied().chain(["Result"]).map(|_| "---"));
         table
     }
 
-    /// Adds a row and prints it at once, because measuring takes a while.
+    /// Adds a row, and prints it immediately to show progress during a long run.
     pub(crate) fn row(&mut self, cells: &[&str], outcome: &Outcome) {
         let name = cells.join(" | ");
         println!("{name} | {outcome}");
@@ -61,28 +63,29 @@ impl Table {
         self.text += &format!("| {} |\n", cells.join(" | "));
     }
 
-    /// Compares the section of the committed document with this table, or rewrites the section.
+    /// Checks that the document contains this table, or updates it if `MEETPOINT_UPDATE` is set.
     ///
     /// # Panics
-    /// If they differ.
+    /// Panics if the table differs from the one in the document.
     pub(crate) fn hold(&self) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/conformance.md");
         // Tests in several processes may update the file concurrently.
         let lock = File::open(&path).expect("docs/reference/conformance.md");
-        lock.lock().expect("a lock");
+        lock.lock().expect("failed to lock the document");
 
         let document = std::fs::read_to_string(&path).expect("docs/reference/conformance.md");
         let heading = format!("\n## {}\n", self.title);
         let section = format!("\n{}", self.text);
-        let start = document.find(&heading).expect("a section of this name") + heading.len();
+        let start = document.find(&heading).expect("section heading not found") + heading.len();
         let end = document[start..].find("\n## ").map_or(document.len(), |at| start + at);
         if std::env::var_os(UPDATE_VARIABLE).is_some() {
             let written = format!("{}{}{}", &document[..start], section, &document[end..]);
-            return std::fs::write(&path, written).expect("docs/reference/conformance.md is written");
+            return std::fs::write(&path, written).expect("failed to write docs/reference/conformance.md");
         }
         assert!(
             document[start..end] == section,
-            "the section \"{}\" of docs/reference/conformance.md is not what was measured:\n{}\n{}\nif that is right:\n    \
+            "the section \"{}\" of docs/reference/conformance.md does not match the test results:\n{}\n{}\n\
+             to accept these results, run:\n    \
              {UPDATE_VARIABLE}=1 cargo test --features privileged-tests --test privileged clients::",
             self.title,
             self.text,

@@ -178,9 +178,8 @@ fn check(name: &str, path: RelayPath) {
         let conn = Arc::new(Framed::connect(server).await?);
         converse(conn, server, credential, target).await
     };
-    let mut table = Table::new("The client of webrtc-rs", &["connection to the relay", "shows"]);
-    let shows =
-        "Allocate, CreatePermission, Send and Data, ChannelBind and ChannelData, with a peer both ways";
+    let mut table = Table::new("webrtc-rs", &["Transport", "Test case"]);
+    let shows = "Allocate, CreatePermission, indications and channels, in both directions";
     table.row(&["UDP", shows], &host.run_in(|| measure(over_udp)).expect("the host"));
     table.row(&["TCP", shows], &host.run_in(|| measure(over_tcp)).expect("the host"));
     table.hold();
