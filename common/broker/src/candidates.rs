@@ -1,7 +1,10 @@
-//! The candidates that a node is shown of its peer, and the ports at which it may guess.
+//! Selects the candidate addresses that a node receives for its peer, and the range of ports that
+//! it may guess.
 //!
-//! Public addresses are shown only if the server has observed the node at their IP. So no node can have others send to a victim. A
-//! node's private addresses are shown in effectively PRIVATE clusters, and else only to peers from which a route may lead there.
+//! A public address is only shared if the server has observed the node at that IP address. This
+//! prevents a node from directing its peers' traffic at a third party. Private addresses are always
+//! shared in clusters that are effectively PRIVATE. In other clusters, they are only shared with
+//! peers that may have a route to them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -15,113 +18,140 @@ use crate::Broker;
 use crate::source::same_site;
 use crate::state::Presence;
 
-/// The prefixes that two addresses of one private network are presumed to share: the usual size of a cloud's network, and that of a
-/// site's unique local addresses (RFC 4193).
+/// The prefix length that two IPv4 addresses in the same private network are assumed to share. This
+/// is the typical size of a cloud network.
 const PRIVATE_PREFIX_V4: u32 = 16;
+/// The prefix length that the unique local IPv6 addresses of one site share (RFC 4193).
 const PRIVATE_PREFIX_V6: u32 = 48;
+/// The lowest port that is guessed. NATs do not assign well-known ports (RFC 4787, REQ-3).
+const FIRST_PORT: u16 = 1_024;
 
 impl Broker {
-    /// Names the private networks that are routed to each other. Without any, addresses with a common prefix are presumed to be.
+    /// Sets the private networks that can reach each other.
+    ///
+    /// If the list is empty, two private addresses are assumed to be able to reach each other when
+    /// they share a prefix.
     #[must_use]
     pub fn with_private_networks(self, private_networks: Vec<RangeInclusive<IpAddr>>) -> Self {
         Self { private_networks, ..self }
     }
 
-    /// True if there is no candidate and no relayed address of `of` for `to`.
-    pub(crate) fn is_nowhere(
+    /// Returns whether `node` is awake and has a candidate or relayed address that can be shared
+    /// with `recipient`.
+    pub(crate) fn has_address_for(
         &self,
         now: Instant,
         effective: EffectiveNetwork,
-        of: &Presence,
-        to: &Presence,
+        node: &Presence,
+        recipient: &Presence,
     ) -> bool {
-        of.is_dormant || (of.relayed(now).is_empty() && self.candidates_for(effective, of, to).is_empty())
+        if node.is_dormant {
+            return false;
+        }
+
+        !node.relayed(now).is_empty() || !self.candidates_for(effective, node, recipient).is_empty()
     }
 
-    /// The candidates of `of` that `to` gets, without relayed addresses.
+    /// Returns the candidates of `node` that are shared with `recipient`, excluding relayed
+    /// addresses.
     pub(crate) fn candidates_for(
         &self,
         effective: EffectiveNetwork,
-        of: &Presence,
-        to: &Presence,
+        node: &Presence,
+        recipient: &Presence,
     ) -> Vec<Candidate> {
         let host = |addr: &SocketAddr| Candidate { kind: CandidateKind::Host, addr: *addr };
-        let local = |addr: &&SocketAddr| addr::classify(addr.ip()) != AddressClass::Public;
-        let locals = of.hosts.iter().filter(local);
+        let is_local = |addr: &&SocketAddr| addr::classify(addr.ip()) != AddressClass::Public;
+        let local_hosts = node.hosts.iter().filter(is_local);
         if effective == EffectiveNetwork::Private {
-            return locals.map(host).collect();
+            return local_hosts.map(host).collect();
         }
-        let mut list: Vec<Candidate> =
-            of.mappings().map(|addr| Candidate { kind: CandidateKind::Srflx, addr }).collect();
-        if let Some(addr) = of.node_addr.filter(|addr| of.has_observed(addr.ip())) {
-            list.push(Candidate { kind: CandidateKind::Mapped, addr });
+
+        let mut candidates: Vec<Candidate> =
+            node.mappings().map(|addr| Candidate { kind: CandidateKind::Srflx, addr }).collect();
+
+        if let Some(addr) = node.node_addr
+            && node.has_observed(addr.ip())
+        {
+            candidates.push(Candidate { kind: CandidateKind::Mapped, addr });
         }
-        list.extend(of.mapped().map(|mapping| Candidate { kind: CandidateKind::Mapped, addr: mapping.addr }));
-        // A node's own public addresses were taken only if they are observed.
-        let observed_hosts =
-            of.hosts.iter().filter(|addr| !local(addr) && !of.mappings().any(|known| known == **addr));
-        list.extend(observed_hosts.map(host));
+        for mapping in node.mapped() {
+            candidates.push(Candidate { kind: CandidateKind::Mapped, addr: mapping.addr });
+        }
+
+        // `hosts` only contains a public address if the server has observed the node there.
+        let public_hosts =
+            node.hosts.iter().filter(|addr| !is_local(addr) && !node.mappings().any(|known| known == **addr));
+        candidates.extend(public_hosts.map(host));
+
         let is_same_site =
-            of.mappings().any(|mine| to.mappings().any(|theirs| same_site(mine.ip(), theirs.ip())));
-        if is_same_site || (of.is_inside && to.is_inside && !list.is_empty()) {
-            list.extend(locals.map(host));
-        } else if !list.is_empty() || !of.relays.is_empty() || of.relay_allocation.is_some() {
-            // These addresses are a guess, so they alone must not cause an introduction.
-            list.extend(locals.filter(|addr| self.may_have_route(to, addr.ip())).map(host));
+            node.mappings().any(|own| recipient.mappings().any(|other| same_site(own.ip(), other.ip())));
+        if is_same_site || (node.is_inside && recipient.is_inside && !candidates.is_empty()) {
+            candidates.extend(local_hosts.map(host));
+        } else if !candidates.is_empty() || !node.relays.is_empty() || node.relay_allocation.is_some() {
+            // A route to these addresses is only a guess, so they must not be enough to trigger an
+            // introduction by themselves.
+            candidates.extend(local_hosts.filter(|addr| self.may_have_route(recipient, addr.ip())).map(host));
         }
-        list.dedup_by_key(|candidate| candidate.addr);
-        list
+
+        candidates.dedup_by_key(|candidate| candidate.addr);
+        candidates
     }
 
-    /// Whether a node may reach a private address of a peer that has another public address.
+    /// Returns whether `from` may have a route to the private address `ip`, which belongs to a peer
+    /// behind a different public address.
     fn may_have_route(&self, from: &Presence, ip: IpAddr) -> bool {
-        let mut own = from.hosts.iter().map(SocketAddr::ip);
-        // Each Docker host has 172.17.0.1.
-        if ip.is_loopback() || own.clone().any(|own| own == ip) {
+        let mut own_ips = from.hosts.iter().map(SocketAddr::ip);
+
+        // An address that both nodes have cannot lead to the peer. For example, every Docker host
+        // has 172.17.0.1.
+        if ip.is_loopback() || own_ips.clone().any(|own| own == ip) {
             return false;
         }
+
         if self.private_networks.is_empty() {
-            return own.any(|own| has_common_prefix(own, ip));
+            return own_ips.any(|own| has_common_prefix(own, ip));
         }
-        let is_named = |ip: IpAddr| self.private_networks.iter().any(|network| network.contains(&ip));
-        is_named(ip) && own.any(is_named)
+
+        let is_listed = |ip: IpAddr| self.private_networks.iter().any(|network| network.contains(&ip));
+        is_listed(ip) && own_ips.any(is_listed)
     }
 }
 
-fn has_common_prefix(one: IpAddr, other: IpAddr) -> bool {
-    match (one, other) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => {
-            (one.to_bits() ^ other.to_bits()).leading_zeros() >= PRIVATE_PREFIX_V4
-        }
-        (IpAddr::V6(one), IpAddr::V6(other)) => {
-            (one.to_bits() ^ other.to_bits()).leading_zeros() >= PRIVATE_PREFIX_V6
-        }
+/// Returns whether two private addresses are likely to be in the same network.
+fn has_common_prefix(a: IpAddr, b: IpAddr) -> bool {
+    match (a, b) {
+        (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros() >= PRIVATE_PREFIX_V4,
+        (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros() >= PRIVATE_PREFIX_V6,
         _ => false,
     }
 }
 
-/// The ports from which `of` may come if its NAT is symmetric. The node's claim chooses the ports, and the IP is one that
-/// was observed.
-pub(crate) fn window(effective: EffectiveNetwork, of: &Presence) -> Option<PortWindow> {
-    let behavior = of.behavior.filter(|_| effective == EffectiveNetwork::Public)?;
-    if !matches!(behavior.mapping, Some(Mapping::AddressDependent | Mapping::AddressAndPortDependent)) {
+/// Returns the range of external ports that a node may send from if its NAT is symmetric.
+///
+/// The ports are derived from the NAT behavior that the node reported, but the IP address is always
+/// one that the server has observed.
+pub(crate) fn window(effective: EffectiveNetwork, node: &Presence) -> Option<PortWindow> {
+    let behavior = node.behavior?;
+    let is_symmetric =
+        matches!(behavior.mapping, Some(Mapping::AddressDependent | Mapping::AddressAndPortDependent));
+    if effective != EffectiveNetwork::Public || !is_symmetric {
         return None;
     }
-    let ip = of.mappings().map(|addr| addr.ip()).find(IpAddr::is_ipv4)?;
+
+    let ip = node.mappings().map(|addr| addr.ip()).find(IpAddr::is_ipv4)?;
     let (first, last) = match behavior.allocator? {
         Allocator::Preserving => return None,
         Allocator::Sequential { delta, newest } => {
             (newest.checked_add(delta)?, newest.saturating_add(delta.saturating_mul(MAX_GUESSED_PORTS)))
         }
-        // The ports that the node has seen are somewhere in the block.
+        // The node has only seen part of the block, so extend the range in both directions.
         Allocator::Block { first, last } => {
-            let unseen = MAX_GUESSED_PORTS.saturating_sub(last.saturating_sub(first)) / 2;
-            (first.saturating_sub(unseen).max(FIRST_PORT), last.saturating_add(unseen))
+            let margin = MAX_GUESSED_PORTS.saturating_sub(last.saturating_sub(first)) / 2;
+            (first.saturating_sub(margin).max(FIRST_PORT), last.saturating_add(margin))
         }
         Allocator::Random => (FIRST_PORT, u16::MAX),
     };
+
     Some(PortWindow { ip, first, last })
 }
-
-/// NATs use no well-known ports (RFC 4787, REQ-3), so none is guessed.
-const FIRST_PORT: u16 = 1_024;

@@ -1,9 +1,13 @@
-//! Introductions: a ticket with its keys, and one half of it for each node.
+//! Introduces two nodes to each other by creating a ticket and sending each node its half.
 //!
-//! A ticket is minted once for two present members, and has one key for each direction, so that a node's own checks can't be
-//! reflected to it. Both nodes are told to start at the same time. A target that is proven to be reachable only answers: it
-//! need not open its NAT, and may find out that strangers reach it. A reachable node that has asked sends too, which saves it half a round
-//! trip, unless its checks could come from a new port.
+//! A ticket authorizes two online members to exchange connectivity checks. It has a separate key
+//! for each direction, so a node's own checks cannot be reflected back to it. Each half includes a
+//! start delay that makes both nodes begin hole punching at the same time.
+//!
+//! A target that is proven to be reachable stays passive and only responds to checks. It has no NAT
+//! to open, and staying silent lets it discover whether unsolicited packets reach it. A reachable
+//! requester still sends checks, which saves half a round trip, unless those checks could come from
+//! a port that the server has not observed.
 
 use std::time::{Duration, Instant};
 
@@ -17,85 +21,108 @@ use crate::candidates::window;
 use crate::state::{Presence, Ticket, Timer};
 use crate::{Broker, millis};
 
-/// Why two nodes are introduced.
+/// The maximum time that a node waits before its first check. A longer delay would cost more than
+/// losing that check.
+const MAX_START_DELAY: Duration = Duration::from_secs(1);
+
+/// The reason for an introduction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// One asked for the other, by this request.
-    Asked(u32),
-    /// More is known about the nodes' NATs or addresses than at the previous introduction.
-    Known,
+    /// One node sent the connect request with this number.
+    Request(u32),
+    /// The broker has learned more about the nodes' NATs or addresses since their last
+    /// introduction.
+    NewInformation,
 }
 
 impl Broker {
-    /// Mints a ticket and sends each node its half.
-    pub(crate) fn introduce(&mut self, now: Instant, asker_conn: ConnId, target_conn: ConnId, cause: Cause) {
+    /// Creates a ticket and sends each node its half.
+    pub(crate) fn introduce(
+        &mut self,
+        now: Instant,
+        requester_conn: ConnId,
+        target_conn: ConnId,
+        cause: Cause,
+    ) {
         let ticket = TicketId::from_bytes(self.random());
         let secret: [u8; 32] = self.random();
-        let (Some(asker), Some(target)) = (self.presence(asker_conn), self.presence(target_conn)) else {
-            return;
-        };
-        let Some(cluster) = self.clusters.get(&asker.cluster) else { return };
+
+        let Some(requester) = self.presence(requester_conn) else { return };
+        let Some(target) = self.presence(target_conn) else { return };
+        let Some(cluster) = self.clusters.get(&requester.cluster) else { return };
+
         let effective = cluster.config.effective;
-        let to_target = direction_key(&secret, &ticket, &asker.node, &target.node);
-        let to_asker = direction_key(&secret, &ticket, &target.node, &asker.node);
         let expires_in_ms = u32::try_from(millis(self.limits.ticket_lifetime)).unwrap_or(u32::MAX);
-        let half = |own: &Presence, peer: &Presence, send_key, recv_key, requests, active| Introduction {
-            requests,
-            ticket,
-            certificate: peer.certificate.clone(),
-            candidates: self.candidates_for(effective, peer, own),
-            send_key,
-            recv_key,
-            start_in_ms: head_start_ms(own, peer),
-            expires_in_ms,
-            active,
-            own: own.behavior,
-            peer: peer.behavior,
-            window: window(effective, peer),
-            peer_rtt_ms: peer.ping.rtt.and_then(|rtt| u32::try_from(millis(rtt)).ok()),
-            probe: false,
-            traceparent: None,
-            permit: cluster.first_permit(own, peer),
-        };
-        // If both are reachable, the one that has asked sends.
-        let asker_active = !asker.proven_reachable() || target.proven_reachable() || has_fixed_port(asker);
+        let build_half =
+            |own: &Presence, peer: &Presence, send_key, recv_key, requests, active| Introduction {
+                requests,
+                ticket,
+                certificate: peer.certificate.clone(),
+                candidates: self.candidates_for(effective, peer, own),
+                send_key,
+                recv_key,
+                start_in_ms: start_delay_ms(own, peer),
+                expires_in_ms,
+                active,
+                own: own.behavior,
+                peer: peer.behavior,
+                window: window(effective, peer),
+                peer_rtt_ms: peer.ping.rtt.and_then(|rtt| u32::try_from(millis(rtt)).ok()),
+                probe: false,
+                traceparent: None,
+                permit: cluster.first_permit(own, peer),
+            };
+
+        // At least one side must send first. If both nodes are reachable, the requester does.
+        let requester_active =
+            !requester.proven_reachable() || target.proven_reachable() || has_fixed_port(requester);
         let target_active = !target.proven_reachable();
+
         let requests = match cause {
-            Cause::Asked(request) => vec![request],
-            Cause::Known => Vec::new(),
+            Cause::Request(request) => vec![request],
+            Cause::NewInformation => Vec::new(),
         };
-        let for_asker = half(asker, target, to_target, to_asker, requests, asker_active);
-        let for_target = half(target, asker, to_asker, to_target, Vec::new(), target_active);
+        let to_target = direction_key(&secret, &ticket, &requester.node, &target.node);
+        let to_requester = direction_key(&secret, &ticket, &target.node, &requester.node);
+        let for_requester =
+            build_half(requester, target, to_target, to_requester, requests, requester_active);
+        let for_target = build_half(target, requester, to_requester, to_target, Vec::new(), target_active);
+
         let event = Event::Introduced {
-            cluster: asker.cluster.clone(),
+            cluster: requester.cluster.clone(),
             ticket,
-            from: asker.node,
+            from: requester.node,
             to: target.node,
-            presences: [asker.id, target.id],
+            presences: [requester.id, target.id],
         };
         let record = Ticket {
-            cluster: asker.cluster.clone(),
-            asker: asker_conn,
+            cluster: requester.cluster.clone(),
+            asker: requester_conn,
             target: target_conn,
-            nodes: [asker.node, target.node],
+            nodes: [requester.node, target.node],
             direct_after: None,
-            is_blind: asker.behavior.is_none() || target.behavior.is_none(),
+            is_blind: requester.behavior.is_none() || target.behavior.is_none(),
             is_target_passive: !target_active,
         };
-        self.watch_introduced(now, asker_conn, record.nodes[1], for_asker.permit.as_deref());
+
+        self.watch_introduced(now, requester_conn, record.nodes[1], for_requester.permit.as_deref());
         self.watch_introduced(now, target_conn, record.nodes[0], for_target.permit.as_deref());
         self.tickets.insert(ticket, record);
-        self.note_pair(now, [asker_conn, target_conn], ticket);
+        self.note_pair(now, [requester_conn, target_conn], ticket);
         self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.ticket_lifetime));
-        self.tell_relays(asker_conn);
+
+        self.tell_relays(requester_conn);
         self.tell_relays(target_conn);
         self.send(target_conn, ServerMessage::Introduction(Box::new(for_target)));
-        self.send(asker_conn, ServerMessage::Introduction(Box::new(for_asker)));
-        self.show_relays(now, asker_conn, target_conn, ticket);
-        self.show_relays(now, target_conn, asker_conn, ticket);
+        self.send(requester_conn, ServerMessage::Introduction(Box::new(for_requester)));
+
+        // Relayed addresses refer to the ticket, so they have to follow the introductions.
+        self.show_relays(now, requester_conn, target_conn, ticket);
+        self.show_relays(now, target_conn, requester_conn, ticket);
         self.outputs.push_back(Output::Event(event));
-        if let Some(asker) = self.presence_mut(asker_conn) {
-            asker.requested.insert(ticket);
+
+        if let Some(requester) = self.presence_mut(requester_conn) {
+            requester.requested.insert(ticket);
         }
         if let Some(target) = self.presence_mut(target_conn) {
             target.targeted.insert(ticket);
@@ -103,29 +130,33 @@ impl Broker {
     }
 }
 
-/// Whether a node has said that it sends to everybody from one port.
+/// Returns whether a node has reported that it uses the same external port for all destinations.
 fn has_fixed_port(presence: &Presence) -> bool {
     let mapping = presence.behavior.and_then(|behavior| behavior.mapping);
     matches!(mapping, Some(Mapping::None | Mapping::EndpointIndependent))
 }
 
-/// How long a node waits, so that both start together: half the difference of their round trips to the server.
-fn head_start_ms(own: &Presence, peer: &Presence) -> u32 {
-    let rtt = |presence: &Presence| presence.ping.rtt.unwrap_or_default();
-    let wait = rtt(peer).saturating_sub(rtt(own)) / 2;
-    u32::try_from(millis(wait.min(MAX_HEAD_START))).unwrap_or(0)
+/// Returns how long `own` has to wait so that it starts at the same time as `peer`.
+///
+/// The node that is closer to the server receives its introduction first, so it waits for half the
+/// difference between the two round-trip times.
+fn start_delay_ms(own: &Presence, peer: &Presence) -> u32 {
+    let own_rtt = own.ping.rtt.unwrap_or_default();
+    let peer_rtt = peer.ping.rtt.unwrap_or_default();
+    let delay = peer_rtt.saturating_sub(own_rtt) / 2;
+
+    u32::try_from(millis(delay.min(MAX_START_DELAY))).unwrap_or(0)
 }
 
-/// The longest wait. A longer one would cost more than a first check that gets lost.
-const MAX_HEAD_START: Duration = Duration::from_secs(1);
-
-/// The key of the checks from one node to the other.
+/// Derives the key that authenticates checks in one direction.
 fn direction_key(secret: &[u8; 32], ticket: &TicketId, from: &NodeId, to: &NodeId) -> TicketKey {
+    let info: [&[u8]; 3] = [b"meetpoint/v1/check", from.as_bytes(), to.as_bytes()];
+
     let mut key = [0; 32];
-    let parts: [&[u8]; 3] = [b"meetpoint/v1/check", from.as_bytes(), to.as_bytes()];
-    #[allow(clippy::expect_used, reason = "HKDF-SHA256 gives up to 8160 bytes")]
+    #[allow(clippy::expect_used, reason = "HKDF-SHA256 can produce up to 8160 bytes")]
     Hkdf::<Sha256>::new(Some(ticket.as_bytes()), secret)
-        .expand_multi_info(&parts, &mut key)
-        .expect("32 bytes are few");
+        .expand_multi_info(&info, &mut key)
+        .expect("32 bytes is a valid HKDF output length");
+
     TicketKey::from_bytes(key)
 }

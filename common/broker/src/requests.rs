@@ -1,10 +1,14 @@
-//! Connect requests, from a node's `connect` until the two nodes are introduced or the request fails.
+//! Handles connect requests, from a node's `connect` message until the two nodes are introduced or
+//! the request fails.
 //!
-//! A request waits for a peer that is not present, if the node wants that, and for a short time until both nodes have an address at
-//! which they can be reached. Each event that may help (a join, an observed or relayed address) retries it.
+//! A request can wait for two things: for an offline peer to join, if the requester set `wait`, and
+//! briefly for both nodes to have an address at which they can be reached. A waiting request is
+//! retried on every event that could unblock it, such as a join or a new observed or relayed
+//! address.
 //!
-//! If the peer is not present and the node does not want to wait, the registry is asked whether there is a node of this name, so
-//! that a typing error is told as such. Under rules it is not asked: absent, forbidden and unknown peers get the same answer.
+//! If the peer is offline and `wait` is not set, the broker looks the name up in the registry, so
+//! that it can distinguish a typo from an offline node. It skips this lookup in clusters with
+//! access rules, where offline, forbidden and unknown peers must all produce the same error.
 
 use std::time::{Duration, Instant};
 
@@ -17,57 +21,69 @@ use crate::introduce::Cause;
 use crate::state::{Presence, Request, Timer};
 use crate::{Broker, millis};
 
-/// The longest name or id of a peer: an id has 52 characters, a name at most 63.
+/// The maximum length of a peer's name or ID in a request. IDs are 52 characters long, and names
+/// are at most 63.
 const MAX_PEER_LEN: usize = 64;
-/// The round trips until a node without UDP has an allocation, through a proxy and a WebSocket.
-const ALLOCATION_TRIPS: u32 = 10;
+/// The number of round trips that a node without UDP needs to create an allocation through a proxy
+/// and a WebSocket.
+const ALLOCATION_ROUND_TRIPS: u32 = 10;
 
-/// Why a request can't become an introduction now.
+/// The reason why a request cannot be granted right now.
 enum Obstacle {
-    /// The peer is not present.
-    Absent,
-    /// One of the two nodes has no candidate yet.
+    /// The peer is offline, unknown or hidden from the requester.
+    Unavailable,
+    /// One of the two nodes has no candidates yet.
     NoCandidates,
-    /// The request fails.
-    Refused(Code),
+    /// The request must be rejected with this error code.
+    Rejected(Code),
 }
 
 impl Broker {
-    pub(crate) fn connect(&mut self, now: Instant, conn: ConnId, request: u32, asked: Request) {
-        let most = self.limits.requests_per_presence;
+    /// Handles a member's `connect` message.
+    pub(crate) fn connect(&mut self, now: Instant, conn: ConnId, request: u32, params: Request) {
+        let max_requests = self.limits.requests_per_presence;
         let Some(presence) = self.presence_mut(conn) else { return };
-        let is_too_long = asked.peer.len() > MAX_PEER_LEN;
-        if presence.requests.len() >= most || is_too_long {
-            let code = if is_too_long { Code::UnknownPeer } else { Code::TooManyIntroductions };
-            return self.fail(conn, request, code);
+
+        if params.peer.len() > MAX_PEER_LEN {
+            return self.fail_request(conn, request, Code::UnknownPeer);
         }
-        presence.requests.insert(request, asked);
-        self.attempt(now, conn, request);
+        if presence.requests.len() >= max_requests {
+            return self.fail_request(conn, request, Code::TooManyIntroductions);
+        }
+
+        presence.requests.insert(request, params);
+        self.try_introduce(now, conn, request);
     }
 
+    /// Cancels a pending request without sending a response.
     pub(crate) fn cancel(&mut self, conn: ConnId, request: u32) {
-        self.take_request(conn, request);
+        self.remove_request(conn, request);
     }
 
-    /// Introduces the two nodes, or lets the request wait or fail.
-    fn attempt(&mut self, now: Instant, conn: ConnId, request: u32) {
+    /// Introduces the two nodes if possible. Otherwise, parks or rejects the request.
+    fn try_introduce(&mut self, now: Instant, conn: ConnId, request: u32) {
         let Some(presence) = self.presence(conn) else { return };
-        let Some(Request { peer, wait }) = presence.requests.get(&request) else { return };
-        let (peer, wait) = (peer.clone(), *wait);
-        match self.find_pair(now, conn, &peer) {
+        let Some(pending) = presence.requests.get(&request) else { return };
+        let peer = pending.peer.clone();
+        let wait = pending.wait;
+
+        match self.resolve_target(now, conn, &peer) {
             Ok(target) => {
-                self.take_request(conn, request);
-                self.introduce(now, conn, target, Cause::Asked(request));
+                self.remove_request(conn, request);
+                self.introduce(now, conn, target, Cause::Request(request));
             }
-            Err(Obstacle::Absent) if wait => self.park(conn, request, &peer),
-            Err(Obstacle::Absent) if self.has_rules(conn) => self.conceal(now, conn, request, &peer),
-            Err(Obstacle::Absent) => self.search(conn, request, peer),
-            Err(Obstacle::Refused(code)) => self.fail(conn, request, code),
+            Err(Obstacle::Unavailable) if wait => self.park(conn, request, &peer),
+            Err(Obstacle::Unavailable) if self.has_rules(conn) => {
+                self.conceal_peer(now, conn, request, &peer)
+            }
+            Err(Obstacle::Unavailable) => self.search_registry(conn, request, peer),
+            Err(Obstacle::Rejected(code)) => self.fail_request(conn, request, code),
             Err(Obstacle::NoCandidates) => {
                 if let Some(target) = self.cluster_of(conn).and_then(|cluster| cluster.find(&peer)) {
                     self.wake(now, target);
                 }
                 self.notify_wanted(now, conn, &peer);
+
                 self.park(conn, request, &peer);
                 let timeout = self.candidate_timeout(conn, &peer);
                 self.timers.set(Timer::Request(conn, request), Some(now + timeout));
@@ -75,71 +91,92 @@ impl Broker {
         }
     }
 
-    /// The wait for candidates, which is longer if either node is on a slow line.
+    /// Returns how long a request waits for candidates. The timeout is extended if either node is
+    /// on a high-latency link.
     fn candidate_timeout(&self, conn: ConnId, peer: &str) -> Duration {
+        let rtt = |conn: ConnId| self.presence(conn).and_then(|presence| presence.ping.rtt);
         let target = self.cluster_of(conn).and_then(|cluster| cluster.find(peer));
-        let trips = target.into_iter().chain([conn]).filter_map(|conn| self.presence(conn)?.ping.rtt);
-        self.limits.candidate_timeout.max(trips.max().unwrap_or_default() * ALLOCATION_TRIPS)
+        let max_rtt = rtt(conn).max(target.and_then(rtt)).unwrap_or_default();
+
+        self.limits.candidate_timeout.max(max_rtt * ALLOCATION_ROUND_TRIPS)
     }
 
-    /// The peer's connection, if an introduction is possible now.
-    fn find_pair(&self, now: Instant, conn: ConnId, peer: &str) -> Result<ConnId, Obstacle> {
-        let asker = self.presence(conn).ok_or(Obstacle::Absent)?;
-        let cluster = self.clusters.get(&asker.cluster).ok_or(Obstacle::Absent)?;
-        let target_conn = cluster.find(peer).ok_or(Obstacle::Absent)?;
+    /// Returns the peer's connection if the two nodes can be introduced now.
+    fn resolve_target(&self, now: Instant, conn: ConnId, peer: &str) -> Result<ConnId, Obstacle> {
+        let requester = self.presence(conn).ok_or(Obstacle::Unavailable)?;
+        let cluster = self.clusters.get(&requester.cluster).ok_or(Obstacle::Unavailable)?;
+        let target_conn = cluster.find(peer).ok_or(Obstacle::Unavailable)?;
         if target_conn == conn {
-            return Err(Obstacle::Refused(Code::SelfConnect));
+            return Err(Obstacle::Rejected(Code::SelfConnect));
         }
-        let target = self.presence(target_conn).ok_or(Obstacle::Absent)?;
-        // A node of an earlier release refuses to meet a peer whose name is not written as it has asked for it.
+        let target = self.presence(target_conn).ok_or(Obstacle::Unavailable)?;
+
+        // Older builds, which send no instance ID, reject an introduction unless the peer's name is
+        // spelled exactly as in their request.
         let is_other_spelling = is_same_name(peer, target.name.as_str()) && peer != target.name.as_str();
-        if (asker.instance.is_none() && is_other_spelling) || !cluster.may_ask(asker, target) {
-            return Err(Obstacle::Absent);
+        if (requester.instance.is_none() && is_other_spelling) || !cluster.may_ask(requester, target) {
+            return Err(Obstacle::Unavailable);
         }
-        let has_watches = cluster.has_watch_for(asker, target) && cluster.has_watch_for(target, asker);
-        if !has_watches || !self.has_room(asker, target) {
-            return Err(Obstacle::Refused(Code::TooManyIntroductions));
+
+        let has_watches =
+            cluster.has_watch_for(requester, target) && cluster.has_watch_for(target, requester);
+        if !has_watches || !self.has_ticket_capacity(requester, target) {
+            return Err(Obstacle::Rejected(Code::TooManyIntroductions));
         }
+
         let effective = cluster.config.effective;
-        if self.is_nowhere(now, effective, asker, target) || self.is_nowhere(now, effective, target, asker) {
+        if !self.has_address_for(now, effective, requester, target)
+            || !self.has_address_for(now, effective, target, requester)
+        {
             return Err(Obstacle::NoCandidates);
         }
+
         Ok(target_conn)
     }
 
-    /// Tells a member without any candidate that a peer asks for it. Then it makes an allocation over TCP or TLS at once,
-    /// instead of waiting until it is sure that no UDP passes.
-    fn notify_wanted(&mut self, now: Instant, asker: ConnId, peer: &str) {
-        let pause = self.limits.candidate_timeout;
-        let Some(asker) = self.presence(asker) else { return };
-        let Some(cluster) = self.clusters.get(&asker.cluster) else { return };
+    /// Notifies a member that has no candidates that a peer wants to connect to it.
+    ///
+    /// The member then creates an allocation over TCP or TLS immediately, instead of waiting until
+    /// it is certain that UDP is blocked.
+    fn notify_wanted(&mut self, now: Instant, requester_conn: ConnId, peer: &str) {
+        let Some(requester) = self.presence(requester_conn) else { return };
+        let Some(cluster) = self.clusters.get(&requester.cluster) else { return };
+        let Some(target_conn) = cluster.find(peer) else { return };
+        let Some(target) = self.presence(target_conn) else { return };
+
         let effective = cluster.config.effective;
-        let has_streams = |conn: &ConnId| self.relays(*conn).any(|relay| relay.tcp.or(relay.tls).is_some());
-        let Some(conn) = cluster.find(peer).filter(has_streams) else { return };
-        let is_lost = |target: &&Presence| {
-            self.is_nowhere(now, effective, target, asker)
-                && target.wanted_at.is_none_or(|at| at + pause <= now)
-        };
-        if effective != EffectiveNetwork::Public || self.presence(conn).filter(is_lost).is_none() {
+        let has_stream_relay = self.relays(target_conn).any(|relay| relay.tcp.or(relay.tls).is_some());
+        if effective != EffectiveNetwork::Public || !has_stream_relay {
             return;
         }
-        if let Some(target) = self.presence_mut(conn) {
+
+        let was_just_notified = target.wanted_at.is_some_and(|at| now < at + self.limits.candidate_timeout);
+        if was_just_notified || self.has_address_for(now, effective, target, requester) {
+            return;
+        }
+
+        if let Some(target) = self.presence_mut(target_conn) {
             target.wanted_at = Some(now);
         }
-        self.send(conn, ServerMessage::Wanted);
-        self.ask(now, conn);
+        self.send(target_conn, ServerMessage::Wanted);
+        self.ask(now, target_conn);
     }
 
-    /// Has the registry say whether there is a node of this name. If it comes meanwhile, the two are introduced.
-    fn search(&mut self, conn: ConnId, request: u32, peer: String) {
+    /// Queries the registry for a node with this name or ID. The request is parked in the meantime,
+    /// so it still succeeds if the peer joins before the registry responds.
+    fn search_registry(&mut self, conn: ConnId, request: u32, peer: String) {
         let Some(presence) = self.presence(conn) else { return };
         let cluster = presence.cluster.clone();
+
         self.park(conn, request, &peer);
         self.outputs.push_back(Output::Search { conn, request, cluster, peer });
     }
 
-    /// Answers for an absent or forbidden peer. A node that comes from an earlier broker first waits for the others.
-    fn conceal(&mut self, now: Instant, conn: ConnId, request: u32, peer: &str) {
+    /// Rejects a request without revealing whether the peer is offline or forbidden.
+    ///
+    /// If the requester has just moved over from a previous broker, or the peer's connection was
+    /// interrupted, the request first waits for the peer to reconnect.
+    fn conceal_peer(&mut self, now: Instant, conn: ConnId, request: u32, peer: &str) {
         let is_returning = self.presence(conn).is_some_and(|presence| presence.access.is_returning);
         let watched = self.watched_peer(conn, peer);
         let may_wait = is_returning || self.cut_off_until(conn, watched).is_some();
@@ -147,62 +184,71 @@ impl Broker {
         if may_wait && self.await_return(now, conn, request, watched) {
             self.park(conn, request, peer);
         } else {
-            self.fail(conn, request, self.absence_code(conn, peer));
+            self.fail_request(conn, request, self.unavailable_code(conn, peer));
         }
     }
 
-    fn absence_code(&self, conn: ConnId, peer: &str) -> Code {
+    /// Returns the error code for an unavailable peer. With access rules, a peer is only reported
+    /// as offline if the requester already knows that it exists.
+    fn unavailable_code(&self, conn: ConnId, peer: &str) -> Code {
         let is_known = !self.has_rules(conn) || self.watched_peer(conn, peer).is_some();
         if is_known { Code::PeerOffline } else { Code::UnknownPeer }
     }
 
+    /// Parses `peer` as a node ID, and returns it if the member at `conn` is watching that node.
     fn watched_peer(&self, conn: ConnId, peer: &str) -> Option<NodeId> {
         let node: NodeId = peer.parse().ok()?;
         self.presence(conn)?.access.watched.contains_key(&node).then_some(node)
     }
 
-    /// There is no such node, or it is away.
+    /// Rejects a request after the registry lookup has found the peer to be unknown or offline.
     pub(crate) fn absent(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
-        if self.take_request(conn, request) {
-            // The cluster may have got rules while the registry was asked.
-            let refusal = if self.has_rules(conn) { Refusal::new(Code::UnknownPeer) } else { refusal };
-            self.send(conn, ServerMessage::ConnectFailed { request, refusal });
+        if !self.remove_request(conn, request) {
+            return;
         }
+
+        // Access rules may have been added to the cluster during the lookup.
+        let refusal = if self.has_rules(conn) { Refusal::new(Code::UnknownPeer) } else { refusal };
+        self.send(conn, ServerMessage::ConnectFailed { request, refusal });
     }
 
-    /// Lets a request wait for its peer.
+    /// Registers a request to be retried when its peer joins or gets new candidates.
     fn park(&mut self, conn: ConnId, request: u32, peer: &str) {
         let Some(presence) = self.presence(conn) else { return };
         let cluster = presence.cluster.clone();
+
         if let Some(cluster) = self.clusters.get_mut(&cluster) {
             cluster.wait_for(peer, (conn, request));
         }
     }
 
-    /// Ends the wait for candidates, or for a peer's return.
+    /// Handles the timeout of a request that was waiting for candidates or for its peer to
+    /// reconnect.
     pub(crate) fn request_timeout(&mut self, now: Instant, conn: ConnId, request: u32) {
-        let asked = self.presence(conn).and_then(|presence| presence.requests.get(&request));
-        let Some(Request { peer, wait }) = asked else { return };
+        let pending = self.presence(conn).and_then(|presence| presence.requests.get(&request));
+        let Some(Request { peer, wait }) = pending else { return };
 
-        match self.find_pair(now, conn, peer) {
-            Err(Obstacle::Absent) if !wait => {
-                let code = self.absence_code(conn, peer);
-                self.fail(conn, request, code);
+        match self.resolve_target(now, conn, peer) {
+            Err(Obstacle::Unavailable) if !wait => {
+                let code = self.unavailable_code(conn, peer);
+                self.fail_request(conn, request, code);
             }
-            // The peer may be recovering from an outage. It responds, or its keepalive closes it.
+            // The peer may be recovering from an outage. Keep waiting until it either responds or
+            // is disconnected by the keepalive timeout.
             Err(Obstacle::NoCandidates) if self.is_unresponsive(conn, peer) => {
                 let timeout = self.candidate_timeout(conn, peer);
                 self.timers.set(Timer::Request(conn, request), Some(now + timeout));
             }
             _ => {
-                let refusal = self.no_candidates(now, conn, peer);
-                self.reject(conn, request, refusal);
+                let refusal = self.no_candidates_error(now, conn, peer);
+                self.reject_request(conn, request, refusal);
             }
         }
     }
 
-    /// Builds a `no_candidates` error. If only one node lacks an address, the hint identifies it.
-    fn no_candidates(&self, now: Instant, conn: ConnId, peer: &str) -> Refusal {
+    /// Builds a `no_candidates` error. If only one of the nodes has no address, the hint identifies
+    /// that node.
+    fn no_candidates_error(&self, now: Instant, conn: ConnId, peer: &str) -> Refusal {
         let refusal = Refusal::new(Code::NoCandidates);
         let Some(node) = self.only_node_without_address(now, conn, peer) else { return refusal };
 
@@ -213,82 +259,100 @@ impl Broker {
              port, or {alternative}",
             node.name
         );
+
         Refusal { hint, ..refusal }
     }
 
+    /// Returns the node that has no address, if this applies to exactly one of the two.
     fn only_node_without_address(&self, now: Instant, conn: ConnId, peer: &str) -> Option<&Presence> {
         let cluster = self.cluster_of(conn)?;
-        let asker = self.presence(conn)?;
-        let target = self.presence(cluster.find(peer)?).filter(|target| cluster.may_ask(asker, target))?;
+        let requester = self.presence(conn)?;
+        let target = self.presence(cluster.find(peer)?)?;
+        if !cluster.may_ask(requester, target) {
+            return None;
+        }
 
-        let has_address = |of, to| !self.is_nowhere(now, cluster.config.effective, of, to);
-        match (has_address(asker, target), has_address(target, asker)) {
+        let effective = cluster.config.effective;
+        let requester_has_address = self.has_address_for(now, effective, requester, target);
+        let target_has_address = self.has_address_for(now, effective, target, requester);
+
+        match (requester_has_address, target_has_address) {
             (true, false) => Some(target),
-            (false, true) => Some(asker),
+            (false, true) => Some(requester),
             _ => None,
         }
     }
 
-    /// Whether a peer was sent `wanted`, and has not responded to the ping that came with it.
-    fn is_unresponsive(&self, asker: ConnId, peer: &str) -> bool {
-        let target = self.cluster_of(asker).and_then(|cluster| self.presence(cluster.find(peer)?));
+    /// Returns whether the peer was sent `wanted` and has not responded to the accompanying ping.
+    fn is_unresponsive(&self, conn: ConnId, peer: &str) -> bool {
+        let target = self.cluster_of(conn).and_then(|cluster| self.presence(cluster.find(peer)?));
         target.is_some_and(|target| target.wanted_at.is_some() && target.ping.is_unanswered)
     }
 
-    fn fail(&mut self, conn: ConnId, request: u32, code: Code) {
+    /// Rejects a request with the default error for `code`.
+    fn fail_request(&mut self, conn: ConnId, request: u32, code: Code) {
         let mut refusal = Refusal::new(code);
         if code == Code::TooManyIntroductions {
+            // All tickets that are active now will have expired by then.
             refusal = refusal.retry_after_ms(millis(self.limits.ticket_lifetime));
         }
-        self.reject(conn, request, refusal);
+
+        self.reject_request(conn, request, refusal);
     }
 
-    fn reject(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
-        self.take_request(conn, request);
+    /// Removes a request and sends the error to the requester.
+    fn reject_request(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
+        self.remove_request(conn, request);
         self.send(conn, ServerMessage::ConnectFailed { request, refusal });
     }
 
-    /// Forgets a request. False if there is none of this number.
-    fn take_request(&mut self, conn: ConnId, request: u32) -> bool {
+    /// Removes a request and cancels its timer. Returns `false` if the request does not exist.
+    fn remove_request(&mut self, conn: ConnId, request: u32) -> bool {
         self.timers.set(Timer::Request(conn, request), None);
+
         let Some(presence) = self.presence_mut(conn) else { return false };
         let Some(Request { peer, .. }) = presence.requests.remove(&request) else { return false };
+
         let cluster = presence.cluster.clone();
         if let Some(cluster) = self.clusters.get_mut(&cluster) {
             cluster.stop_waiting(&peer, (conn, request));
         }
+
         true
     }
 
-    /// A member has joined or has new candidates: tries the requests that wait for it.
+    /// Retries the requests that are waiting for a member, after it has joined or its candidates
+    /// have changed.
     pub(crate) fn retry_waiting_for(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        for (waiter, request) in self.waiting_for(presence) {
-            self.attempt(now, waiter, request);
+
+        for (requester, request) in self.waiting_for(presence) {
+            self.try_introduce(now, requester, request);
         }
     }
 
-    /// A member was cut off: the requests that wait for its candidates now wait for its return.
+    /// Retries the requests that were waiting for a member's candidates when its connection was
+    /// interrupted, so that they wait for it to reconnect instead.
     pub(crate) fn retry_waiting_for_absent(&mut self, now: Instant, presence: &Presence) {
-        for (waiter, request) in self.waiting_for(presence) {
-            self.timers.set(Timer::Request(waiter, request), None);
-            self.attempt(now, waiter, request);
+        for (requester, request) in self.waiting_for(presence) {
+            self.timers.set(Timer::Request(requester, request), None);
+            self.try_introduce(now, requester, request);
         }
     }
 
+    /// Returns the parked requests that refer to a member by name or by ID.
     fn waiting_for(&self, presence: &Presence) -> Vec<(ConnId, u32)> {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return Vec::new() };
         cluster.waiting_for([presence.name.as_str(), &presence.node.to_string()])
     }
 
-    /// A member has new candidates: tries its own requests.
+    /// Retries a member's own requests, for example after its candidates have changed.
     pub(crate) fn retry_own(&mut self, now: Instant, conn: ConnId) {
-        let requests: Vec<u32> = self
-            .presence(conn)
-            .map(|presence| presence.requests.keys().copied().collect())
-            .unwrap_or_default();
+        let Some(presence) = self.presence(conn) else { return };
+        let requests: Vec<u32> = presence.requests.keys().copied().collect();
+
         for request in requests {
-            self.attempt(now, conn, request);
+            self.try_introduce(now, conn, request);
         }
     }
 }

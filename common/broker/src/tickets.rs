@@ -1,7 +1,8 @@
-//! Running tickets: when the two nodes are introduced once more, and how a ticket ends.
+//! Tracks tickets from the introduction until they succeed or expire.
 //!
-//! An introduction does not wait until everything is known. If a NAT's behavior or a node's address becomes known while a
-//! ticket runs and no direct path is there, the two nodes get another ticket.
+//! The broker introduces two nodes without waiting for complete information about them. If it later
+//! learns a node's NAT behavior or a new address while the ticket is still active and no direct
+//! path has been found, it introduces the nodes again with a new ticket.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -16,85 +17,111 @@ use crate::introduce::Cause;
 use crate::state::{Presence, Ticket, Timer};
 
 impl Broker {
-    /// A member has told its NAT's behavior. If one of the two NATs is symmetric, a ticket that was minted before both were
-    /// known is followed by another one.
+    /// Handles a member's report of its NAT behavior.
+    ///
+    /// Port prediction needs the behavior of both NATs. If a ticket was created before both were
+    /// known and one of them turns out to be symmetric, the nodes are introduced again.
     pub(crate) fn behavior_told(&mut self, now: Instant, conn: ConnId, behavior: NatBehavior) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.behavior = Some(behavior);
+
         let cluster = presence.cluster.clone();
         if let Some(source) = self.conns.get(&conn).map(|conn| conn.source.ip()) {
             self.hints.note(now, &cluster, source, behavior);
         }
+
         let Some(presence) = self.presence(conn) else { return };
         let tickets: Vec<TicketId> = presence.requested.iter().chain(&presence.targeted).copied().collect();
         for ticket in tickets {
             let Some(record) = self.tickets.get(&ticket) else { continue };
-            let (asker_conn, target_conn) = (record.asker, record.target);
             if !record.is_blind || record.direct_after.is_some() {
                 continue;
             }
-            let (Some(asker), Some(target)) = (self.presence(asker_conn), self.presence(target_conn)) else {
-                continue;
-            };
-            let both = asker.behavior.is_some() && target.behavior.is_some();
-            let has_room = self.has_room(asker, target);
-            let effective = self.clusters.get(&asker.cluster).map(|cluster| cluster.config.effective);
-            let is_symmetric = effective.is_some_and(|effective| {
-                window(effective, asker).is_some() || window(effective, target).is_some()
+
+            let requester_conn = record.asker;
+            let target_conn = record.target;
+            let Some(requester) = self.presence(requester_conn) else { continue };
+            let Some(target) = self.presence(target_conn) else { continue };
+
+            let are_both_known = requester.behavior.is_some() && target.behavior.is_some();
+            let has_capacity = self.has_ticket_capacity(requester, target);
+            let is_either_symmetric = self.clusters.get(&requester.cluster).is_some_and(|cluster| {
+                let effective = cluster.config.effective;
+                window(effective, requester).is_some() || window(effective, target).is_some()
             });
+
             if let Some(record) = self.tickets.get_mut(&ticket) {
-                record.is_blind = !both;
+                record.is_blind = !are_both_known;
             }
-            if both && has_room && is_symmetric {
-                self.introduce(now, asker_conn, target_conn, Cause::Known);
+            if are_both_known && has_capacity && is_either_symmetric {
+                self.introduce(now, requester_conn, target_conn, Cause::NewInformation);
             }
         }
     }
 
-    /// A member was observed by IPv4, or by IPv6, for the first time. Running tickets were minted without this address, and
-    /// are followed by others, if the peer has an address of that family too.
+    /// Handles the first observation of a member in an address family.
+    ///
+    /// The member's active tickets do not include the new address, so it is introduced again to
+    /// those peers that also have an address in this family.
     pub(crate) fn first_seen(&mut self, now: Instant, conn: ConnId, is_ipv4: bool) {
         let Some(presence) = self.presence(conn) else { return };
-        let running =
-            presence.requested.iter().chain(&presence.targeted).filter_map(|ticket| self.tickets.get(ticket));
-        let unmet = running.filter(|record| record.direct_after.is_none());
-        let pairs: BTreeSet<(ConnId, ConnId)> = unmet.map(|record| (record.asker, record.target)).collect();
-        for (asker_conn, target_conn) in pairs {
-            let (Some(asker), Some(target)) = (self.presence(asker_conn), self.presence(target_conn)) else {
-                continue;
-            };
-            let other = if asker_conn == conn { target } else { asker };
-            if self.has_room(asker, target) && other.mappings().any(|addr| addr.is_ipv4() == is_ipv4) {
-                self.introduce(now, asker_conn, target_conn, Cause::Known);
+
+        let tickets = presence.requested.iter().chain(&presence.targeted);
+        let pairs: BTreeSet<(ConnId, ConnId)> = tickets
+            .filter_map(|ticket| self.tickets.get(ticket))
+            .filter(|record| record.direct_after.is_none())
+            .map(|record| (record.asker, record.target))
+            .collect();
+
+        for (requester_conn, target_conn) in pairs {
+            let Some(requester) = self.presence(requester_conn) else { continue };
+            let Some(target) = self.presence(target_conn) else { continue };
+
+            let peer = if requester_conn == conn { target } else { requester };
+            let shares_family = peer.mappings().any(|addr| addr.is_ipv4() == is_ipv4);
+            if shares_family && self.has_ticket_capacity(requester, target) {
+                self.introduce(now, requester_conn, target_conn, Cause::NewInformation);
             }
         }
     }
 
-    /// A member is observed at another address. Tickets for which it has asked just before still name the old one, and are
-    /// followed by others.
+    /// Handles a change of a member's observed address.
+    ///
+    /// The tickets that the member requested just before the change still list its old address, so
+    /// it is introduced to their targets again.
     pub(crate) fn seen_elsewhere(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        let running = presence.requested.iter().filter_map(|ticket| self.tickets.get(ticket));
-        let unmet = running.filter(|record| record.direct_after.is_none());
-        let targets: BTreeSet<ConnId> = unmet.map(|record| record.target).collect();
+
+        let targets: BTreeSet<ConnId> = presence
+            .requested
+            .iter()
+            .filter_map(|ticket| self.tickets.get(ticket))
+            .filter(|record| record.direct_after.is_none())
+            .map(|record| record.target)
+            .collect();
+
         for target_conn in targets {
-            let (Some(asker), Some(target)) = (self.presence(conn), self.presence(target_conn)) else {
-                continue;
-            };
-            if self.has_room(asker, target) {
-                self.introduce(now, conn, target_conn, Cause::Known);
+            let Some(requester) = self.presence(conn) else { continue };
+            let Some(target) = self.presence(target_conn) else { continue };
+
+            if self.has_ticket_capacity(requester, target) {
+                self.introduce(now, conn, target_conn, Cause::NewInformation);
             }
         }
     }
 
-    /// Both nodes may have one more ticket.
-    pub(crate) fn has_room(&self, asker: &Presence, target: &Presence) -> bool {
-        asker.requested.len() < self.limits.tickets_per_asker
+    /// Returns whether both nodes are below their limits on active tickets.
+    pub(crate) fn has_ticket_capacity(&self, requester: &Presence, target: &Presence) -> bool {
+        requester.requested.len() < self.limits.tickets_per_asker
             && target.targeted.len() < self.limits.tickets_per_target
     }
 
-    /// One side says how its ticket ended. A direct path ends the ticket for both; after a failure the other side may still
-    /// succeed. If the target only answers, the ticket waits for the asker's report, which may show that the target is open.
+    /// Handles one node's report of a ticket's outcome.
+    ///
+    /// A direct path completes the ticket for both nodes. After any other outcome the ticket stays
+    /// active, because the other node may still succeed. A ticket with a passive target also stays
+    /// active until the requester reports, because that report may confirm that the target accepts
+    /// unsolicited packets.
     pub(crate) fn ticket_result(
         &mut self,
         now: Instant,
@@ -102,67 +129,86 @@ impl Broker {
         ticket: TicketId,
         (outcome, rtt): (TicketOutcome, Option<Duration>),
     ) {
-        // A late failure says nothing, because a later ticket may have found a path.
-        let expired = self.expired_tickets.get(&ticket).filter(|_| outcome == TicketOutcome::Relayed);
+        // After expiry, only a relayed outcome is accepted. A late failure is not meaningful,
+        // because a newer ticket may have found a path since.
+        let expired = match outcome {
+            TicketOutcome::Relayed => self.expired_tickets.get(&ticket),
+            _ => None,
+        };
         let is_late = expired.is_some();
         let Some(record) = self.tickets.get(&ticket).or(expired) else { return };
-        let both = [record.asker, record.target];
-        let Some(side) = both.into_iter().position(|side| side == conn) else { return };
-        let passive_target = record.is_target_passive.then_some(record.target);
+
+        let conns = [record.asker, record.target];
+        let Some(side) = conns.into_iter().position(|party| party == conn) else { return };
+        let is_from_requester = side == 0;
+        let target = record.target;
+        let is_target_passive = record.is_target_passive;
+
         self.pairs.record_outcome(&record.cluster, record.nodes, ticket, (side, outcome));
-        self.note_path(now, both, ticket, (outcome, rtt));
+        self.note_path(now, conns, ticket, (outcome, rtt));
         if is_late {
             return self.end_ticket(ticket);
         }
+
         let TicketOutcome::Direct { elapsed_ms } = outcome else {
-            if let Some(target) = passive_target.filter(|_| side == 0) {
+            // The requester could not reach a target that is considered reachable.
+            if is_target_passive && is_from_requester {
                 self.doubt_proof(now, target);
             }
             return;
         };
+
         let Some(record) = self.tickets.get_mut(&ticket) else { return };
         record.direct_after.get_or_insert(Duration::from_millis(u64::from(elapsed_ms)));
-        let (target, is_passive) = (record.target, record.is_target_passive);
-        if is_passive && conn == target {
+        if is_target_passive && conn == target {
             return;
         }
+
         self.end_ticket(ticket);
-        if is_passive && let Some(presence) = self.presence_mut(target) {
+        if is_target_passive && let Some(presence) = self.presence_mut(target) {
             presence.reached_by = Some(ticket);
             self.review_openness(now, target);
         }
     }
 
-    /// A ticket expires, or has waited for a late report in vain.
+    /// Handles a ticket's timer, which fires when the ticket expires and again when the grace
+    /// period for late reports has elapsed.
     pub(crate) fn ticket_timeout(&mut self, now: Instant, ticket: TicketId) {
-        let Some(record) = self.take_running(ticket) else { return self.end_ticket(ticket) };
+        let Some(record) = self.remove_active_ticket(ticket) else { return self.end_ticket(ticket) };
+
         let sides = self.pairs.ended(&record.cluster, record.nodes, ticket);
+        let has_report = sides.iter().any(|side| side.said.is_some());
         self.expired_tickets.insert(ticket, record);
-        if self.limits.late_report_timeout.is_zero() || sides.iter().any(|side| side.said.is_some()) {
-            return self.end_ticket(ticket);
+
+        if has_report || self.limits.late_report_timeout.is_zero() {
+            self.end_ticket(ticket);
+        } else {
+            self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.late_report_timeout));
         }
-        self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.late_report_timeout));
     }
 
-    /// Removes a running ticket, which makes room for another at both nodes.
-    fn take_running(&mut self, ticket: TicketId) -> Option<Ticket> {
+    /// Removes an active ticket, so that it no longer counts toward either node's limit.
+    fn remove_active_ticket(&mut self, ticket: TicketId) -> Option<Ticket> {
         let record = self.tickets.remove(&ticket)?;
-        if let Some(asker) = self.presence_mut(record.asker) {
-            asker.requested.remove(&ticket);
-            asker.shrink();
+
+        if let Some(requester) = self.presence_mut(record.asker) {
+            requester.requested.remove(&ticket);
+            requester.shrink();
         }
         if let Some(target) = self.presence_mut(record.target) {
             target.targeted.remove(&ticket);
             target.shrink();
         }
+
         Some(record)
     }
 
+    /// Removes an active or expired ticket and emits an event with its outcome.
     pub(crate) fn end_ticket(&mut self, ticket: TicketId) {
-        let Some(record) = self.take_running(ticket).or_else(|| self.expired_tickets.remove(&ticket)) else {
-            return;
-        };
+        let record = self.remove_active_ticket(ticket).or_else(|| self.expired_tickets.remove(&ticket));
+        let Some(record) = record else { return };
         self.timers.set(Timer::Ticket(ticket), None);
+
         let sides = self.pairs.ended(&record.cluster, record.nodes, ticket);
         let direct_after = record.direct_after;
         let event = Event::TicketEnded { cluster: record.cluster, ticket, direct_after, sides };

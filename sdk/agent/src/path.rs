@@ -1,30 +1,42 @@
-//! The path to one peer: hole punching, which candidate pair carries data, and how long.
+//! Establishes and maintains the network path to one peer.
 //!
-//! A [`PathAgent`] is what WebRTC calls an ICE agent, for one peer. It knows nothing of servers, of other peers or of the rest of
-//! the node, and can be read and tested alone (`tests.rs` lets two of them meet through a small NAT). Its owner passes in the state
-//! that all paths share (pacing, extra sockets, this node's addresses and allocations) as a [`Context`].
+//! A [`PathAgent`] is the equivalent of a WebRTC ICE agent for a single peer: it performs hole
+//! punching, selects the candidate pair that carries data, and keeps that pair alive. It knows
+//! nothing about servers, other peers or the rest of the node, so it can be read and tested in
+//! isolation (`tests.rs` connects two of them through a simulated NAT). Its owner passes in a
+//! [`Context`] with the state that all paths share: pacing, extra sockets, and this node's
+//! addresses and allocations.
 //!
-//! # A path's life
+//! # Lifecycle
 //!
-//! 1. **A ticket** ([`Introduced`]) brings the peer's candidates and a key for each direction. Both sides send checks to
-//!    all candidates at the same time ([`punch`]), from the main socket and through each allocation. A valid check from an
-//!    address that was not named is answered, and checked at once. Where a symmetric NAT is in the way, the two sides follow
-//!    plans that fit each other ([`plan`]): they predict or guess ports ([`guesses`]).
-//! 2. **A pair is valid** once a check of this node was answered on it. The best valid pair is **selected** ([`pairs`]) and told as
-//!    [`Output::Path`]: a direct one rather than a relayed one, and among pairs of one kind the quickest.
-//! 3. **Consent checks** keep it. When any pair may have broken (an address changed, the peer is heard from
-//!    elsewhere) they are all checked at once ([`validation`]). A pair that drops data is passed over ([`black_hole`]).
-//! 4. A path that is only **relayed** asks now and then for a new ticket, to become direct, and moves to the best relay ([`relay_choice`]).
-//! 5. While data flows, routes through other peers are measured. One that stays quicker is taken as a **detour** ([`detours`]).
-//! 6. When no pair and no ticket is left, the path is over ([`PathAgent::is_over`]). Whether the node asks for the peer again
-//!    is its owner's decision.
+//! 1. A **ticket** ([`Introduced`]) provides the peer's candidates and a key for each direction.
+//!    Both nodes send connectivity checks to all candidates at the same time ([`punch`]), from the
+//!    main socket and through each allocation. If an authenticated check arrives from an address
+//!    that the peer did not advertise, the node responds and immediately checks that address too.
+//!    If a symmetric NAT is involved, the nodes follow complementary plans ([`plan`]) to predict or
+//!    guess its ports ([`guesses`]).
+//! 2. A pair becomes **valid** when the peer responds to a check that this node sent on it. The
+//!    best valid pair is **selected** ([`pairs`]) and reported as [`Output::Path`]. Direct pairs
+//!    are preferred over relayed ones, and the fastest pair wins among those of the same kind.
+//! 3. **Consent checks** keep the pairs valid. If any pair may have broken, for example because a
+//!    local address changed or the peer sent from a new address, all pairs are checked immediately
+//!    ([`validation`]). Pairs that drop data are avoided ([`black_hole`]).
+//! 4. A **relayed** path periodically requests a new ticket to try to become direct. In the
+//!    meantime, it moves to the best relay ([`relay_choice`]).
+//! 5. While data is flowing, the path measures routes through other peers. A route that is
+//!    consistently faster is used as a **detour** ([`detours`]).
+//! 6. The path is finished when it has no pairs and no tickets left ([`PathAgent::is_over`]). Its
+//!    owner decides whether to request a new introduction.
 //!
 //! # Invariants
 //!
-//! * A datagram goes to a peer only under a ticket, and not more often to one address than [`pace`] allows.
-//! * Only a check under a ticket's key is answered. Only the answer to a check of this node is believed, and only on the pair that
-//!   the check was sent on.
-//! * Ports are guessed only at an address and in a window that the ticket names, and under one ticket of the node at a time.
+//! * Datagrams are only sent to a peer with a ticket, and never exceed the per-address rate that
+//!   [`pace`] allows.
+//! * The node only responds to checks that are authenticated with a ticket's key. It only accepts a
+//!   response if it matches one of its own checks and arrives on the pair that the check was sent
+//!   on.
+//! * Port guessing is limited to the IP address and port range in the ticket, and to one ticket per
+//!   node at a time.
 
 mod black_hole;
 mod checks;
@@ -67,156 +79,167 @@ use punch::Punch;
 use relay_choice::RelayChoice;
 use validation::{Cause, PathValidation};
 
-/// The backoff between two attempts to reach a relayed peer directly. Each costs a ticket and its checks, and a pair that its NATs
-/// keep apart stays apart until a network changes.
+/// The backoff between attempts to upgrade a relayed path to a direct one. Each attempt costs a
+/// ticket and its checks, and NATs that prevent a direct path keep doing so until a network
+/// changes.
 const UPGRADE_BACKOFF: BackoffConfig =
     BackoffConfig { base: Duration::from_secs(15), max: Duration::from_secs(600), give_up_after: None };
-/// Time between two attempts where the NATs keep the two apart, as far as both know them. Whichever side's network
-/// changes tries at once.
-const HOPELESS_UPGRADE_INTERVAL: Duration = Duration::from_secs(30 * 60);
-/// The longest time between two attempts while data flows, unless an attempt has to guess ports.
+/// The interval between upgrade attempts if the known NAT behaviors rule out a direct path. A node
+/// still retries right after its own network changes.
+const RELAY_ONLY_UPGRADE_INTERVAL: Duration = Duration::from_secs(30 * 60);
+/// The maximum interval between upgrade attempts while data is flowing. It does not apply if an
+/// attempt requires port guessing.
 const BUSY_UPGRADE_INTERVAL: Duration = Duration::from_secs(15);
-/// Delay of an attempt after a change of the network: the new mapping has to be observed first.
+/// The minimum delay before an upgrade attempt. After a network change, it gives the server time to
+/// observe the new mapping.
 const UPGRADE_DELAY: Duration = Duration::from_secs(1);
 
-/// One side's half of a ticket.
+/// This node's half of a ticket.
 #[derive(Debug)]
 pub(crate) struct Introduced {
     pub(crate) keys: TicketKeys,
-    /// Where the peer may be reached.
+    /// The addresses at which the peer may be reachable.
     pub(crate) candidates: Vec<Candidate>,
-    /// The behavior of both sides' NATs.
+    /// The behavior of this node's NAT, if known.
     pub(crate) own: Option<NatBehavior>,
+    /// The behavior of the peer's NAT, if known.
     pub(crate) peer: Option<NatBehavior>,
-    /// Ports that the symmetric NAT of the peer may use.
+    /// The ports that the peer's NAT may use, if it is symmetric.
     pub(crate) window: Option<PortWindow>,
-    /// The time until the first check, and until the last.
+    /// The delay before the first check.
     pub(crate) start_in: Duration,
+    /// The time until the ticket expires.
     pub(crate) expires_in: Duration,
-    /// `false`: answer checks, and send none first.
+    /// Whether this node initiates checks. A passive node waits for the peer's checks.
     pub(crate) is_active: bool,
-    /// Neither side has asked; only older servers introduce so.
+    /// Whether the server issued the ticket as a test, without a request from either node. Only
+    /// older servers do this.
     pub(crate) is_probe: bool,
-    /// This side has asked.
+    /// Whether this node requested the introduction.
     pub(crate) is_asked: bool,
-    /// The start of the time that is reported to the application.
+    /// The starting point for the connection setup time that is reported to the application.
     pub(crate) since: Instant,
 }
 
 /// An input to [`PathAgent::handle`].
 pub(crate) enum Input<'a> {
-    /// There is a ticket for both.
+    /// A new ticket for this peer has arrived.
     Introduced(Box<Introduced>),
     /// The peer can also be reached at these relayed addresses.
     Relayed { ticket: TicketId, remotes: &'a [SocketAddr] },
-    /// The peer's check under this ticket, as [`PathAgent::authenticate`] has found.
+    /// The peer sent a check, which [`PathAgent::authenticate`] has matched to this ticket.
     Check { pair: CandidatePair, ticket: TicketId, check: &'a Datagram<'a> },
-    /// The answer to a check that this path has sent.
+    /// A response to one of this path's checks has arrived.
     CheckResponse { pair: CandidatePair, answer: &'a Datagram<'a> },
-    /// `count` of the sockets that [`Output::OpenSockets`] asked for are there.
+    /// The driver has opened `count` of the sockets requested by [`Output::OpenSockets`].
     SocketsOpened { ticket: TicketId, first: u16, count: u16 },
-    /// There is one more allocation.
+    /// A relay has granted this node a new allocation.
     Allocated(AllocationId),
-    /// An allocation has followed this node to another mapping: pairs through it have to show that they still work.
+    /// An allocation has moved to this node's new NAT mapping, so the pairs that use it have to be
+    /// checked again.
     AllocationMoved(AllocationId),
-    /// An allocation is gone, or given up.
+    /// An allocation was lost or released.
     AllocationLost(AllocationId),
-    /// Data can go on this pair through an allocation, or no longer.
+    /// The TURN channel that this pair needs to carry data was bound or lost.
     Channel { pair: CandidatePair, is_there: bool },
-    /// This node's NAT has given it another mapping.
+    /// This node's NAT has assigned it a new mapping.
     Rebound,
-    /// Something else may have broken any pair: all of them are validated anew.
+    /// Some other event may have broken any of the pairs, so all of them have to be validated.
     Revalidate,
-    /// This node's network has changed, and what was impossible may be possible.
+    /// This node's network has changed, so pairs that failed before may work now.
     NewNetwork,
-    /// End the pairs and checks that the cluster no longer allows.
+    /// The cluster has become more restrictive. Cancels all tickets and drops the pairs that are no
+    /// longer allowed.
     Restrict,
-    /// These peers may carry datagrams to this one, the nearest first, once that has been quicker for `after`.
+    /// These peers, nearest first, can forward datagrams to this peer. A route through one of them
+    /// is used once it has been faster for the duration `after`.
     Carriers { carriers: &'a [NodeId], after: Duration },
-    /// The server has chosen these relays for the two.
+    /// The server has chosen these relays for the path.
     RelayChoice(Vec<IpAddr>),
-    /// The server or its relays have changed.
+    /// The server or its set of relays has changed.
     NewRelays,
-    /// Data flows.
+    /// Data is flowing.
     Busy,
-    /// Data goes out, and none comes back.
+    /// Data is being sent, but none is being received.
     Unheard,
     /// Data has stopped flowing in both directions.
     Paused,
-    /// Packets of full size are sent; `is_doubted` if they seem to be lost.
+    /// Full-size packets are being sent. `is_doubted` is set if they appear to be getting lost.
     ProbeSize { is_doubted: bool },
-    /// Data is lost.
+    /// The driver has detected data loss.
     DataLost(DataLoss),
-    /// The application uses the path: a lost one is to be found again.
+    /// The application is using the path, so it should be restored if it is lost.
     Hold,
-    /// The application makes a new connection over the path that there is. Meanwhile the path has to show that it works: a peer that
-    /// was killed, and may have started anew elsewhere, has said no goodbye.
+    /// The application is opening a new connection over the existing path. The path is validated in
+    /// parallel, because the peer may have been killed and restarted elsewhere without notice.
     Reused,
     /// The application no longer uses the path.
     Release,
-    /// The introduction that [`Output::Introduce`] asked for an upgrade was not granted.
+    /// The introduction that [`Output::Introduce`] requested for an upgrade was not granted.
     NotIntroduced,
-    /// All tickets end: the peer is no member any more.
+    /// The peer is no longer a member. Cancels all tickets and closes the path.
     Revoked,
 }
 
-/// An action that the path's owner has to carry out.
+/// An action or event that the path's owner has to handle.
 #[derive(Debug)]
 pub(crate) enum Output {
-    /// Send a check, or the answer to one.
+    /// Send a check or a check response.
     Transmit { pair: CandidatePair, payload: Vec<u8>, ttl: Option<u8> },
-    /// Create permissions for these addresses, before anything is sent to them through the allocation.
+    /// Create TURN permissions for these addresses before sending to them through the allocation.
     Permit { allocation: AllocationId, remotes: Vec<SocketAddr> },
-    /// Bind a TURN channel for this pair, if it goes through an allocation.
+    /// Bind a TURN channel for this pair, if it uses an allocation.
     Bind(CandidatePair),
-    /// Ports are guessed from now on, from `count` extra sockets, or from the main one if there are none. Sockets of earlier
-    /// guesses that no path uses are to be closed first.
+    /// Open `count` extra sockets for port guessing, after closing any unused sockets from earlier
+    /// attempts. If `count` is zero, the guesses are sent from the main socket.
     OpenSockets { first: u16, count: u16, ipv6: bool },
-    /// Data goes on this pair from now on; `None`: there is no pair any more.
+    /// Send data on this path from now on. `None` means that no pair is left.
     Path(Option<Path>),
-    /// The peer's data is to be taken from this pair too.
+    /// Accept the peer's data on this pair as well.
     Hear(CandidatePair),
-    /// The last pair has died, and not because it was released.
+    /// The last pair has failed. This is not emitted when the path is released.
     Lost {
-        /// The application uses the path.
+        /// Whether the application is still using the path.
         is_held: bool,
     },
-    /// The peer is reached: requests for it are fulfilled.
+    /// The peer is reachable, so pending requests for it can complete.
     Reached,
-    /// A check went by and was answered, so the NATs need the next one after the keepalive's interval only.
+    /// A check and its response have refreshed the NAT mappings, so the next check is not needed
+    /// for another keepalive interval.
     KeptAlive,
-    /// Observe the mapping, unless that was done after `since`: this node's NAT may have changed it.
+    /// This node's NAT mapping may have changed. Query the STUN server for it, unless that has
+    /// already been done after `since`.
     Observe { since: Option<Instant> },
-    /// An allocation may be needed.
+    /// The path may need an allocation.
     Allocate,
-    /// [`PathAgent::needs_stream`] has changed.
+    /// The value of [`PathAgent::needs_stream`] has changed.
     StreamDemand,
-    /// [`PathAgent::chosen_relays`] need allocations.
+    /// The path needs allocations on [`PathAgent::chosen_relays`].
     RelayDemand,
-    /// The report for the server's choice of relays.
+    /// Report the current and failed relays to the server, so that it can choose the best ones.
     Relayed { relays: Vec<IpAddr>, failed: Vec<IpAddr> },
-    /// Some pair drops data, or none does any more.
+    /// A pair has started to drop data (`Some`), or all pairs have recovered (`None`).
     BlackHole(Option<BlackHole>),
-    /// The two should be introduced anew.
+    /// Request a new introduction to the peer.
     Introduce(Reason),
-    /// The first check of the peer under this ticket came from an address to which the path has sent nothing.
+    /// The peer's first check for this ticket came from an address that the path has not sent to.
     Unsolicited { ticket: TicketId, from: IpAddr },
-    /// The outcome of a ticket, and the round trip, for the server.
+    /// Report a ticket's outcome and round-trip time to the server.
     Outcome { ticket: TicketId, outcome: TicketOutcome, rtt: Option<Duration> },
-    /// A ticket is over. Its plan is for explanations to people.
+    /// A ticket has finished. The plan is included for use in error messages.
     Over { ticket: TicketId, plan: Plan },
-    /// This node's NAT assigns ports in sequence, and the last known port is outdated.
+    /// This node's NAT assigns ports sequentially, and the last known port is now out of date.
     PortsUsed,
-    /// The path was made for a server's test, and is not used.
+    /// The path was only created for a server's test and can be released.
     Unused,
 }
 
-/// Why a path wants to be introduced anew.
+/// The reason why a path requests a new introduction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reason {
-    /// One of the two has moved, or seems to have.
+    /// One of the nodes has, or appears to have, a new address.
     Roam,
-    /// The path is only relayed.
+    /// The path is relayed and is trying to become direct.
     Upgrade,
 }
 
@@ -236,7 +259,7 @@ enum Timer {
     FailedRelays,
 }
 
-/// The path to one peer.
+/// The state machine for the path to one peer.
 #[derive(Debug)]
 pub(crate) struct PathAgent {
     peer: NodeId,
@@ -244,29 +267,30 @@ pub(crate) struct PathAgent {
     pairs: Pairs,
     tickets: SmallMap<TicketId, Punch>,
     validation: Option<PathValidation>,
-    /// When a new connection may next cause a validation.
+    /// The earliest time at which a new connection can trigger another validation.
     next_reuse_validation: Option<Instant>,
     detector: Detector,
-    /// The peer's private addresses that were checked from this network.
+    /// The peer's private addresses that have already been checked from the current network.
     tried_private: Vec<SocketAddr>,
     detours: Detours,
     relay_choice: RelayChoice,
-    /// The path is only relayed, and tries to become direct.
-    upgrades: Option<Backoff>,
-    /// The application uses the path, and this side has asked for it.
+    /// Set while the path is relayed and is trying to become direct.
+    upgrade_backoff: Option<Backoff>,
+    /// Whether this node requested the path and the application is still using it.
     is_held: bool,
-    /// Nothing but a relay connects the two, as far as was known of both NATs at the newest introduction.
+    /// Whether the NAT behaviors in the latest introduction rule out a direct path.
     settles_for_relay: bool,
-    /// The peer's NAT lets in nothing from an address and port that the peer has not sent to, as far as was known then.
+    /// Whether the peer's NAT uses address- and port-dependent filtering, according to the latest
+    /// introduction.
     is_strict: bool,
-    /// The newest ticket needed only plain checks, so another attempt is cheap.
+    /// Whether the latest ticket needed only plain checks, which makes another attempt cheap.
     is_cheap_to_punch: bool,
     timers: SmallTimers<Timer>,
     outputs: VecDeque<Output>,
 }
 
 impl PathAgent {
-    /// A path that waits for its first ticket.
+    /// Creates a path that is waiting for its first ticket.
     pub(crate) fn new(own: NodeId, peer: NodeId) -> Self {
         Self {
             peer,
@@ -279,7 +303,7 @@ impl PathAgent {
             detector: Detector::default(),
             detours: Detours::default(),
             relay_choice: RelayChoice::default(),
-            upgrades: None,
+            upgrade_backoff: None,
             is_held: false,
             settles_for_relay: false,
             is_strict: false,
@@ -289,50 +313,43 @@ impl PathAgent {
         }
     }
 
-    /// Takes an input; then poll the outputs.
+    /// Handles an input. Call [`PathAgent::poll_output`] afterward until it returns `None`.
     pub(crate) fn handle(&mut self, now: Instant, cx: &mut Context<'_>, input: Input<'_>) {
         match input {
-            Input::Introduced(introduced) => self.introduced(now, cx, *introduced),
-            Input::Relayed { ticket, remotes } => self.more_candidates(now, cx, ticket, remotes),
-            Input::Check { pair, ticket, check } => self.checked(now, cx, pair, ticket, check),
-            Input::CheckResponse { pair, answer } => self.answered(now, cx, pair, answer),
+            Input::Introduced(introduced) => self.on_introduced(now, cx, *introduced),
+            Input::Relayed { ticket, remotes } => self.on_relayed_candidates(now, cx, ticket, remotes),
+            Input::Check { pair, ticket, check } => self.on_check(now, cx, pair, ticket, check),
+            Input::CheckResponse { pair, answer } => self.on_check_response(now, cx, pair, answer),
             Input::SocketsOpened { ticket, first, count } => {
                 if let Some(punch) = self.tickets.get_mut(&ticket) {
-                    punch.sockets_opened(first, count);
+                    punch.on_sockets_opened(first, count);
                 }
             }
-            Input::Allocated(id) => {
-                for ticket in self.tickets.keys().copied().collect::<Vec<TicketId>>() {
-                    let named = self.tickets.get(&ticket).map(Punch::named).unwrap_or_default();
-                    self.add_relayed_pairs(now, cx, ticket, &named, Some(id));
-                }
-                if self.needs_stream() {
-                    self.ask_for_relayed_pairs(now, cx);
+            Input::Allocated(id) => self.on_allocated(now, cx, id),
+            Input::AllocationMoved(id) => {
+                if self.pairs.uses_allocation(id) {
+                    self.pairs.check_selected(now);
+                    self.check_consent(now, cx);
                 }
             }
-            Input::AllocationMoved(id) if self.pairs.use_allocation(id) => {
-                self.pairs.check_selected(now);
-                self.check_consent(now, cx);
-            }
-            Input::AllocationMoved(_) => {}
             Input::AllocationLost(id) => {
                 let change = self.pairs.allocation_lost(id);
                 self.changed(cx, change);
             }
-            Input::Channel { pair, is_there: true } => self.channel_made(cx, pair),
+            Input::Channel { pair, is_there: true } => self.on_channel_bound(cx, pair),
             Input::Channel { pair, is_there: false } => self.retain(cx, |other| other != pair),
             Input::Rebound => self.rebound(now, cx),
             Input::Revalidate => self.start_validation(now, cx, Cause::Other),
             Input::NewNetwork => {
                 self.tried_private.clear();
                 self.retry_relays();
-                self.hasten_upgrade(now);
+                self.restart_upgrades(now);
             }
             Input::Restrict => self.restrict(now, cx),
             Input::Carriers { carriers, after } => self.set_carriers(now, cx, carriers, after),
             Input::RelayChoice(relays) => self.relays_chosen(now, cx, relays),
             Input::NewRelays => self.retry_relays(),
-            Input::Busy => self.busy(now),
+            Input::Busy => self.on_busy(now),
             Input::Unheard => {
                 self.leave_detour();
                 self.pairs.unheard(now);
@@ -352,16 +369,15 @@ impl PathAgent {
             Input::Release => self.release(),
             Input::NotIntroduced => self.schedule_upgrade(now, cx),
             Input::Revoked => {
-                for ticket in self.tickets.keys().copied().collect::<Vec<TicketId>>() {
-                    self.end_ticket(now, cx, ticket);
-                }
+                self.end_all_tickets(now, cx);
                 self.release();
             }
         }
-        self.settle(now, cx);
+
+        self.reconcile(now, cx);
     }
 
-    /// Handles expired timers.
+    /// Handles all timers that have expired.
     pub(crate) fn handle_timeout(&mut self, now: Instant, cx: &mut Context<'_>) {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
@@ -372,136 +388,149 @@ impl PathAgent {
                 Timer::Reuse => self.validate_reused(now, cx),
                 Timer::SizeTest => self.follow_probe(now, cx),
                 Timer::HoldDown => self.set_avoids_udp(cx, false),
-                Timer::Upgrade => self.upgrade(),
+                Timer::Upgrade => self.request_upgrade(),
                 Timer::RelayReport => self.review_relays(now, cx),
                 Timer::MissingRelay => self.seek_relays(now),
                 Timer::FailedRelays => self.retry_relays(),
                 Timer::Detours => self.measure_detours(now, cx),
             }
-            self.settle(now, cx);
+
+            self.reconcile(now, cx);
         }
     }
 
-    /// When [`PathAgent::handle_timeout`] is next due.
+    /// Returns the next time at which [`PathAgent::handle_timeout`] should be called.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.timers.next()
     }
 
-    /// The next output, oldest first.
+    /// Returns the oldest pending output.
     pub(crate) fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
 
-    /// There is a pair that carries data.
+    /// Returns whether a pair has been selected to carry data.
     pub(crate) fn is_open(&self) -> bool {
         self.pairs.selected().is_some()
     }
 
-    /// Direct or relayed, if the path is open.
+    /// Returns whether the path is direct or relayed, or `None` if it is not open.
     pub(crate) fn kind(&self) -> Option<PathKind> {
         self.pairs.kind()
     }
 
-    /// Whether this side has asked for the path, and so repairs it.
+    /// Returns whether this node requested the path, and is therefore responsible for restoring it.
     pub(crate) fn is_held(&self) -> bool {
         self.is_held
     }
 
-    /// Neither a pair nor a ticket that may bring one is left.
+    /// Returns whether the path has neither a selected pair nor a ticket that could produce one.
     pub(crate) fn is_over(&self) -> bool {
         !self.is_open() && self.tickets.is_empty()
     }
 
-    /// The ticket under whose key the peer made this check; `None`: it is not the peer's.
+    /// Returns the ticket that authenticates a check, or `None` if this peer did not send it.
     pub(crate) fn authenticate(&self, check: &Datagram<'_>) -> Option<TicketId> {
         self.keys.authenticate(check)
     }
 
-    /// Whether data flows on the path.
+    /// Returns whether data is flowing on the path.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
         self.pairs.is_busy(now)
     }
 
-    /// The usual round trip without a detour.
+    /// Returns the smoothed round-trip time of the selected pair, ignoring any detour.
     pub(crate) fn usual_trip(&self) -> Option<Duration> {
         self.pairs.usual_trip()
     }
 
-    /// Routes through other peers are measured, or one is in use.
+    /// Returns whether any route through another peer is being measured or used.
     pub(crate) fn has_detours(&self) -> bool {
         !self.detours.is_empty()
     }
 
-    /// The extra sockets that this path may go on by.
+    /// Returns the extra sockets that must stay open for this path.
     pub(crate) fn extra_sockets(&self) -> impl Iterator<Item = u16> + '_ {
         self.pairs.extra_sockets()
     }
 
-    /// An allocation is in use, or may soon be. A path without data on it lets a ticket find another pair in its own time.
+    /// Returns whether the path is using an allocation or may need one soon. Tickets for an idle
+    /// path do not count, because no data is waiting for them to find a pair.
     pub(crate) fn needs_allocation(&self) -> bool {
         self.pairs.use_relay() || self.tickets.values().any(|punch| !punch.is_unhurried)
     }
 
-    /// Whether the path is relayed, or nothing but a relay connects the two.
+    /// Returns whether the path is relayed, or the NATs allow only a relayed path.
     pub(crate) fn is_relayed(&self) -> bool {
         self.settles_for_relay || self.kind() == Some(PathKind::Relayed)
     }
 
-    /// Some pair through this allocation is valid, or may have become so for the peer by this side's answer.
+    /// Returns whether a valid pair uses this allocation. While a ticket is active, this includes
+    /// pairs that the peer may consider valid because this node has responded on them.
     pub(crate) fn uses(&self, id: AllocationId) -> bool {
-        self.pairs.use_allocation(id) || (!self.tickets.is_empty() && self.pairs.accepts_through(id))
+        self.pairs.uses_allocation(id) || (!self.tickets.is_empty() && self.pairs.accepts_through(id))
     }
 
-    /// A valid pair goes through this allocation, and no other could take its place.
+    /// Returns whether a valid pair uses this allocation and no other pair could replace it.
     pub(crate) fn depends_on(&self, id: AllocationId) -> bool {
-        self.pairs.depend_on(id)
+        self.pairs.depends_on(id)
     }
 
     fn push(&mut self, output: Output) {
         self.outputs.push_back(output);
     }
 
-    /// Sets the timer of consent checks. If the path is over, withdraws it from the shell.
-    fn settle(&mut self, now: Instant, cx: &mut Context<'_>) {
+    /// Brings reports and timers up to date after an input or timeout, and cleans up if the path
+    /// has finished.
+    fn reconcile(&mut self, now: Instant, cx: &mut Context<'_>) {
         self.review_relays(now, cx);
         self.report_black_holes(now);
-        if self.upgrades.is_none() {
-            // A path may fall back to a relay on standby without any ticket.
+
+        // A path can become relayed without a ticket, by falling back to a standby relay.
+        if self.upgrade_backoff.is_none() {
             self.schedule_upgrade(now, cx);
         }
         self.timers.set(Timer::Consent, self.pairs.deadline());
+
         if self.is_over() {
             self.timers = SmallTimers::default();
             self.validation = None;
-            (self.upgrades, self.detours) = (None, Detours::default());
-            if self.pairs.forget_heard() {
+            self.upgrade_backoff = None;
+            self.detours = Detours::default();
+
+            // The driver may be accepting data on pairs that never became valid.
+            if self.pairs.clear_inbound() {
                 self.push(Output::Path(None));
             }
         }
     }
 
-    /// Checks consent where it is due, and notices pairs that have died.
+    /// Sends the consent checks that are due, and handles pairs that have stopped responding.
     fn check_consent(&mut self, now: Instant, cx: &mut Context<'_>) {
-        let mut unanswered = 0;
-        while let Some((pair, asked)) = self.pairs.next_consent(now) {
+        let mut selected_unanswered = 0;
+        while let Some((pair, unanswered)) = self.pairs.next_consent(now) {
             let Some(ticket) = self.keys.proven() else { continue };
-            // A check that is held back by pacing is as good as a lost one: the next comes soon.
+
+            // If pacing blocks the check, treat it as lost. It will be retried shortly.
             let _ = self.send_check(now, cx, ticket, pair);
-            unanswered = if self.pairs.selected() == Some(pair) { asked } else { unanswered };
+            if self.pairs.selected() == Some(pair) {
+                selected_unanswered = unanswered;
+            }
         }
+
         let change = self.pairs.select();
-        let is_alone = change == Change::None;
+        let has_no_alternative = change == Change::None;
         self.changed(cx, change);
-        self.grown_silent(now, unanswered, is_alone);
+        self.grown_silent(now, selected_unanswered, has_no_alternative);
     }
 
-    /// Reports a change of the selected pair.
+    /// Reports a change of the selected pair to the owner.
     fn changed(&mut self, cx: &mut Context<'_>, change: Change) {
         match change {
             Change::None => {}
             Change::Selected(path) => {
                 self.push(Output::Path(self.path()));
-                if path.kind == PathKind::Direct && self.upgrades.take().is_some() {
+                if path.kind == PathKind::Direct && self.upgrade_backoff.take().is_some() {
                     self.timers.set(Timer::Upgrade, None);
                 }
             }
@@ -513,75 +542,110 @@ impl PathAgent {
         }
     }
 
-    fn retain(&mut self, cx: &mut Context<'_>, fits: impl Fn(CandidatePair) -> bool) {
-        let change = self.pairs.retain(fits);
+    /// Drops the pairs for which `keep` returns `false`, and reports any resulting change.
+    fn retain(&mut self, cx: &mut Context<'_>, keep: impl Fn(CandidatePair) -> bool) {
+        let change = self.pairs.retain(keep);
         self.changed(cx, change);
     }
 
-    /// Data can go on this pair from now on.
-    fn channel_made(&mut self, cx: &mut Context<'_>, pair: CandidatePair) {
+    /// Adds pairs through a new allocation to all active tickets.
+    fn on_allocated(&mut self, now: Instant, cx: &mut Context<'_>, id: AllocationId) {
+        for ticket in self.ticket_ids() {
+            let advertised = self.tickets.get(&ticket).map(Punch::advertised).unwrap_or_default();
+            self.add_relayed_pairs(now, cx, ticket, &advertised, Some(id));
+        }
+
+        if self.needs_stream() {
+            self.ask_for_relayed_pairs(now, cx);
+        }
+    }
+
+    /// Handles a new TURN channel, which allows its pair to carry data.
+    fn on_channel_bound(&mut self, cx: &mut Context<'_>, pair: CandidatePair) {
         if self.pairs.accepts_from(pair) {
             self.push(Output::Hear(pair));
         } else if !self.pairs.is_valid(pair) {
             return;
         }
+
         let change = self.pairs.ready(pair);
         self.changed(cx, change);
         self.push(Output::Reached);
     }
 
-    fn restrict(&mut self, now: Instant, cx: &mut Context<'_>) {
-        for ticket in self.tickets.keys().copied().collect::<Vec<TicketId>>() {
+    /// Returns the IDs of the active tickets, so that the caller can modify `self` while iterating.
+    fn ticket_ids(&self) -> Vec<TicketId> {
+        self.tickets.keys().copied().collect()
+    }
+
+    fn end_all_tickets(&mut self, now: Instant, cx: &mut Context<'_>) {
+        for ticket in self.ticket_ids() {
             self.end_ticket(now, cx, ticket);
         }
+    }
+
+    /// Cancels all tickets and drops the pairs to addresses that are no longer allowed.
+    fn restrict(&mut self, now: Instant, cx: &mut Context<'_>) {
+        self.end_all_tickets(now, cx);
+
         let network = cx.network;
         self.retain(cx, |pair| network.may_answer(pair.remote));
     }
 
+    /// Drops all pairs without reporting the path as lost.
     fn release(&mut self) {
-        self.upgrades = None;
+        self.upgrade_backoff = None;
         self.timers.set(Timer::Upgrade, None);
         self.is_held = false;
+
         if self.pairs.retain(|_| false) == Change::Lost {
             self.push(Output::Path(None));
         }
     }
 
-    /// Sets the timer for the next attempt to make a relayed path direct, if this side has asked for the path: one side's attempts
-    /// are enough.
+    /// Schedules the next attempt to upgrade a relayed path to a direct one.
+    ///
+    /// It is enough for one node to make these attempts, so only the node that requested the path
+    /// does.
     fn schedule_upgrade(&mut self, now: Instant, cx: &mut Context<'_>) {
         if !self.is_held || !self.tickets.is_empty() || self.kind() != Some(PathKind::Relayed) {
             return;
         }
-        let least = if self.settles_for_relay { HOPELESS_UPGRADE_INTERVAL } else { Duration::ZERO };
-        let backoff = self.upgrades.get_or_insert_with(|| Backoff::new(UPGRADE_BACKOFF));
-        let delay = UPGRADE_DELAY + backoff.next_delay(cx.rng).max(least);
+
+        let min_interval = if self.settles_for_relay { RELAY_ONLY_UPGRADE_INTERVAL } else { Duration::ZERO };
+        let backoff = self.upgrade_backoff.get_or_insert_with(|| Backoff::new(UPGRADE_BACKOFF));
+        let delay = UPGRADE_DELAY + backoff.next_delay(cx.rng).max(min_interval);
+
         self.timers.set(Timer::Upgrade, Some(now + delay));
     }
 
-    /// Records that data flows. A relayed path then tries more often to become direct, because
+    /// Records that data is flowing. A relayed path then attempts upgrades more often, because
     /// neither node is notified when a firewall between them opens.
-    fn busy(&mut self, now: Instant) {
+    fn on_busy(&mut self, now: Instant) {
         self.pairs.busy(now);
 
-        if let Some(due) = self.timers.get(&Timer::Upgrade).filter(|_| self.is_cheap_to_punch) {
+        if self.is_cheap_to_punch
+            && let Some(due) = self.timers.get(&Timer::Upgrade)
+        {
             self.timers.set(Timer::Upgrade, Some(due.min(now + BUSY_UPGRADE_INTERVAL)));
         }
     }
 
-    /// Schedules an early upgrade after a change of this node's network, whichever side has asked for the path.
-    fn hasten_upgrade(&mut self, now: Instant) {
+    /// Resets the backoff and schedules an early upgrade after this node's network has changed,
+    /// regardless of which node requested the path.
+    fn restart_upgrades(&mut self, now: Instant) {
         if self.kind() == Some(PathKind::Relayed) {
-            self.upgrades = Some(Backoff::new(UPGRADE_BACKOFF));
+            self.upgrade_backoff = Some(Backoff::new(UPGRADE_BACKOFF));
             self.timers.set(Timer::Upgrade, Some(now + UPGRADE_DELAY));
         }
     }
 
-    fn upgrade(&mut self) {
+    /// Requests an introduction for an upgrade, if the path is still relayed.
+    fn request_upgrade(&mut self) {
         if self.kind() == Some(PathKind::Relayed) {
             self.push(Output::Introduce(Reason::Upgrade));
         } else {
-            self.upgrades = None;
+            self.upgrade_backoff = None;
         }
     }
 }

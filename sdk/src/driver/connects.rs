@@ -1,7 +1,11 @@
-//! The application's connects that wait for a path. Those to one peer share one request to the agent, and so one introduction.
+//! Tracks the application's `connect` calls while they wait for a path.
 //!
-//! A request outlasts its cancelled callers for a moment. Otherwise a `connect` that loses in a `select!` would ask for an introduction in each
-//! turn of the loop, and exhaust the server's rate limit and the peer's keys.
+//! Concurrent calls for the same peer share a single request to the agent, and therefore a single
+//! introduction.
+//!
+//! A request is kept for a short time after all of its callers have canceled. Otherwise, a
+//! `connect` future that keeps losing a `select!` would request a new introduction on every
+//! iteration of the loop, exhausting the server's rate limit and the peer's slots for ticket keys.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,105 +15,135 @@ use meetpoint_proto::{Code, NodeId, Timers};
 
 use crate::api::command::ConnectReply;
 
-/// The time from a request's newest caller to the check whether any caller is left, and between further checks.
+/// How often a request is checked for remaining callers. Each new caller restarts the interval.
 const ABANDON_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The peer that a connect asks for.
+/// The peer that a `connect` call refers to.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
-    /// The name or id, as the application has it.
+    /// The peer's name or ID, exactly as the application passed it.
     pub(super) word: String,
-    /// The present peer that the word means.
+    /// The ID that the name resolves to, if the peer is online.
     pub(super) id: Option<NodeId>,
-    /// Whether to wait for an absent peer.
+    /// Whether to wait for the peer if it is offline.
     pub(super) wait: bool,
 }
 
 impl Target {
-    fn is_same(&self, other: &Self) -> bool {
-        self.wait == other.wait && (self.word == other.word || (self.id.is_some() && self.id == other.id))
+    /// Returns whether calls for the two targets can share a request.
+    fn is_equivalent(&self, other: &Self) -> bool {
+        let is_same_peer = self.word == other.word || (self.id.is_some() && self.id == other.id);
+        is_same_peer && self.wait == other.wait
     }
 }
 
-/// One request to the agent.
+/// A request to the agent, together with the callers that are waiting for its result.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) target: Target,
-    /// The callers from before the request was made, and those who came later.
-    first: Vec<ConnectReply>,
-    later: Vec<ConnectReply>,
-    /// The peer has left or restarted since, so new callers need another introduction.
+    /// The callers that were already waiting when the request was sent.
+    initial_callers: Vec<ConnectReply>,
+    /// The callers that were added after the request was sent.
+    late_callers: Vec<ConnectReply>,
+    /// Whether the peer has left or restarted since the request was sent. If so, new callers need a
+    /// new introduction.
     is_outdated: bool,
 }
 
 impl Request {
+    /// Consumes the request and returns all of its callers.
     pub(super) fn into_callers(self) -> impl Iterator<Item = ConnectReply> {
-        self.first.into_iter().chain(self.later)
+        self.initial_callers.into_iter().chain(self.late_callers)
     }
 
-    /// Takes the callers for whom a refusal does not count: the peer may have joined between the server's answer and their call.
+    /// Removes and returns the callers that should be retried instead of receiving this error.
+    ///
+    /// An offline error may be stale for a late caller, because the peer could have joined between
+    /// the server's response and that call.
     pub(super) fn take_unanswered(&mut self, refusal: &Refusal) -> Vec<ConnectReply> {
-        if refusal.code == Code::PeerOffline { std::mem::take(&mut self.later) } else { Vec::new() }
+        if refusal.code == Code::PeerOffline { std::mem::take(&mut self.late_callers) } else { Vec::new() }
+    }
+
+    /// Returns whether all callers have canceled.
+    fn is_abandoned(&self) -> bool {
+        self.initial_callers.iter().chain(&self.late_callers).all(ConnectReply::is_closed)
     }
 }
 
-/// The open requests, by their number.
+/// The pending requests, indexed by request number.
 #[derive(Debug)]
 pub(super) struct Connects {
     requests: BTreeMap<u32, Request>,
     last_number: u32,
-    checks: Timers<u32>,
+    abandon_checks: Timers<u32>,
 }
 
 impl Connects {
     pub(super) fn new() -> Self {
-        Self { requests: BTreeMap::new(), last_number: 0, checks: Timers::new() }
+        Self { requests: BTreeMap::new(), last_number: 0, abandon_checks: Timers::new() }
     }
 
-    /// Adds callers, and returns the number of their request if that is new.
+    /// Adds callers to the pending request for `target`, or creates a request if there is none.
+    ///
+    /// Returns the request's number if it is new and has to be sent to the agent.
     pub(super) fn add(&mut self, now: Instant, target: &Target, callers: Vec<ConnectReply>) -> Option<u32> {
-        let check = Some(now + ABANDON_CHECK_INTERVAL);
-        let mut shared = self.requests.iter_mut().filter(|(_, request)| !request.is_outdated);
-        if let Some((&number, request)) = shared.find(|(_, request)| request.target.is_same(target)) {
-            request.later.retain(|caller| !caller.is_closed());
-            request.later.extend(callers);
-            self.checks.set(number, check);
+        let check_at = now + ABANDON_CHECK_INTERVAL;
+
+        let existing = self
+            .requests
+            .iter_mut()
+            .find(|(_, request)| !request.is_outdated && request.target.is_equivalent(target));
+        if let Some((&number, request)) = existing {
+            // Prune canceled callers so that repeated calls do not grow the list without bound.
+            request.late_callers.retain(|caller| !caller.is_closed());
+            request.late_callers.extend(callers);
+            self.abandon_checks.set(number, Some(check_at));
             return None;
         }
+
         self.last_number = self.last_number.wrapping_add(1);
-        let request =
-            Request { target: target.clone(), first: callers, later: Vec::new(), is_outdated: false };
+        let request = Request {
+            target: target.clone(),
+            initial_callers: callers,
+            late_callers: Vec::new(),
+            is_outdated: false,
+        };
         self.requests.insert(self.last_number, request);
-        self.checks.set(self.last_number, check);
+        self.abandon_checks.set(self.last_number, Some(check_at));
+
         Some(self.last_number)
     }
 
-    /// Lets no more callers share the present requests for a peer.
+    /// Marks the pending requests for a peer as outdated, so that new callers do not share them.
     pub(super) fn outdate(&mut self, peer: &NodeId) {
         for request in self.requests.values_mut() {
-            request.is_outdated |= request.target.id == Some(*peer);
+            if request.target.id == Some(*peer) {
+                request.is_outdated = true;
+            }
         }
     }
 
+    /// Removes and returns the request with this number.
     pub(super) fn take(&mut self, number: u32) -> Option<Request> {
-        self.checks.set(number, None);
+        self.abandon_checks.set(number, None);
         self.requests.remove(&number)
     }
 
+    /// Returns the next time at which [`Self::pop_abandoned`] should be called.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.checks.next()
+        self.abandon_checks.next()
     }
 
-    /// Removes a request whose callers have all cancelled, and returns its number.
+    /// Removes the next request that all callers have canceled, and returns its number.
     pub(super) fn pop_abandoned(&mut self, now: Instant) -> Option<u32> {
         loop {
-            let number = self.checks.pop_due(now)?;
-            let request = self.requests.get(&number)?;
-            if request.first.iter().chain(&request.later).all(ConnectReply::is_closed) {
+            let number = self.abandon_checks.pop_due(now)?;
+            if self.requests.get(&number)?.is_abandoned() {
                 self.requests.remove(&number);
                 return Some(number);
             }
-            self.checks.set(number, Some(now + ABANDON_CHECK_INTERVAL));
+
+            self.abandon_checks.set(number, Some(now + ABANDON_CHECK_INTERVAL));
         }
     }
 }
@@ -122,11 +156,11 @@ mod tests {
 
     const BOB: NodeId = NodeId::from_bytes([1; 32]);
 
-    fn bob(word: &str) -> Target {
-        Target { word: word.to_owned(), id: Some(BOB), wait: false }
+    fn bob(name_or_id: &str) -> Target {
+        Target { word: name_or_id.to_owned(), id: Some(BOB), wait: false }
     }
 
-    fn cancelled() -> Vec<ConnectReply> {
+    fn canceled_caller() -> Vec<ConnectReply> {
         vec![oneshot::channel().0]
     }
 
@@ -134,26 +168,32 @@ mod tests {
     fn callers_share_a_request_until_the_peer_restarts() {
         let now = Instant::now();
         let mut connects = Connects::new();
-        assert_eq!(connects.add(now, &bob("bob"), cancelled()), Some(1));
-        assert_eq!(connects.add(now, &bob(&BOB.to_string()), cancelled()), None);
-        assert_eq!(connects.add(now, &Target { id: None, ..bob("carol") }, cancelled()), Some(2));
+
+        assert_eq!(connects.add(now, &bob("bob"), canceled_caller()), Some(1));
+        assert_eq!(connects.add(now, &bob(&BOB.to_string()), canceled_caller()), None);
+        assert_eq!(connects.add(now, &Target { id: None, ..bob("carol") }, canceled_caller()), Some(2));
+
         connects.outdate(&BOB);
-        assert_eq!(connects.add(now, &bob("bob"), cancelled()), Some(3));
+        assert_eq!(connects.add(now, &bob("bob"), canceled_caller()), Some(3));
+
         let mut request = connects.take(1).unwrap();
         assert_eq!(request.take_unanswered(&Refusal::new(Code::NoPath)).len(), 0);
         assert_eq!(request.take_unanswered(&Refusal::new(Code::PeerOffline)).len(), 1);
     }
 
     #[test]
-    fn a_request_ends_some_time_after_its_last_caller() {
+    fn request_is_abandoned_some_time_after_its_last_caller_cancels() {
         let now = Instant::now();
         let mut connects = Connects::new();
-        let (caller, answer) = oneshot::channel();
-        connects.add(now, &bob("bob"), cancelled());
+        let (caller, receiver) = oneshot::channel();
+
+        connects.add(now, &bob("bob"), canceled_caller());
         assert_eq!(connects.pop_abandoned(now), None);
+
         connects.add(now, &bob("bob"), vec![caller]);
         assert_eq!(connects.pop_abandoned(now + ABANDON_CHECK_INTERVAL), None);
-        drop(answer);
+
+        drop(receiver);
         assert_eq!(connects.pop_abandoned(now + 2 * ABANDON_CHECK_INTERVAL), Some(1));
         assert_eq!(connects.poll_timeout(), None);
     }

@@ -1,4 +1,7 @@
-//! Sends checks, answers the peer's, and verifies answers. Everything else that arrives is counted and dropped.
+//! Sends connectivity checks, responds to the peer's checks, and verifies responses.
+//!
+//! A check is a STUN Binding request that is authenticated with a ticket's key. Replayed checks and
+//! unexpected responses are counted and dropped.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -16,15 +19,15 @@ use super::{Output, PathAgent, Timer};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};
 use crate::stun::{self, Class, Datagram, TransactionId};
 
-/// Channels asked for before it is known which candidate answers, for each list of candidates: a peer's mapping, and its relayed
-/// addresses of either family.
+/// The number of TURN channels per candidate list that are bound before any candidate has
+/// responded. This covers the peer's NAT mapping and its relayed address in each address family.
 const EARLY_CHANNELS: usize = 3;
 
 impl PathAgent {
-    /// Sends a check under a ticket.
+    /// Sends a check, subject to the per-address rate limit.
     ///
     /// # Errors
-    /// The earliest time at which the check may be sent.
+    /// If the rate limit has been reached, returns the earliest time at which to retry.
     pub(super) fn send_check(
         &mut self,
         now: Instant,
@@ -36,17 +39,20 @@ impl PathAgent {
             Base::Main | Base::Extra(_) => &mut cx.budget.direct,
             Base::Relay(_) | Base::Carrier(_) => &mut cx.budget.relayed,
         };
-        // A paced check would count against a relay that works. The peer has consented to these.
+
+        // Valid pairs through a chosen relay are exempt, because a suppressed check would make a
+        // healthy relay look lossy. The peer has already consented to traffic on these pairs.
         let is_exempt = self.pairs.is_valid(to) && self.pairs.is_chosen(cx.allocations.via(to));
-        if !is_exempt && let Err(again) = pacer.take(now, to.remote) {
+        if !is_exempt && let Err(retry_at) = pacer.take(now, to.remote) {
             cx.counters.checks_paced += 1;
-            return Err(again);
+            return Err(retry_at);
         }
+
         self.send_unpaced(now, cx, ticket, to, None);
         Ok(())
     }
 
-    /// Sends a check that has a pace of its own.
+    /// Sends a check without applying the rate limit. The caller is responsible for pacing.
     pub(super) fn send_unpaced(
         &mut self,
         now: Instant,
@@ -55,31 +61,40 @@ impl PathAgent {
         to: CandidatePair,
         ttl: Option<u8>,
     ) {
-        self.transmit_check(cx, SentCheck { peer: self.peer, ticket, to, at: now, is_padded: false }, ttl);
+        let check = SentCheck { peer: self.peer, ticket, to, at: now, is_padded: false };
+        self.transmit_check(cx, check, ttl);
     }
 
+    /// Encodes and queues a check, and records it so that its response can be matched.
     pub(super) fn transmit_check(&mut self, cx: &mut Context<'_>, check: SentCheck, ttl: Option<u8>) {
         let Some(keys) = self.keys.get(check.ticket) else { return };
+
         let id = TransactionId::random(cx.rng);
         let avoidance = self.pairs.avoidance(check.to, cx.allocations.is_stream(check.to.base));
-        let payload = match check.is_padded {
-            true => stun::padded_check(id, self.keys.check_name(), &keys.send, avoidance, PROBE_LEN),
-            false => stun::check(id, self.keys.check_name(), &keys.send, avoidance),
+        let payload = if check.is_padded {
+            stun::padded_check(id, self.keys.check_name(), &keys.send, avoidance, PROBE_LEN)
+        } else {
+            stun::check(id, self.keys.check_name(), &keys.send, avoidance)
         };
+
         cx.budget.sent.insert(id, check);
         cx.counters.checks_sent += 1;
         self.push(Output::Transmit { pair: check.to, payload, ttl });
     }
 
+    /// Sends one packet of a port guessing schedule, which does its own pacing.
     pub(super) fn send_guess(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId, flow: Flow) {
-        if cx.network.may_probe(flow.pair.remote) {
-            cx.counters.guesses_sent += 1;
-            let ttl = flow.is_opener.then(|| cx.budget.sockets.opener_ttl(&self.peer));
-            self.send_unpaced(now, cx, ticket, flow.pair, ttl);
+        if !cx.network.may_probe(flow.pair.remote) {
+            return;
         }
+
+        cx.counters.guesses_sent += 1;
+        let ttl = flow.is_opener.then(|| cx.budget.sockets.opener_ttl(&self.peer));
+        self.send_unpaced(now, cx, ticket, flow.pair, ttl);
     }
 
-    /// Sends a check that opens this node's NAT and does not reach the peer's.
+    /// Sends a check with a low TTL, which opens this node's NAT but expires before it reaches the
+    /// peer's NAT.
     pub(super) fn send_opener(
         &mut self,
         now: Instant,
@@ -93,8 +108,9 @@ impl PathAgent {
         }
     }
 
-    /// Answers a check of the peer, and checks back.
-    pub(super) fn checked(
+    /// Handles an authenticated check from the peer. Responds to it, and sends a triggered check if
+    /// this node still has to verify the pair.
+    pub(super) fn on_check(
         &mut self,
         now: Instant,
         cx: &mut Context<'_>,
@@ -103,33 +119,39 @@ impl PathAgent {
         check: &Datagram<'_>,
     ) {
         self.keys.note_names(check);
+
         if cx.allocations.is_retiring(pair.base) {
-            // Without an answer the peer leaves the retiring allocation.
+            // Not responding makes the peer move away from an allocation that is being replaced.
             return;
         }
         if !self.keys.is_new(check.id()) {
             cx.counters.checks_repeated += 1;
             return;
         }
+
         if let Base::Carrier(_) = pair.base {
-            // This side decides by itself whether it takes the same detour.
+            // Only accept the peer's data here. Each node chooses its own detours independently.
             if self.pairs.accept_from(pair) {
                 self.push(Output::Hear(pair));
             }
-            return self.answer_check(cx, pair, ticket, check);
+            return self.send_check_response(cx, pair, ticket, check);
         }
-        let punch = self.tickets.get(&ticket);
-        // A passive side has sent nothing under this ticket. Only the path's owner knows whether it had before.
-        let is_passive = punch.is_some_and(Punch::is_passive);
+
         if pair.base == Base::Main && cx.allocations.is_relay(pair.remote) {
             self.pairs.presume_relay(pair.remote);
         }
+        let is_passive = self.tickets.get(&ticket).is_some_and(Punch::is_passive);
         let is_direct = self.pairs.kind_of(pair) == PathKind::Direct;
+
         let change = self.pairs.set_peer_avoidance(pair, check.avoidance());
         self.changed(cx, change);
+
         let is_wanted =
             self.pairs.wants(now, pair) && (is_direct || !self.pairs.has_left(cx.allocations.via(pair)));
         let is_selected = self.pairs.selected() == Some(pair);
+
+        // A passive node has not sent anything with this ticket. Only the path's owner knows
+        // whether it sent to this address earlier.
         if is_passive && is_direct {
             self.push(Output::Unsolicited { ticket, from: pair.remote.ip() });
         }
@@ -137,25 +159,29 @@ impl PathAgent {
             self.push(Output::Hear(pair));
         }
         self.push(Output::Bind(pair));
-        // This side's own check leaves before the answer: where order is kept, the peer's first data comes
-        // behind the answer to it, when data is already accepted from there.
+
+        // Send the triggered check before the response. Unless packets are reordered, the peer then
+        // responds to that check before it sends any data, so the pair is already valid here when
+        // the data arrives.
         if let Some(punch) = self.tickets.get_mut(&ticket) {
             punch.trigger(now, pair);
             self.run_ticket(now, cx, ticket);
         } else if is_wanted {
-            // The peer checks again if this one is too early or gets lost.
+            // If this check is rate-limited or lost, the peer's next check triggers another one.
             let _ = self.send_check(now, cx, ticket, pair);
             self.validate_having_heard(now, cx, pair);
         } else if is_direct && !is_selected && self.black_hole().is_none() {
-            // The peer may have moved back to where it has been before. Through a relay it sends now and then anyway.
+            // The peer may have moved back to a previous address. Checks on relayed pairs do not
+            // indicate this, because the peer sends those periodically anyway.
             self.validate_all(now, cx);
         }
-        self.pairs.kept_by_peer(now, pair, cx.keepalive);
+
+        self.pairs.on_peer_check(now, pair, cx.keepalive);
         self.push(Output::KeptAlive);
-        self.answer_check(cx, pair, ticket, check);
+        self.send_check_response(cx, pair, ticket, check);
     }
 
-    fn answer_check(
+    fn send_check_response(
         &mut self,
         cx: &mut Context<'_>,
         pair: CandidatePair,
@@ -163,94 +189,116 @@ impl PathAgent {
         check: &Datagram<'_>,
     ) {
         let Some(keys) = self.keys.get(ticket) else { return };
-        cx.counters.checks_answered += 1;
+
         let avoidance = self.pairs.avoidance(pair, cx.allocations.is_stream(pair.base));
         let payload = stun::check_answer(check, pair.remote, &keys.send, avoidance);
+
+        cx.counters.checks_answered += 1;
         self.push(Output::Transmit { pair, payload, ttl: None });
     }
 
-    /// An answer to a check of this node. It counts only on the pair that the check was sent on.
-    pub(super) fn answered(
+    /// Handles a response to one of this node's checks. The response is only accepted if it is
+    /// authenticated and arrives on the pair that the check was sent on.
+    pub(super) fn on_check_response(
         &mut self,
         now: Instant,
         cx: &mut Context<'_>,
         pair: CandidatePair,
-        answer: &Datagram<'_>,
+        response: &Datagram<'_>,
     ) {
-        let sent = cx.budget.sent.get(&answer.id());
-        let sent = sent.filter(|sent| sent.to == pair && answer.class() == Class::Success);
-        let keys = sent.and_then(|sent| self.keys.get(sent.ticket));
-        let (Some(sent), true) = (sent, keys.is_some_and(|keys| answer.verify(&keys.recv))) else {
+        let sent = cx.budget.sent.get(&response.id()).filter(|sent| {
+            sent.to == pair
+                && response.class() == Class::Success
+                && self.keys.get(sent.ticket).is_some_and(|keys| response.verify(&keys.recv))
+        });
+        let Some(sent) = sent else {
             cx.counters.unsolicited += 1;
             return;
         };
-        cx.budget.sent.remove(&answer.id());
+        cx.budget.sent.remove(&response.id());
+
+        let rtt = now.saturating_duration_since(sent.at);
         if let Base::Carrier(carrier) = pair.base {
-            return self.carrier_answered(now, carrier, now.saturating_duration_since(sent.at));
+            return self.carrier_answered(now, carrier, rtt);
         }
+
         self.push(Output::Bind(pair));
-        let since = self.ticket_verified(now, cx, &sent);
-        self.keys.note_names(answer);
+        let since = self.record_ticket_success(now, cx, &sent);
+        self.keys.note_names(response);
+
         let confirmation = CheckResponse {
             pair,
             is_ready: cx.is_ready(pair),
             is_stream: cx.allocations.is_stream(pair.base),
             via: cx.allocations.via(pair),
-            peer_avoidance: answer.avoidance(),
-            rtt: now.saturating_duration_since(sent.at),
+            peer_avoidance: response.avoidance(),
+            rtt,
             keepalive: cx.keepalive,
             random: cx.rng.next_u32(),
         };
+
+        // If another pair is a black hole, a new direct pair has to pass a full-size probe too.
         if self.pairs.is_suspect(pair) && !sent.is_padded {
             self.send_probe(now, cx, pair);
         }
+
         let change = self.pairs.answered(now, &confirmation, now.saturating_duration_since(since));
         if self.pairs.is_valid(pair) {
             self.keys.set_proven(sent.ticket);
         }
-        let is_seen_elsewhere = self.pairs.is_seen_elsewhere(pair, answer.mapped());
+        let has_new_mapping = self.pairs.update_reflexive_addr(pair, response.mapped());
+
         self.changed(cx, change);
         self.pair_answered(cx, pair);
         self.push(Output::KeptAlive);
-        if is_seen_elsewhere {
-            // This node's NAT has changed the mapping, and the peer's NAT let the check in anyway. The rest of the agent does not
-            // know that yet.
+        if has_new_mapping {
+            // This node's NAT has changed its mapping, but the peer's NAT still accepted the check.
+            // The rest of the agent has not noticed the change yet.
             self.push(Output::Observe { since: Some(now) });
         }
         self.push(Output::Reached);
+
         self.judge_size(now, cx, &sent);
     }
 
-    /// Notes a ticket's success, and returns the start of the time that is reported to the application.
-    fn ticket_verified(&mut self, now: Instant, cx: &mut Context<'_>, sent: &SentCheck) -> Instant {
+    /// Records a successful check in its ticket, and reports the ticket's first direct pair.
+    ///
+    /// Returns the starting point for the connection setup time that the application sees.
+    fn record_ticket_success(&mut self, now: Instant, cx: &mut Context<'_>, sent: &SentCheck) -> Instant {
         let kind = self.pairs.kind_of(sent.to);
         let Some(punch) = self.tickets.get_mut(&sent.ticket) else { return now };
-        let (since, elapsed) = (punch.since, now.saturating_duration_since(punch.introduced));
-        let is_first = punch.verified(now, sent.to, kind);
-        let is_told_elsewhere = punch.is_told_elsewhere;
+
+        let since = punch.since;
+        let elapsed = now.saturating_duration_since(punch.introduced);
+        let skip_report = punch.skip_report;
+
+        let is_first_direct = punch.mark_verified(now, sent.to, kind);
         self.timers.set(Timer::Ticket(sent.ticket), Some(punch.deadline()));
-        if is_first {
+
+        if is_first_direct {
             cx.counters.tickets_direct += 1;
         }
-        if is_first && !is_told_elsewhere {
+        if is_first_direct && !skip_report {
             let elapsed_ms = u32::try_from(elapsed.as_millis()).unwrap_or(u32::MAX);
             let rtt = Some(now.saturating_duration_since(sent.at));
             let outcome = TicketOutcome::Direct { elapsed_ms };
             self.push(Output::Outcome { ticket: sent.ticket, outcome, rtt });
         }
+
         since
     }
 
-    /// Creates TURN permissions for the remote addresses of these pairs, with one request for each allocation.
-    pub(super) fn permit(&mut self, pairs: &[CandidatePair]) {
-        for (allocation, remotes) in by_allocation(pairs) {
+    /// Requests TURN permissions for the remote addresses of these pairs, using one request per
+    /// allocation.
+    pub(super) fn request_permissions(&mut self, pairs: &[CandidatePair]) {
+        for (allocation, remotes) in group_by_allocation(pairs) {
             self.push(Output::Permit { allocation, remotes });
         }
     }
 
-    /// Binds TURN channels for the first few of these pairs.
+    /// Binds TURN channels for the first [`EARLY_CHANNELS`] pairs of each allocation.
     pub(super) fn bind_early(&mut self, pairs: &[CandidatePair]) {
-        for (allocation, remotes) in by_allocation(pairs) {
+        for (allocation, remotes) in group_by_allocation(pairs) {
             for remote in remotes.into_iter().take(EARLY_CHANNELS) {
                 self.push(Output::Bind(CandidatePair { base: Base::Relay(allocation), remote }));
             }
@@ -258,24 +306,30 @@ impl PathAgent {
     }
 }
 
-/// The pairs through this node's allocations, or through one of them, to these addresses.
+/// Returns the pairs that reach these addresses through this node's allocations. If `only` is set,
+/// all other allocations are ignored.
 pub(super) fn relayed_pairs(
     cx: &Context<'_>,
     remotes: &[SocketAddr],
     only: Option<AllocationId>,
 ) -> Vec<CandidatePair> {
-    let fits = |pair: &CandidatePair| only.is_none_or(|id| pair.base == Base::Relay(id));
-    remotes.iter().flat_map(|remote| cx.allocations.pairs(*remote)).filter(fits).collect()
+    remotes
+        .iter()
+        .flat_map(|remote| cx.allocations.pairs(*remote))
+        .filter(|pair| only.is_none_or(|id| pair.base == Base::Relay(id)))
+        .collect()
 }
 
-fn by_allocation(pairs: &[CandidatePair]) -> Vec<(AllocationId, Vec<SocketAddr>)> {
-    let mut found: Vec<(AllocationId, Vec<SocketAddr>)> = Vec::new();
+/// Groups the remote addresses of these pairs by allocation, preserving their order.
+fn group_by_allocation(pairs: &[CandidatePair]) -> Vec<(AllocationId, Vec<SocketAddr>)> {
+    let mut groups: Vec<(AllocationId, Vec<SocketAddr>)> = Vec::new();
     for pair in pairs {
         let Base::Relay(id) = pair.base else { continue };
-        match found.iter_mut().find(|(known, _)| *known == id) {
+        match groups.iter_mut().find(|(known, _)| *known == id) {
             Some((_, remotes)) => remotes.push(pair.remote),
-            None => found.push((id, vec![pair.remote])),
+            None => groups.push((id, vec![pair.remote])),
         }
     }
-    found
+
+    groups
 }

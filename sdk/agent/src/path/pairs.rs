@@ -1,11 +1,18 @@
-//! The valid candidate pairs to one peer, and which of them is selected.
+//! Tracks the valid candidate pairs to one peer and selects the one that carries data.
 //!
-//! A pair is valid once a check of this node was answered on it under the peer's key, from the very address that it went
-//! to. It stays valid by consent checks (RFC 7675): silence means that the peer is gone or no longer wants this node, and
-//! then the pair must not be used.
+//! A pair becomes valid when this node sends a check on it and receives a response that is
+//! authenticated with the peer's key and comes from the address that the check was sent to. Consent
+//! checks (RFC 7675) keep it valid. If they go unanswered, the peer is gone or no longer wants
+//! traffic from this node, and the pair must not be used.
 //!
-//! The selection prefers a pair that answers to a silent one, one that neither side [avoids](avoidance), a direct pair to a relayed one, and among equals the one with the
-//! shortest round trip. A small difference changes the selection only if it lasts.
+//! Selection applies these preferences in order:
+//!
+//! 1. A responsive pair over an unresponsive one.
+//! 2. A pair that neither node [avoids](avoidance).
+//! 3. A direct pair over a relayed one.
+//! 4. Among relayed pairs, the relay that the server ranks higher, then one relay over two.
+//! 5. The lowest round-trip time (RTT). A small improvement only changes the selection if it
+//!    persists.
 
 mod avoidance;
 mod quality;
@@ -25,68 +32,80 @@ use avoidance::Penalty;
 use quality::Quality;
 pub(super) use standby::Via;
 
-/// Time between two consent checks of a pair that carries data (RFC 7675, section 5.1: 5 s, varied by a fifth). Where none flows,
-/// only the NATs' mappings have to be kept alive.
+/// The interval between consent checks while data is flowing. RFC 7675, section 5.1 specifies 5 s
+/// with 20% jitter. An idle path only sends enough checks to keep the NAT mappings alive.
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between consent checks while one is unanswered.
+/// The interval between consent checks while a check is unanswered.
 const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// A pair that has left this many checks in a row unanswered is given up: within 5 s at most after the first. At 25 % loss each way
-/// that happens by chance once in some hours.
+/// The number of consecutive unanswered checks after which a pair is dropped, at most 5 s after the
+/// first one. With 25% loss in each direction, this happens by chance once every few hours.
 const MAX_UNANSWERED: u32 = 10;
-/// After this many unanswered checks in a row another pair is selected if there is one, while this one is still checked: within 2 s
-/// after the first. At 25 % loss each way that happens by chance every few minutes, and is over with the next answer.
+/// The number of consecutive unanswered checks after which another pair is selected if possible, at
+/// most 2 s after the first one. The unresponsive pair continues to be checked. With 25% loss in
+/// each direction, this happens by chance every few minutes and lasts until the next response.
 pub(super) const DOUBTFUL_UNANSWERED: u32 = 4;
-/// After this many unanswered checks in a row the node checks whether its own NAT has changed its mapping.
+/// The number of consecutive unanswered checks after which the node tests whether its own NAT
+/// mapping has changed.
 pub(super) const SUSPICIOUS_UNANSWERED: u32 = 2;
-/// How long data counts as flowing after the shell has said so.
+/// How long the path counts as busy after the driver reports that data is flowing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long relayed pairs are kept beside a direct one: most direct pairs that die do so early, when a NAT drops an idle mapping.
+/// How long relayed pairs are kept as a fallback after a direct pair is selected. Most direct pairs
+/// that fail do so early, when a NAT drops an idle mapping.
 const RELAY_STANDBY_TIME: Duration = Duration::from_secs(60);
-/// Valid pairs to one peer, of each kind.
+/// The maximum number of valid pairs of each kind (direct or relayed) to one peer.
 const MAX_PAIRS: usize = 4;
-/// The limit while both sides have a second allocation: eight pairs of each family.
+/// The pair limit while both nodes have a second allocation over a stream. It allows eight pairs
+/// per address family.
 const MAX_PAIRS_WITH_STREAMS: usize = 16;
-/// Relayed addresses of one peer: two families of two allocations, of which one replaces the other, at four relays.
-const MAX_RELAYS: usize = 16;
-/// The limit of pairs while a path moves from two relays to two others: three pairs of each family at each.
+/// The pair limit once the server has chosen relays. A path that moves from two relays to two
+/// others needs three pairs per address family on each of the four.
 const MAX_PAIRS_WITH_CHOICE: usize = 24;
-/// Pairs on which the peer's checks came last, and from which its data is taken besides the selected one: the peer may have
-/// selected any of them.
-const MAX_HEARD_PAIRS: usize = 16;
-/// Gain in round trip, besides a quarter of it, for which another pair is preferred at once.
+/// The maximum number of relayed addresses that are remembered for one peer. This covers two
+/// address families for an allocation and its replacement on each of four relays.
+const MAX_RELAYS: usize = 16;
+/// The maximum number of pairs on which the peer's data is accepted in addition to the selected
+/// one. The peer may have selected any pair that it has recently checked.
+const MAX_INBOUND_PAIRS: usize = 16;
+/// Another pair is selected immediately if it improves the RTT by more than this amount and by more
+/// than 25%.
 const CLEAR_RTT_GAIN: Duration = Duration::from_millis(5);
-/// How long a pair has to be a little quicker ([`is_worth_it`]) until it is preferred.
+/// How long a pair has to stay slightly faster (see [`is_worth_it`]) before it is selected.
 const MIN_STEADY_TIME: Duration = Duration::from_secs(60);
-/// Round trips that differ by less are equal, and IPv6 is preferred.
+/// The amount that is added to the RTT of IPv4 pairs, so that IPv6 wins a near tie.
 const IPV4_HANDICAP: Duration = Duration::from_millis(1);
-/// The same for private addresses, which are preferred because clouds charge for traffic between public ones.
+/// The amount that is added to the RTT of pairs with a public remote address. Private addresses are
+/// preferred because cloud providers charge for traffic between public ones.
 const PUBLIC_HANDICAP: Duration = Duration::from_millis(5);
-/// Weight of a new round trip in the smoothed one, as in RFC 6298: 1/8.
+/// Gives each new sample a weight of 1/8 in the smoothed RTT, as in RFC 6298.
 const RTT_SHIFT: u32 = 3;
-/// The first round trips of a pair, of which the shortest counts. The very first one may include
-/// address resolution or a radio's wake-up, and smoothing would take minutes to forget it.
+/// The number of initial samples during which a lower RTT replaces the smoothed value outright. The
+/// first sample can be inflated by address resolution or a radio waking up, and smoothing alone
+/// would take minutes to correct that.
 const EARLY_SAMPLES: u8 = 5;
 
+/// The state of a valid pair.
 #[derive(Debug)]
 struct Valid {
     kind: PathKind,
-    /// Relays of both sides carry the pair: twice the work, and it ends when either node joins anew.
-    is_double: bool,
+    /// Whether the pair uses an allocation on both ends. Such a pair doubles the relaying work, and
+    /// breaks when either node rejoins.
+    is_double_relayed: bool,
     via: Via,
-    /// The place of the pair's relay among the chosen ones.
+    /// The index of the pair's relay in the server's list of chosen relays.
     place: usize,
+    /// The smoothed RTT.
     smoothed: Duration,
-    newest: Duration,
-    /// The number of measured round trips.
-    samples: u8,
-    /// Where the peer sees this node's checks come from.
-    seen_at: Option<SocketAddr>,
+    latest_rtt: Duration,
+    rtt_samples: u8,
+    /// This node's source address on this pair, as the peer sees it.
+    reflexive_addr: Option<SocketAddr>,
+    /// The number of consent checks that have been sent since the last response.
     unanswered: u32,
-    /// The pair has been a little quicker than the selected one from then on.
-    quicker_since: Option<Instant>,
-    /// Whether the pair can carry data: through an allocation it needs a channel first.
+    /// The time since which this pair has been slightly faster than the selected one.
+    faster_since: Option<Instant>,
+    /// Whether the pair can carry data. A pair through an allocation needs a TURN channel first.
     is_ready: bool,
-    /// The pair goes through an allocation that this node reaches over a stream.
+    /// Whether the pair uses an allocation that this node reaches over a stream instead of UDP.
     is_stream: bool,
     drops_long_packets: bool,
     own_avoidance: Option<Avoidance>,
@@ -94,103 +113,111 @@ struct Valid {
 }
 
 impl Valid {
-    fn measured(&mut self, rtt: Duration) {
-        let is_early_minimum = self.samples < EARLY_SAMPLES && rtt < self.smoothed;
+    fn record_rtt(&mut self, rtt: Duration) {
+        let is_early_minimum = self.rtt_samples < EARLY_SAMPLES && rtt < self.smoothed;
+
         self.smoothed = if is_early_minimum { rtt } else { smooth(self.smoothed, rtt) };
-        self.newest = rtt;
-        self.samples = self.samples.saturating_add(1);
+        self.latest_rtt = rtt;
+        self.rtt_samples = self.rtt_samples.saturating_add(1);
     }
 
-    /// The order of pairs, before round trips decide.
+    /// Returns the sort key that orders pairs before their RTTs are compared. Lower is better.
     fn rank(&self) -> (bool, Penalty, PathKind, usize, bool) {
-        (self.unanswered >= DOUBTFUL_UNANSWERED, self.penalty(), self.kind, self.place, self.is_double)
+        let is_unresponsive = self.unanswered >= DOUBTFUL_UNANSWERED;
+        (is_unresponsive, self.penalty(), self.kind, self.place, self.is_double_relayed)
     }
 }
 
 /// A change of the selected pair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
-    /// No change to report.
+    /// There is nothing to report.
     None,
-    /// Data goes on this pair now.
+    /// A different pair was selected, or the RTT of the selected pair changed significantly.
     Selected(Path),
-    /// No pair is left.
+    /// No usable pair is left.
     Lost,
 }
 
-/// An answer to a check of this node.
+/// A verified response to one of this node's checks.
 #[derive(Debug)]
 pub(super) struct CheckResponse {
     pub(super) pair: CandidatePair,
-    /// The pair can carry data already.
+    /// Whether the pair can already carry data.
     pub(super) is_ready: bool,
     pub(super) is_stream: bool,
     pub(super) via: Via,
     pub(super) peer_avoidance: Option<Avoidance>,
     pub(super) rtt: Duration,
-    /// The longest silence after which this node's NAT still has the mapping.
+    /// The longest time that this node's NAT is known to keep an idle mapping.
     pub(super) keepalive: Duration,
-    /// Varies the interval of consent checks.
+    /// A random value that adds jitter to the consent interval.
     pub(super) random: u32,
 }
 
 /// The valid pairs to one peer.
 #[derive(Debug, Default)]
 pub(super) struct Pairs {
-    /// This node has the lower id of the two.
-    is_lower: bool,
-    /// Data was lost over UDP, so only pairs over a stream are good.
+    /// Whether this node's ID is lower than the peer's. Used as a tiebreaker.
+    has_lower_id: bool,
+    /// Whether data was lost over UDP, so that only pairs over a stream are trusted.
     avoids_udp: bool,
     valid: SmallMap<CandidatePair, Valid>,
     selected: Option<CandidatePair>,
+    /// The path that was last reported to the owner.
     reported: Option<Path>,
+    /// The time that it took to establish the path.
     elapsed: Duration,
-    /// A direct pair has been selected from then on.
+    /// The time since which the selected pair has been direct.
     direct_since: Option<Instant>,
-    /// Data flows until then, as far as the shell has said.
+    /// The time until which data is assumed to be flowing, based on the driver's last report.
     busy_until: Option<Instant>,
-    /// The peer's own relayed addresses, the oldest first.
+    /// The peer's relayed addresses, oldest first.
     relays: Vec<SocketAddr>,
-    /// The relays that the server has chosen for the two, the better one first.
+    /// The relays that the server has chosen for this path, best first.
     chosen: Vec<IpAddr>,
     quality: Quality,
-    /// The peer's own addresses at a relay's IP. It has some if it is behind the same NAT as the relay.
-    beside_relay: Vec<SocketAddr>,
-    /// The pairs on which keyed checks of the peer came, the newest first.
-    heard: VecDeque<CandidatePair>,
+    /// The peer's direct addresses that share an IP address with a relay. This happens when the
+    /// peer and the relay are behind the same NAT.
+    direct_at_relay_ip: Vec<SocketAddr>,
+    /// The pairs on which authenticated checks have arrived from the peer, most recent first.
+    inbound: VecDeque<CandidatePair>,
+    /// The time of the next consent check on each pair.
     consent: SmallTimers<CandidatePair>,
 }
 
 impl Pairs {
-    pub(super) fn new(is_lower: bool) -> Self {
-        Self { is_lower, ..Self::default() }
+    pub(super) fn new(has_lower_id: bool) -> Self {
+        Self { has_lower_id, ..Self::default() }
     }
 
+    /// Returns the pair that carries data.
     pub(super) fn selected(&self) -> Option<CandidatePair> {
         self.selected
     }
 
-    /// The kind of the selected pair.
+    /// Returns whether the selected pair is direct or relayed.
     pub(super) fn kind(&self) -> Option<PathKind> {
-        self.selected.and_then(|selected| self.valid.get(&selected)).map(|pair| pair.kind)
+        self.selected.and_then(|selected| self.valid.get(&selected)).map(|valid| valid.kind)
     }
 
-    /// The round trip on the selected pair, as it was last reported.
+    /// Returns the last reported RTT of the selected pair.
     pub(super) fn rtt(&self) -> Option<Duration> {
         self.reported.map(|path| path.rtt)
     }
 
-    /// The selected pair as it was reported last.
+    /// Returns the path that was last reported.
     pub(super) fn reported(&self) -> Option<Path> {
         self.reported
     }
 
-    /// The usual round trip on the selected pair.
+    /// Returns the smoothed RTT of the selected pair.
     pub(super) fn usual_trip(&self) -> Option<Duration> {
-        self.selected.and_then(|selected| self.valid.get(&selected)).map(|pair| pair.smoothed)
+        self.selected.and_then(|selected| self.valid.get(&selected)).map(|valid| valid.smoothed)
     }
 
-    /// A pair is relayed if it goes through an allocation of this node, or to one of the peer.
+    /// Classifies a pair. It is direct only if it leads from a local socket to an address that is
+    /// not one of the peer's relayed addresses.
     pub(super) fn kind_of(&self, pair: CandidatePair) -> PathKind {
         match pair.base {
             Base::Main | Base::Extra(_) if !self.relays.contains(&pair.remote) => PathKind::Direct,
@@ -198,400 +225,501 @@ impl Pairs {
         }
     }
 
-    /// A relay has given the peer this address.
+    /// Records one of the peer's relayed addresses. If the list is full, the oldest address that no
+    /// valid pair uses is evicted.
     pub(super) fn add_relay(&mut self, remote: SocketAddr) {
         self.relays.retain(|known| *known != remote);
+
         let is_unused = |known: &SocketAddr| self.valid.keys().all(|pair| pair.remote != *known);
         if self.relays.len() >= MAX_RELAYS
             && let Some(oldest) = self.relays.iter().position(is_unused)
         {
             self.relays.remove(oldest);
         }
+
         self.relays.push(remote);
     }
 
-    /// A check has come from a relay's IP. It was relayed, unless the address is the peer's own.
+    /// Records the source of a check that came from a relay's IP address as a relayed address,
+    /// unless the peer has advertised it as a direct one.
     pub(super) fn presume_relay(&mut self, remote: SocketAddr) {
-        if !self.beside_relay.contains(&remote) {
+        if !self.direct_at_relay_ip.contains(&remote) {
             self.add_relay(remote);
         }
     }
 
-    /// An introduction names these addresses at a relay's IP as the peer's own.
-    pub(super) fn set_beside_relay(&mut self, own: Vec<SocketAddr>) {
-        self.relays.retain(|relayed| !own.contains(relayed));
-        self.beside_relay = own;
+    /// Records the addresses that an introduction lists as direct even though they share an IP
+    /// address with a relay.
+    pub(super) fn set_direct_at_relay_ip(&mut self, addrs: Vec<SocketAddr>) {
+        self.relays.retain(|relayed| !addrs.contains(relayed));
+        self.direct_at_relay_ip = addrs;
     }
 
     pub(super) fn is_valid(&self, pair: CandidatePair) -> bool {
         self.valid.contains_key(&pair)
     }
 
+    /// Returns all valid pairs.
     pub(super) fn valid(&self) -> impl Iterator<Item = CandidatePair> + '_ {
         self.valid.keys().copied()
     }
 
-    /// True if a pair that is not valid is worth a check: a relayed one is not once a direct one has lasted.
+    /// Returns whether a pair is not valid yet and is worth checking. Relayed pairs are no longer
+    /// checked once the direct path is stable.
     pub(super) fn wants(&self, now: Instant, pair: CandidatePair) -> bool {
-        !self.is_valid(pair) && (self.kind_of(pair) == PathKind::Direct || !self.has_lasted(now))
+        !self.is_valid(pair) && (self.kind_of(pair) == PathKind::Direct || !self.is_direct_stable(now))
     }
 
-    fn has_lasted(&self, now: Instant) -> bool {
+    /// Returns whether the path has been direct for long enough to do without a relayed fallback.
+    fn is_direct_stable(&self, now: Instant) -> bool {
         self.direct_since.is_some_and(|since| now >= since + RELAY_STANDBY_TIME)
             && !self.is_selected_avoided()
     }
 
-    /// When the next consent check is due.
+    /// Returns the time at which the next consent check is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.consent.next()
     }
 
-    /// Accepts the peer's data on this pair, after an authenticated check on it. Returns true if the pair is new.
+    /// Starts accepting the peer's data on a pair after an authenticated check has arrived on it.
+    /// Returns `true` if the pair was not accepted before.
     pub(super) fn accept_from(&mut self, pair: CandidatePair) -> bool {
-        let known = self.heard.iter().position(|heard| *heard == pair);
-        if let Some(at) = known {
-            self.heard.remove(at);
+        let position = self.inbound.iter().position(|known| *known == pair);
+        if let Some(index) = position {
+            self.inbound.remove(index);
         }
-        self.heard.push_front(pair);
-        self.heard.truncate(MAX_HEARD_PAIRS);
-        known.is_none()
+
+        self.inbound.push_front(pair);
+        self.inbound.truncate(MAX_INBOUND_PAIRS);
+
+        position.is_none()
     }
 
-    /// Whether the peer's data is accepted on this pair, because authenticated checks came on it.
+    /// Returns whether the peer's data is accepted on this pair.
     pub(super) fn accepts_from(&self, pair: CandidatePair) -> bool {
-        self.heard.contains(&pair)
+        self.inbound.contains(&pair)
     }
 
-    /// Stops accepting the peer's data on any pair. Returns `true` if there was such a pair.
-    pub(super) fn forget_heard(&mut self) -> bool {
-        !std::mem::take(&mut self.heard).is_empty()
+    /// Stops accepting the peer's data on all pairs. Returns `true` if any pair was accepted.
+    pub(super) fn clear_inbound(&mut self) -> bool {
+        !std::mem::take(&mut self.inbound).is_empty()
     }
 
-    /// A check of this node was answered. `elapsed` counts for the first path, and for the first direct one after a relayed.
-    pub(super) fn answered(&mut self, now: Instant, answer: &CheckResponse, elapsed: Duration) -> Change {
-        let kind = self.kind_of(answer.pair);
-        if !self.is_valid(answer.pair) && !self.has_room(kind) {
+    /// Handles a verified check response. Marks the pair as valid, schedules its next consent
+    /// check, and updates the selection.
+    ///
+    /// `elapsed` is the connection setup time. It is only recorded for the first pair, and for the
+    /// first direct pair of a relayed path.
+    pub(super) fn answered(&mut self, now: Instant, response: &CheckResponse, elapsed: Duration) -> Change {
+        let pair = response.pair;
+        let kind = self.kind_of(pair);
+        if !self.is_valid(pair) && !self.make_room(kind) {
             return Change::None;
         }
-        self.rate_relay(now, answer);
-        let rtt = answer.rtt;
-        let is_double =
-            matches!(answer.pair.base, Base::Relay(_)) && self.relays.contains(&answer.pair.remote);
-        let drops_long_packets = self.is_suspect(answer.pair);
-        let pair = self.valid.get_or_insert(
-            answer.pair,
-            Valid {
-                kind,
-                is_double,
-                via: Via::default(),
-                place: 0,
-                smoothed: rtt,
-                newest: rtt,
-                samples: 0,
-                seen_at: None,
-                unanswered: 0,
-                quicker_since: None,
-                is_ready: false,
-                is_stream: answer.is_stream,
-                drops_long_packets,
-                own_avoidance: None,
-                peer_avoidance: None,
-            },
-        );
-        pair.peer_avoidance = answer.peer_avoidance;
-        (pair.kind, pair.is_double) = (kind, is_double);
-        if kind == PathKind::Relayed {
-            pair.via = answer.via.or(pair.via);
-            pair.place = pair.via.place(&self.chosen);
-        }
-        pair.is_ready |= answer.is_ready;
-        pair.measured(rtt);
-        pair.unanswered = 0;
-        let part = f64::from(answer.random) / f64::from(u32::MAX);
-        let wait = if self.is_busy(now) {
-            CONSENT_INTERVAL.mul_f64(0.8 + 0.4 * part)
-        } else {
-            // Never later than the NAT's timeout allows.
-            answer.keepalive.mul_f64(0.9 + 0.1 * part)
-        };
-        self.consent.set(answer.pair, Some(now + wait));
+
+        // Rating the relay needs the number of unanswered checks, so it must precede the update.
+        self.rate_relay(now, response);
+        self.update_pair(response, kind);
+
+        let interval = self.consent_interval(now, response);
+        self.consent.set(pair, Some(now + interval));
+
         let is_upgrade = kind == PathKind::Direct && self.kind() == Some(PathKind::Relayed);
         if self.selected.is_none() || is_upgrade {
             self.elapsed = elapsed;
         }
-        self.compare(now, answer.pair);
+
+        self.select_if_steadily_faster(now, pair);
         let change = self.select();
         if self.kind() == Some(PathKind::Direct) {
             self.direct_since.get_or_insert(now);
         }
         self.hasten_consent(now);
+
         change
     }
 
-    /// Selects a pair that has long been a little quicker than the selected one.
-    fn compare(&mut self, now: Instant, pair: CandidatePair) {
-        let selected = self.selected.and_then(|selected| Some((selected, self.valid.get(&selected)?)));
-        let Some((rank, trip, lead)) = selected.map(|(place, valid)| {
-            (valid.rank(), valid.smoothed, handicap(&pair).saturating_sub(handicap(&place)))
-        }) else {
-            return;
+    /// Creates or updates the state of the pair that a response arrived on.
+    fn update_pair(&mut self, response: &CheckResponse, kind: PathKind) {
+        let pair = response.pair;
+        let is_double_relayed = matches!(pair.base, Base::Relay(_)) && self.relays.contains(&pair.remote);
+
+        let initial = Valid {
+            kind,
+            is_double_relayed,
+            via: Via::default(),
+            place: 0,
+            smoothed: response.rtt,
+            latest_rtt: response.rtt,
+            rtt_samples: 0,
+            reflexive_addr: None,
+            unanswered: 0,
+            faster_since: None,
+            is_ready: false,
+            is_stream: response.is_stream,
+            drops_long_packets: self.is_suspect(pair),
+            own_avoidance: None,
+            peer_avoidance: None,
         };
-        let Some(valid) = self.valid.get_mut(&pair) else { return };
-        let is_quicker = valid.is_ready && valid.rank() == rank && is_worth_it(valid.smoothed + lead, trip);
-        valid.quicker_since = valid.quicker_since.or(Some(now)).filter(|_| is_quicker);
-        if valid.quicker_since.is_some_and(|since| now >= since + MIN_STEADY_TIME) {
-            self.selected = Some(pair);
-            self.valid.values_mut().for_each(|valid| valid.quicker_since = None);
+        let valid = self.valid.get_or_insert(pair, initial);
+
+        valid.peer_avoidance = response.peer_avoidance;
+        valid.kind = kind;
+        valid.is_double_relayed = is_double_relayed;
+        if kind == PathKind::Relayed {
+            valid.via = response.via.or(valid.via);
+            valid.place = valid.via.place(&self.chosen);
+        }
+
+        valid.is_ready |= response.is_ready;
+        valid.record_rtt(response.rtt);
+        valid.unanswered = 0;
+    }
+
+    /// Returns the jittered delay between a response and the next consent check.
+    fn consent_interval(&self, now: Instant, response: &CheckResponse) -> Duration {
+        let jitter = f64::from(response.random) / f64::from(u32::MAX);
+
+        if self.is_busy(now) {
+            CONSENT_INTERVAL.mul_f64(0.8 + 0.4 * jitter)
+        } else {
+            // Jitter must only shorten this interval, or the NAT mapping could expire.
+            response.keepalive.mul_f64(0.9 + 0.1 * jitter)
         }
     }
 
-    /// The peer says where it sees this node on a pair; true if that was another address before.
-    pub(super) fn is_seen_elsewhere(&mut self, pair: CandidatePair, seen_at: Option<SocketAddr>) -> bool {
-        let pair = self.valid.get_mut(&pair);
-        let before = pair.and_then(|pair| std::mem::replace(&mut pair.seen_at, seen_at));
-        before.is_some_and(|before| seen_at.is_some_and(|seen_at| seen_at != before))
+    /// Selects `pair` if it has been slightly faster than the selected pair for
+    /// [`MIN_STEADY_TIME`].
+    fn select_if_steadily_faster(&mut self, now: Instant, pair: CandidatePair) {
+        let Some(selected) = self.selected else { return };
+        let Some(current) = self.valid.get(&selected) else { return };
+        let current_rank = current.rank();
+        let current_rtt = current.smoothed;
+
+        let Some(valid) = self.valid.get_mut(&pair) else { return };
+        let rtt = valid.smoothed + handicap(&pair).saturating_sub(handicap(&selected));
+        let is_faster = valid.is_ready && valid.rank() == current_rank && is_worth_it(rtt, current_rtt);
+        if !is_faster {
+            valid.faster_since = None;
+            return;
+        }
+
+        let since = *valid.faster_since.get_or_insert(now);
+        if now >= since + MIN_STEADY_TIME {
+            self.selected = Some(pair);
+            for valid in self.valid.values_mut() {
+                valid.faster_since = None;
+            }
+        }
     }
 
-    /// Data flows, as far as the shell has said.
+    /// Records the source address that the peer sees for this node on a pair. Returns `true` if the
+    /// peer previously reported a different one.
+    pub(super) fn update_reflexive_addr(&mut self, pair: CandidatePair, addr: Option<SocketAddr>) -> bool {
+        let Some(valid) = self.valid.get_mut(&pair) else { return false };
+        let previous = std::mem::replace(&mut valid.reflexive_addr, addr);
+
+        previous.is_some() && addr.is_some() && previous != addr
+    }
+
+    /// Returns whether the driver has recently reported that data is flowing.
     pub(super) fn is_busy(&self, now: Instant) -> bool {
         self.busy_until.is_some_and(|until| now < until)
     }
 
-    /// Data flows: consent is checked as often as RFC 7675 has it.
+    /// Records that data is flowing, and switches consent checks to the rate that RFC 7675
+    /// requires.
     pub(super) fn busy(&mut self, now: Instant) {
         self.busy_until = Some(now + BUSY_TIMEOUT);
-        let soon = now + CONSENT_INTERVAL;
+
+        let latest = now + CONSENT_INTERVAL;
         for pair in self.valid.keys() {
-            if self.consent.get(pair).is_some_and(|at| at > soon) {
-                self.consent.set(*pair, Some(soon));
+            if self.consent.get(pair).is_some_and(|at| at > latest) {
+                self.consent.set(*pair, Some(latest));
             }
         }
+
         self.hasten_consent(now);
     }
 
-    /// The peer's check came on this pair and is answered: it works, and both NATs have seen a packet. Where no data
-    /// flows this side's own check is not needed then, and whichever side comes first keeps the pair for both.
-    pub(super) fn kept_by_peer(&mut self, now: Instant, pair: CandidatePair, keepalive: Duration) {
-        let is_well = self.valid.get(&pair).is_some_and(|pair| pair.unanswered == 0);
-        let is_left = self
-            .valid
-            .get(&pair)
-            .is_some_and(|valid| valid.kind == PathKind::Relayed && self.has_left(valid.via));
-        if is_well && !is_left && !self.is_busy(now) {
+    /// Postpones this node's consent check on an idle pair after the peer has checked it.
+    ///
+    /// The peer's check and the response refresh both NAT mappings, so whichever node checks first
+    /// keeps the pair alive for both.
+    pub(super) fn on_peer_check(&mut self, now: Instant, pair: CandidatePair, keepalive: Duration) {
+        let Some(valid) = self.valid.get(&pair) else { return };
+
+        let is_on_former_relay = valid.kind == PathKind::Relayed && self.has_left(valid.via);
+        if valid.unanswered == 0 && !is_on_former_relay && !self.is_busy(now) {
             self.consent.set(pair, Some(now + keepalive));
         }
     }
 
-    /// Has the selected pair checked now, unless an answer is awaited already.
+    /// Schedules an immediate check of the selected pair, unless one is already outstanding.
     pub(super) fn unheard(&mut self, now: Instant) {
-        let is_well = |pair: &CandidatePair| self.valid.get(pair).is_some_and(|pair| pair.unanswered == 0);
-        if let Some(pair) = self.selected.filter(is_well) {
+        let Some(pair) = self.selected else { return };
+
+        if self.valid.get(&pair).is_some_and(|valid| valid.unanswered == 0) {
             self.consent.set(pair, Some(now));
         }
     }
 
-    /// While data flows, checks all pairs that have no unanswered check yet.
+    /// Schedules an immediate check of every pair that has none outstanding, if data is flowing.
     pub(super) fn check_spares(&mut self, now: Instant) {
-        if self.is_busy(now) {
-            for (pair, _) in self.valid.iter().filter(|(_, valid)| valid.unanswered == 0) {
-                self.consent.set(*pair, Some(now));
-            }
+        if !self.is_busy(now) {
+            return;
+        }
+
+        for (pair, _) in self.valid.iter().filter(|(_, valid)| valid.unanswered == 0) {
+            self.consent.set(*pair, Some(now));
         }
     }
 
-    /// Has the selected pair checked now.
+    /// Schedules an immediate check of the selected pair.
     pub(super) fn check_selected(&mut self, now: Instant) {
         if let Some(pair) = self.selected {
             self.consent.set(pair, Some(now));
         }
     }
 
-    /// Makes room for one more pair of a kind, if need be in the place of the one that has been silent for longest: a
-    /// peer that moves again and again leaves more dead pairs behind than consent has removed.
-    fn has_room(&mut self, kind: PathKind) -> bool {
-        let alike = self.valid.iter().filter(|(_, pair)| pair.kind == kind);
-        let most = match (self.chosen.is_empty(), self.needs_stream()) {
-            (false, _) => MAX_PAIRS_WITH_CHOICE,
-            (true, true) => MAX_PAIRS_WITH_STREAMS,
-            (true, false) => MAX_PAIRS,
+    /// Makes room for another pair of this kind. Returns `false` if the limit has been reached and
+    /// all existing pairs are responsive.
+    ///
+    /// At the limit, the pair with the most unanswered checks is evicted. A peer that keeps
+    /// changing its address leaves dead pairs behind faster than consent checks remove them.
+    fn make_room(&mut self, kind: PathKind) -> bool {
+        let limit = if !self.chosen.is_empty() {
+            MAX_PAIRS_WITH_CHOICE
+        } else if self.needs_stream() {
+            MAX_PAIRS_WITH_STREAMS
+        } else {
+            MAX_PAIRS
         };
-        if alike.clone().count() < most {
+
+        let same_kind = self.valid.iter().filter(|(_, valid)| valid.kind == kind);
+        if same_kind.clone().count() < limit {
             return true;
         }
-        let silent = alike.filter(|(_, pair)| pair.unanswered > 0);
-        let Some(most) = silent.max_by_key(|(_, pair)| pair.unanswered).map(|(pair, _)| *pair) else {
-            return false;
-        };
-        self.valid.remove(&most);
-        self.consent.set(most, None);
+
+        let least_responsive = same_kind
+            .filter(|(_, valid)| valid.unanswered > 0)
+            .max_by_key(|(_, valid)| valid.unanswered)
+            .map(|(pair, _)| *pair);
+        let Some(evicted) = least_responsive else { return false };
+
+        self.valid.remove(&evicted);
+        self.consent.set(evicted, None);
         true
     }
 
-    /// A pair can carry data from now on.
+    /// Marks a pair as ready to carry data, and updates the selection.
     pub(super) fn ready(&mut self, pair: CandidatePair) -> Change {
-        if let Some(pair) = self.valid.get_mut(&pair) {
-            pair.is_ready = true;
+        if let Some(valid) = self.valid.get_mut(&pair) {
+            valid.is_ready = true;
         }
+
         self.select()
     }
 
-    /// An allocation is gone, and all pairs through it.
+    /// Drops all pairs that use a lost allocation, and updates the selection.
     pub(super) fn allocation_lost(&mut self, id: AllocationId) -> Change {
-        self.heard.retain(|pair| pair.base != Base::Relay(id));
+        self.inbound.retain(|pair| pair.base != Base::Relay(id));
         self.retain(|pair| pair.base != Base::Relay(id))
     }
 
-    /// The next pair whose consent is to be checked, and how many checks of it are then unanswered. Pairs that
-    /// were silent for too long are dropped.
+    /// Returns the next pair that is due for a consent check, together with its number of
+    /// unanswered checks including the new one.
+    ///
+    /// Pairs that are redundant or have been unresponsive for too long are dropped instead.
     pub(super) fn next_consent(&mut self, now: Instant) -> Option<(CandidatePair, u32)> {
         while let Some(pair) = self.consent.pop_due(now) {
-            let is_spare = self.is_spare(now, pair);
+            let is_redundant = self.is_redundant(now, pair);
             let Some(valid) = self.valid.get_mut(&pair) else { continue };
-            if valid.unanswered >= MAX_UNANSWERED || is_spare {
+
+            if valid.unanswered >= MAX_UNANSWERED || is_redundant {
                 if !self.chosen.is_empty() {
-                    self.heard.retain(|heard| *heard != pair);
+                    self.inbound.retain(|known| *known != pair);
                 }
                 self.valid.remove(&pair);
                 continue;
             }
+
             valid.unanswered += 1;
             let unanswered = valid.unanswered;
             self.consent.set(pair, Some(now + CONSENT_RETRY_INTERVAL));
             self.doubt_relay(now, pair);
+
             return Some((pair, unanswered));
         }
+
         None
     }
 
-    /// Whether a pair is redundant. That is a relayed pair beside a direct one that has lasted; where no data flows, a pair through
-    /// two relays beside one through one relay; and of two pairs through one relay that of the node with the lower id, so that both
-    /// sides keep the same pair without a message.
-    fn is_spare(&self, now: Instant, pair: CandidatePair) -> bool {
+    /// Returns whether a relayed pair is no longer worth keeping.
+    ///
+    /// A pair is redundant if the path has moved to other relays or has a stable direct pair. An
+    /// idle path also drops a pair in these cases:
+    ///
+    /// * The pair uses two allocations, and a better pair works on the same relay.
+    /// * The pair uses the allocation of the node with the lower ID, and an equivalent pair uses
+    ///   the other node's allocation. Both nodes apply this rule, so they keep the same pair
+    ///   without having to coordinate.
+    fn is_redundant(&self, now: Instant, pair: CandidatePair) -> bool {
         let Some(valid) = self.valid.get(&pair) else { return false };
-        if valid.kind == PathKind::Relayed && self.has_left(valid.via) {
+        if valid.kind == PathKind::Direct {
+            return false;
+        }
+        if self.has_left(valid.via) || self.is_direct_stable(now) {
             return true;
         }
-        if valid.kind == PathKind::Direct || self.has_lasted(now) || self.is_busy(now) || self.needs_stream()
-        {
-            return valid.kind == PathKind::Relayed && self.has_lasted(now);
+        if self.is_busy(now) || self.needs_stream() {
+            return false;
         }
-        let is_of_lower = |pair: &CandidatePair| matches!(pair.base, Base::Relay(_)) == self.is_lower;
-        let others = self.valid.iter().filter(|(_, other)| other.is_ready && other.unanswered == 0);
-        others.into_iter().any(|(place, other)| {
-            let is_twin = other.rank() == valid.rank() && is_of_lower(&pair) && !is_of_lower(place);
-            if valid.is_double { other.place == valid.place && other.rank() < valid.rank() } else { is_twin }
+
+        let is_via_lower_node =
+            |pair: &CandidatePair| matches!(pair.base, Base::Relay(_)) == self.has_lower_id;
+        let mut working = self.valid.iter().filter(|(_, other)| other.is_ready && other.unanswered == 0);
+        working.any(|(other_pair, other)| {
+            if valid.is_double_relayed {
+                other.place == valid.place && other.rank() < valid.rank()
+            } else {
+                other.rank() == valid.rank() && is_via_lower_node(&pair) && !is_via_lower_node(other_pair)
+            }
         })
     }
 
-    /// Selects the best pair.
+    /// Selects the best pair, and returns the change that has to be reported.
     pub(super) fn select(&mut self) -> Change {
         self.update_avoidance();
-        let ready = self.valid.iter().filter(|(_, pair)| pair.is_ready);
+
+        let ready = self.valid.iter().filter(|(_, valid)| valid.is_ready);
         let best = ready.min_by_key(|(pair, valid)| (valid.rank(), valid.smoothed + handicap(pair), **pair));
-        let Some((&best, best_valid)) = best else {
-            let was_open = self.selected.take().is_some();
-            (self.reported, self.direct_since) = (None, None);
-            if was_open {
-                self.heard.clear();
-            }
-            return if was_open { Change::Lost } else { Change::None };
-        };
+        let Some((&best, best_valid)) = best else { return self.clear_selection() };
+
+        // Keep the current pair unless the best one is clearly better, to avoid flapping.
         let current = self.selected.and_then(|current| Some((current, self.valid.get(&current)?)));
-        let chosen = match current {
-            Some((current, valid)) if !is_better((&best, best_valid), (&current, valid)) => current,
+        let selected = match current {
+            Some((current, valid)) if !should_switch((&best, best_valid), (&current, valid)) => current,
             _ => best,
         };
-        self.selected = Some(chosen);
-        let kind = self.kind_of(chosen);
+        self.selected = Some(selected);
+
+        let kind = self.kind_of(selected);
         if kind == PathKind::Relayed {
             self.direct_since = None;
         }
-        let rtt = self.valid.get(&chosen).map_or(Duration::ZERO, |pair| pair.newest);
-        let path = Path { pair: chosen, kind, rtt, instead_of: None, elapsed: self.elapsed };
+
+        let rtt = self.valid.get(&selected).map_or(Duration::ZERO, |valid| valid.latest_rtt);
+        let path = Path { pair: selected, kind, rtt, instead_of: None, elapsed: self.elapsed };
         if self.reported.is_some_and(|reported| !is_worth_reporting(&reported, &path)) {
             return Change::None;
         }
+
         self.reported = Some(path);
         Change::Selected(path)
     }
 
-    /// The extra sockets that the valid pairs send from, or the peer's checks came to.
+    /// Clears the selection because no pair can carry data.
+    fn clear_selection(&mut self) -> Change {
+        self.reported = None;
+        self.direct_since = None;
+
+        if self.selected.take().is_none() {
+            return Change::None;
+        }
+
+        self.inbound.clear();
+        Change::Lost
+    }
+
+    /// Returns the extra sockets that belong to a valid pair or have received the peer's checks.
     pub(super) fn extra_sockets(&self) -> impl Iterator<Item = u16> + '_ {
-        self.valid.keys().chain(&self.heard).filter_map(|pair| match pair.base {
+        self.valid.keys().chain(&self.inbound).filter_map(|pair| match pair.base {
             Base::Extra(number) => Some(number),
             Base::Main | Base::Relay(_) | Base::Carrier(_) => None,
         })
     }
 
-    /// Some valid pair goes through an allocation of this node.
+    /// Returns whether any valid pair uses one of this node's allocations.
     pub(super) fn use_relay(&self) -> bool {
         self.valid.keys().any(|pair| matches!(pair.base, Base::Relay(_)))
     }
 
-    /// Some valid pair goes through this allocation.
-    pub(super) fn use_allocation(&self, id: AllocationId) -> bool {
+    /// Returns whether any valid pair uses this allocation.
+    pub(super) fn uses_allocation(&self, id: AllocationId) -> bool {
         self.valid.keys().any(|pair| pair.base == Base::Relay(id))
     }
 
+    /// Returns whether the peer's data is accepted through this allocation.
     pub(super) fn accepts_through(&self, id: AllocationId) -> bool {
-        self.heard.iter().any(|pair| pair.base == Base::Relay(id))
+        self.inbound.iter().any(|pair| pair.base == Base::Relay(id))
     }
 
-    /// A valid pair goes through this allocation, and no other could take its place.
-    pub(super) fn depend_on(&self, id: AllocationId) -> bool {
-        let is_other = |(pair, valid): (&CandidatePair, &Valid)| {
+    /// Returns whether a valid pair uses this allocation and no other pair could replace it.
+    pub(super) fn depends_on(&self, id: AllocationId) -> bool {
+        let is_replacement = |(pair, valid): (&CandidatePair, &Valid)| {
             pair.base != Base::Relay(id)
                 && self.may_succeed(id, *pair, valid)
                 && valid.is_ready
                 && valid.black_hole().is_none()
                 && valid.unanswered < DOUBTFUL_UNANSWERED
         };
-        self.use_allocation(id) && !self.valid.iter().any(is_other)
+
+        self.uses_allocation(id) && !self.valid.iter().any(is_replacement)
     }
 
-    /// Whether the pair has left so many checks unanswered that another one would tell nothing.
+    /// Returns whether a pair has so many unanswered checks that an additional one would reveal
+    /// nothing new.
     pub(super) fn is_silent(&self, pair: CandidatePair) -> bool {
-        self.valid.get(&pair).is_some_and(|pair| pair.unanswered >= SUSPICIOUS_UNANSWERED)
+        self.valid.get(&pair).is_some_and(|valid| valid.unanswered >= SUSPICIOUS_UNANSWERED)
     }
 
-    /// Gives up the pairs that do not fit.
-    pub(super) fn retain(&mut self, fits: impl Fn(CandidatePair) -> bool) -> Change {
-        self.valid.retain(|pair, _| fits(*pair));
+    /// Drops the pairs for which `keep` returns `false`, and updates the selection.
+    pub(super) fn retain(&mut self, keep: impl Fn(CandidatePair) -> bool) -> Change {
+        self.valid.retain(|pair, _| keep(*pair));
         self.select()
     }
 }
 
+/// Adds a sample to an exponentially weighted moving average.
 fn smooth(smoothed: Duration, sample: Duration) -> Duration {
     let weight = 1u32 << RTT_SHIFT;
     (smoothed * (weight - 1) + sample) / weight
 }
 
-/// Whether one pair is enough better to replace the other. Round trips count only between pairs of one rank.
-fn is_better(
+/// Returns whether the best pair should replace the current one immediately. RTTs are only compared
+/// between pairs of the same rank.
+fn should_switch(
     (best, best_valid): (&CandidatePair, &Valid),
     (current, current_valid): (&CandidatePair, &Valid),
 ) -> bool {
     if best_valid.rank() != current_valid.rank() || !current_valid.is_ready {
         return true;
     }
-    handicap(best) < handicap(current) || is_clearly_quicker(best_valid, current_valid)
+
+    handicap(best) < handicap(current) || is_clearly_faster(best_valid, current_valid)
 }
 
-/// The time by which a pair has to be quicker than one to a private IPv6 address.
+/// Returns the amount that is added to a pair's RTT for comparisons. It is zero for private IPv6
+/// addresses, which are the most preferred.
 fn handicap(pair: &CandidatePair) -> Duration {
-    IPV4_HANDICAP * u32::from(pair.remote.is_ipv4())
-        + PUBLIC_HANDICAP * u32::from(addr::is_public(pair.remote.ip()))
+    let family = if pair.remote.is_ipv4() { IPV4_HANDICAP } else { Duration::ZERO };
+    let scope = if addr::is_public(pair.remote.ip()) { PUBLIC_HANDICAP } else { Duration::ZERO };
+
+    family + scope
 }
 
-fn is_clearly_quicker(best: &Valid, current: &Valid) -> bool {
+fn is_clearly_faster(best: &Valid, current: &Valid) -> bool {
     best.smoothed + CLEAR_RTT_GAIN < current.smoothed && best.smoothed < current.smoothed * 3 / 4
 }
 
-/// Whether a change is reported: another pair, or a round trip that differs by more than a fifth and a millisecond.
+/// Returns whether a path differs enough from the last reported one to be reported. That is the
+/// case if its pair or kind has changed, or its RTT has changed by more than both 20% and 1 ms.
 fn is_worth_reporting(reported: &Path, path: &Path) -> bool {
-    let difference = reported.rtt.abs_diff(path.rtt);
-    (reported.pair, reported.kind) != (path.pair, path.kind)
-        || difference > (reported.rtt / 5).max(Duration::from_millis(1))
+    let rtt_change = reported.rtt.abs_diff(path.rtt);
+    let threshold = (reported.rtt / 5).max(Duration::from_millis(1));
+
+    reported.pair != path.pair || reported.kind != path.kind || rtt_change > threshold
 }
 
 #[cfg(test)]

@@ -1,76 +1,86 @@
-//! Chooses how two nodes can reach each other directly, from the behavior of both NATs.
+//! Chooses a hole punching strategy based on the behavior of both NATs.
 //!
-//! A node whose mapping is the same towards everybody is where the server observed it. One whose NAT is symmetric sends from a port
-//! that the server has not seen, and a strict filter on the other side lets it in only if that port was guessed. The NAT's port
-//! allocation decides whether guessing is feasible; where it is feasible for neither side, only a relay helps, and no ticket's time
-//! is spent on trying.
+//! A node with an endpoint-independent mapping can be reached at the address that the server
+//! observed. A node behind a symmetric NAT sends from a port that the server has not seen, so a
+//! peer with a port-dependent filter only receives its packets after guessing that port. Whether
+//! guessing is feasible depends on how the NAT allocates ports. If it is not feasible for either
+//! node, they use a relay instead of spending the ticket's lifetime on guesses.
 //!
-//! Both sides are shown the same two behaviours and so make plans that fit each other. This module only chooses the plan;
-//! [`super::guesses`] carries it out.
+//! Both nodes receive the same two NAT behaviors, so they arrive at complementary plans without
+//! further coordination. This module only chooses the plan, and [`super::guesses`] carries it out.
 
 use std::fmt;
 
 use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
 
-/// Sockets that a symmetric side with random ports opens towards its peer: with [`GUESSED_PORTS`] guesses among
-/// all 64,512 ports one meets another with a probability of 99.99 %.
+/// The number of sockets that a node opens if its NAT assigns random ports. With [`GUESSED_PORTS`]
+/// guesses among all 64,512 ports, the peer hits one of them with a probability of 99.99%.
 const SOCKETS_RANDOM: u16 = 512;
-/// Sockets for a NAT that chooses ports within a block: one would do, more make it quick. 32 of 1,024 ports are hit by
-/// the first 140 guesses with a probability of 99 %.
+/// The number of sockets that a node opens if its NAT assigns ports from a block. One would be
+/// enough, but more are found faster: with 32 of 1,024 ports open, the first 140 guesses hit one
+/// with a probability of 99%.
 const SOCKETS_BLOCK: u16 = 32;
-/// Sockets for a NAT that gives ports in sequence: one would do if no packet were lost.
+/// The number of sockets that a node opens if its NAT assigns ports sequentially. One would be
+/// enough without packet loss.
 const SOCKETS_SEQUENCE: u16 = 8;
-/// Different ports guessed under one ticket.
+/// The maximum number of distinct ports that are guessed per ticket.
 pub(super) const GUESSED_PORTS: u16 = meetpoint_proto::wire::MAX_GUESSED_PORTS;
-/// Ports of a sequence that are guessed: how many others may have taken one since the newest was seen.
+/// The number of ports that are guessed on a sequential NAT. It allows for ports that other flows
+/// have used up since the latest observation.
 const GUESSED_SEQUENCE_PORTS: u16 = 128;
-/// Two sequences cross where each side's sockets are given the one port that the other side sends to, half-way.
+/// The number of sockets that each node opens if both NATs are sequential. Each node targets the
+/// port that the peer's NAT is expected to assign to the middle socket.
 const SOCKETS_CROSS: u16 = 64;
-/// Sockets for two blocks: 3,600 flows a side, of which 1,774 meet with a probability of 95 %.
+/// The number of sockets that each node opens if both NATs assign ports from a block. This creates
+/// 3,600 flows per node, and 1,774 are enough for a match with a probability of 95%.
 const SOCKETS_TWO_BLOCKS: u16 = 3;
-/// Sockets of a block's side towards a sequence, whose own side has one flow for each of its ports: 6,000 flows meet
-/// one of 1,200 with a probability of 99 %.
+/// The number of sockets that a node opens if its NAT assigns ports from a block and the peer's NAT
+/// is sequential. The peer creates one flow per guessed port, and this node's 6,000 flows match one
+/// of those 1,200 with a probability of 99%.
 const SOCKETS_BLOCK_TO_SEQUENCE: u16 = 5;
 
-/// One side's task under a ticket, besides sending checks to the peer's candidates.
+/// What a node does during hole punching, in addition to checking the peer's candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plan {
-    /// Nothing: candidates are enough, or too little is known.
+    /// Do nothing else, because plain checks are sufficient or too little is known about the NATs.
     Checks,
-    /// Sends from several sockets to where the peer was observed; the peer guesses where they come from.
+    /// Send from several sockets to the peer's observed address, while the peer guesses their
+    /// external ports.
     Spread {
-        /// The number of sockets.
+        /// The number of sockets to open.
         sockets: u16,
     },
-    /// Guesses some of the ports that the peer's NAT may use.
+    /// Guess ports that the peer's NAT may have assigned.
     Guess {
-        /// The number of ports.
+        /// The number of ports to guess.
         ports: u16,
     },
-    /// Sends from several sockets to the one port that the peer's sequence is going to reach.
+    /// Send from several sockets to a single port that the peer's sequential NAT is about to
+    /// assign.
     Cross {
-        /// The number of sockets. Half of them come before the port that the peer sends to.
+        /// The number of sockets to open. The peer targets the external port of the middle one.
         sockets: u16,
     },
-    /// Sends from several sockets to each of several ports, as the peer does: two of the flows meet.
+    /// Send from each socket to each of several guessed ports. The peer does the same, until two of
+    /// the flows match.
     Grid {
-        /// The number of sockets.
+        /// The number of sockets to open.
         sockets: u16,
-        /// The number of ports.
+        /// The number of ports to guess from each socket.
         ports: u16,
     },
-    /// No direct path is feasible: only a relay connects the two.
+    /// Use a relay, because a direct path is not feasible.
     Relay(Forbidden),
 }
 
-/// Why two nodes can't meet directly.
+/// The reason why two nodes cannot connect directly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Forbidden {
-    /// One NAT chooses any port for each destination, and the other another one for each too: some four thousand
-    /// million pairs of ports.
+    /// Both NATs are symmetric and at least one assigns random ports, which leaves about four
+    /// billion port combinations.
     RandomAndSymmetric,
-    /// One NAT has a block of ports, each of which serves one destination: they are used up before two of them meet,
-    /// and nothing else gets out meanwhile.
+    /// One NAT assigns ports from a block and uses each port for only one destination. Guessing
+    /// would exhaust the block before finding a match, and cut off other traffic in the meantime.
     TooFewPorts,
 }
 
@@ -104,20 +114,21 @@ impl fmt::Display for Plan {
     }
 }
 
-/// A NAT's external ports, as a peer sees them.
+/// How a NAT chooses the external port for a new destination.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ExternalPorts {
-    /// The port that the server observed.
+    /// It uses the port that the server observed.
     Fixed,
-    /// The next port of a sequence.
+    /// It uses the next port in a sequence.
     Sequence,
-    /// A port within a block.
+    /// It picks a port from a block.
     Block,
-    /// Any port.
+    /// It picks any port at random.
     Random,
 }
 
-fn face(behavior: &NatBehavior) -> Option<ExternalPorts> {
+/// Classifies a NAT by how it chooses external ports. Returns `None` if too little is known.
+fn external_ports(behavior: &NatBehavior) -> Option<ExternalPorts> {
     match (behavior.mapping?, behavior.allocator) {
         (Mapping::None | Mapping::EndpointIndependent, _) => Some(ExternalPorts::Fixed),
         (_, Some(Allocator::Sequential { .. })) => Some(ExternalPorts::Sequence),
@@ -127,19 +138,25 @@ fn face(behavior: &NatBehavior) -> Option<ExternalPorts> {
     }
 }
 
-/// The plan of a node whose NAT behaves like `own` to meet a peer whose NAT behaves like `peer`; `None`: not known.
+/// Returns the plan for a node with the NAT behavior `own` to reach a peer with the NAT behavior
+/// `peer`.
+///
+/// If either behavior is unknown, the result is [`Plan::Checks`].
 #[must_use]
 pub fn plan(own: Option<&NatBehavior>, peer: Option<&NatBehavior>) -> Plan {
     let (Some(own), Some(peer)) = (own, peer) else { return Plan::Checks };
-    let (Some(mine), Some(theirs)) = (face(own), face(peer)) else { return Plan::Checks };
-    if meets_by_checks(own, mine, peer, theirs) {
+    let Some(own_ports) = external_ports(own) else { return Plan::Checks };
+    let Some(peer_ports) = external_ports(peer) else { return Plan::Checks };
+
+    if plain_checks_suffice(own, own_ports, peer, peer_ports) {
         return Plan::Checks;
     }
-    let is_used_up = own.port_reuse == Some(false) || peer.port_reuse == Some(false);
-    match (mine, theirs) {
+
+    let may_exhaust_ports = own.port_reuse == Some(false) || peer.port_reuse == Some(false);
+    match (own_ports, peer_ports) {
         (ExternalPorts::Sequence, ExternalPorts::Block)
         | (ExternalPorts::Block, ExternalPorts::Sequence | ExternalPorts::Block)
-            if is_used_up =>
+            if may_exhaust_ports =>
         {
             Plan::Relay(Forbidden::TooFewPorts)
         }
@@ -163,24 +180,29 @@ pub fn plan(own: Option<&NatBehavior>, peer: Option<&NatBehavior>) -> Plan {
     }
 }
 
-/// Each sends to where the other was observed, or to where its packets came from: the side whose NAT lets in the first packet
-/// from an unforeseen port learns that port.
-fn meets_by_checks(
+/// Returns whether two nodes can connect without guessing ports.
+///
+/// With plain checks, each node sends to the peer's observed address and to any address that the
+/// peer's checks come from. A node can therefore learn an unpredictable port, provided that its own
+/// NAT accepts the first packet from that port.
+fn plain_checks_suffice(
     own: &NatBehavior,
-    mine: ExternalPorts,
+    own_ports: ExternalPorts,
     peer: &NatBehavior,
-    theirs: ExternalPorts,
+    peer_ports: ExternalPorts,
 ) -> bool {
     let is_strict = |behavior: &NatBehavior| {
         matches!(behavior.filtering, Some(Filtering::AddressAndPortDependent) | None)
     };
     let is_open = |behavior: &NatBehavior| behavior.filtering == Some(Filtering::EndpointIndependent);
-    let is_chasing = |behavior: &NatBehavior| behavior.mapping == Some(Mapping::AddressAndPortDependent);
-    match (mine, theirs) {
+    let maps_per_port = |behavior: &NatBehavior| behavior.mapping == Some(Mapping::AddressAndPortDependent);
+
+    match (own_ports, peer_ports) {
         (ExternalPorts::Fixed, ExternalPorts::Fixed) => true,
         (ExternalPorts::Fixed, _) => !is_strict(own),
         (_, ExternalPorts::Fixed) => !is_strict(peer),
-        _ if is_chasing(own) && is_chasing(peer) => false,
+        // Every reply to a new port comes from yet another port, so the nodes never converge.
+        _ if maps_per_port(own) && maps_per_port(peer) => false,
         _ => (is_open(own) && !is_strict(peer)) || (is_open(peer) && !is_strict(own)),
     }
 }
@@ -189,9 +211,9 @@ fn meets_by_checks(
 mod tests {
     use super::*;
 
-    fn behavior(word: &str) -> NatBehavior {
+    fn behavior(nat: &str) -> NatBehavior {
         use Filtering::{AddressAndPortDependent, AddressDependent, EndpointIndependent};
-        let (mapping, filtering, allocator) = match word {
+        let (mapping, filtering, allocator) = match nat {
             "open" => (Mapping::None, EndpointIndependent, None),
             "firewall" => (Mapping::None, AddressAndPortDependent, None),
             "full" => (Mapping::EndpointIndependent, EndpointIndependent, Some(Allocator::Preserving)),
@@ -209,6 +231,7 @@ mod tests {
                 (Mapping::AddressAndPortDependent, filtering, allocator)
             }
         };
+
         NatBehavior {
             mapping: Some(mapping),
             filtering: Some(filtering),
@@ -217,11 +240,11 @@ mod tests {
         }
     }
 
-    /// Every ordered pair: rows and columns are the same words.
+    /// Covers every ordered pair of NAT types, with this node in rows and the peer in columns.
     #[test]
     fn table_of_all_pairs() {
-        let words = ["open", "full", "addr", "port", "firewall", "seq", "block", "random", "untold"];
-        // c: checks, S: spreads, G: guesses, X: crosses, #: grid, -: relay.
+        let nats = ["open", "full", "addr", "port", "firewall", "seq", "block", "random", "unknown"];
+        // c: Checks, S: Spread, G: Guess, X: Cross, #: Grid, -: Relay.
         let table = [
             "c c c c c c c c c",
             "c c c c c c c c c",
@@ -233,9 +256,10 @@ mod tests {
             "c c c S S - - - c",
             "c c c c c c c c c",
         ];
-        for (mine, row) in words.iter().zip(table) {
-            for (theirs, expect) in words.iter().zip(row.split(' ')) {
-                let plan = plan(Some(&behavior(mine)), Some(&behavior(theirs)));
+
+        for (own, row) in nats.iter().zip(table) {
+            for (peer, expected) in nats.iter().zip(row.split(' ')) {
+                let plan = plan(Some(&behavior(own)), Some(&behavior(peer)));
                 let letter = match plan {
                     Plan::Checks => "c",
                     Plan::Spread { .. } => "S",
@@ -244,25 +268,27 @@ mod tests {
                     Plan::Grid { .. } => "#",
                     Plan::Relay(_) => "-",
                 };
-                assert_eq!(letter, expect, "{mine} towards {theirs}: {plan}");
+                assert_eq!(letter, expected, "{own} to {peer}: {plan}");
             }
         }
     }
 
-    /// Many flows would use up the ports of a block; the few that one side needs towards a fixed one do not.
+    /// A grid would exhaust the block, but the few flows needed to reach a fixed port do not.
     #[test]
-    fn a_block_that_is_used_up_is_not_guessed_in() {
-        let once = NatBehavior { port_reuse: Some(false), ..behavior("block") };
-        for word in ["seq", "block"] {
-            for (mine, theirs) in [(once, behavior(word)), (behavior(word), once)] {
-                assert_eq!(plan(Some(&mine), Some(&theirs)), Plan::Relay(Forbidden::TooFewPorts), "{word}");
+    fn block_without_port_reuse_rules_out_a_grid() {
+        let no_reuse = NatBehavior { port_reuse: Some(false), ..behavior("block") };
+        for nat in ["seq", "block"] {
+            for (own, peer) in [(no_reuse, behavior(nat)), (behavior(nat), no_reuse)] {
+                assert_eq!(plan(Some(&own), Some(&peer)), Plan::Relay(Forbidden::TooFewPorts), "{nat}");
             }
         }
+
         let port = behavior("port");
-        assert_eq!(plan(Some(&once), Some(&port)), Plan::Spread { sockets: SOCKETS_BLOCK });
-        assert_eq!(plan(Some(&port), Some(&once)), Plan::Guess { ports: GUESSED_PORTS });
+        assert_eq!(plan(Some(&no_reuse), Some(&port)), Plan::Spread { sockets: SOCKETS_BLOCK });
+        assert_eq!(plan(Some(&port), Some(&no_reuse)), Plan::Guess { ports: GUESSED_PORTS });
+
         let random = behavior("random");
-        assert_eq!(plan(Some(&once), Some(&random)), Plan::Relay(Forbidden::RandomAndSymmetric));
+        assert_eq!(plan(Some(&no_reuse), Some(&random)), Plan::Relay(Forbidden::RandomAndSymmetric));
     }
 
     #[test]
@@ -273,10 +299,14 @@ mod tests {
         }
     }
 
-    /// A symmetric NAT whose filter looks at addresses only still can't be reached by checks from behind a strict one.
+    /// Even if a symmetric NAT filters by address only, plain checks are not enough when the peer's
+    /// filter is port-dependent.
     #[test]
-    fn a_filter_of_addresses_counts_on_the_fixed_side_only() {
-        let (lax, port, addr) = (behavior("random-lax"), behavior("port"), behavior("addr"));
+    fn address_dependent_filter_only_helps_with_a_fixed_port() {
+        let lax = behavior("random-lax");
+        let port = behavior("port");
+        let addr = behavior("addr");
+
         assert_eq!(plan(Some(&lax), Some(&port)), Plan::Spread { sockets: SOCKETS_RANDOM });
         assert_eq!(plan(Some(&lax), Some(&addr)), Plan::Checks);
     }

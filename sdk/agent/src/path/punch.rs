@@ -1,12 +1,16 @@
-//! Hole punching under one ticket: which candidate pairs are checked, and when.
+//! Schedules the connectivity checks of one ticket.
 //!
-//! Both sides start at the same moment (each waits out its head start) and send to each candidate
-//! at growing intervals until one answers. A candidate behind a filtering NAT becomes reachable
-//! only when its own side has sent towards this node, so the first checks may well be lost. A
-//! check that arrives from an address that was not named (a symmetric NAT chose it) makes that address a
-//! target at once: its NAT is open towards this node now.
+//! Both nodes wait for their start delay so that they begin at the same time. Each then sends
+//! checks to every candidate at increasing intervals until it gets a response. The first checks are
+//! often lost, because a filtering NAT only accepts them after the node behind it has sent a packet
+//! in the opposite direction.
 //!
-//! Only the schedule is here. Keys, messages and valid pairs are not.
+//! A check can also arrive from an address that the peer did not advertise, typically one that a
+//! symmetric NAT has just assigned. Such a peer-reflexive address is checked immediately, because
+//! the peer's NAT is now known to be open for this node.
+//!
+//! This module contains only the schedule. Keys are in [`super::keys`], messages are in
+//! [`super::checks`], and valid pairs are in [`super::pairs`].
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -17,106 +21,126 @@ use super::plan::Plan;
 use crate::api::{CandidatePair, PathKind};
 use crate::small::{SmallMap, SmallTimers};
 
-/// Intervals between the checks to one target: quick while both sides open their NATs, then as often as a lossy link needs; the
-/// last one repeats until the ticket expires.
-const GAPS_MS: [u64; 7] = [20, 30, 50, 100, 200, 400, 800];
-/// Intervals between the checks to a relayed address. The packet with which its owner opens it leaves at the same moment and
-/// arrives there about when the first check does, so the second check follows as soon as that may be over.
-const RELAY_GAPS_MS: [u64; 8] = [5, 15, 30, 50, 100, 200, 400, 800];
-/// The number of initial intervals that are skipped where no data waits.
-const QUICK_GAPS: usize = 3;
-/// Time between the first checks to two candidates of one ticket (RFC 8445, section 14.2 allows 5 ms).
+/// The intervals between checks to one target. They are short while both nodes are opening their
+/// NATs, and later only have to compensate for packet loss. The last interval repeats until the
+/// ticket expires.
+const INTERVALS_MS: [u64; 7] = [20, 30, 50, 100, 200, 400, 800];
+/// The intervals between checks to a relayed address. The peer's request for a TURN permission
+/// reaches the relay at about the same time as the first check, so the first retry comes early.
+const RELAY_INTERVALS_MS: [u64; 8] = [5, 15, 30, 50, 100, 200, 400, 800];
+/// The number of initial intervals that are skipped when the path is idle.
+const IDLE_SKIPPED_INTERVALS: usize = 3;
+/// The delay between the first checks to consecutive candidates of a ticket. RFC 8445, section 14.2
+/// allows a minimum of 5 ms.
 const CANDIDATE_INTERVAL: Duration = Duration::from_millis(5);
-/// Candidates taken of one introduction.
+/// The maximum number of candidates that are used from one introduction.
 pub(super) const MAX_CANDIDATES: usize = 16;
-/// Sources of checks that were not named, and that become targets. One is what a symmetric NAT
-/// makes; two such NATs with open filters would make new ones for each other for ever.
-const MAX_UNNAMED_SOURCES: usize = 4;
-/// The limit of unnamed sources where ports are guessed: many flows meet, the peer keeps one of them, and it is not known which.
-const MAX_UNNAMED_SOURCES_GUESSED: usize = 128;
-/// Checks to one target within one ticket: its schedule over ten seconds, and triggered ones.
+/// The maximum number of peer-reflexive targets. A single symmetric NAT produces only one, but two
+/// symmetric NATs with open filters would keep creating new ones for each other indefinitely.
+const MAX_PEER_REFLEXIVE: usize = 4;
+/// The maximum number of peer-reflexive targets with port guessing. Many guesses can succeed, and
+/// this node cannot know which of them the peer will keep.
+const MAX_PEER_REFLEXIVE_GUESSING: usize = 128;
+/// The maximum number of checks to one target per ticket. This covers ten seconds of scheduled
+/// checks plus triggered checks.
 const MAX_CHECKS_PER_TARGET: u32 = 32;
-/// Checks to one target where no data waits: over the first two seconds.
-const UNHURRIED_CHECKS: u32 = 6;
-/// Checks of one ticket: six targets to the end of their schedules.
+/// The maximum number of checks to one target when the path is idle. This covers about two seconds.
+const MAX_IDLE_CHECKS_PER_TARGET: u32 = 6;
+/// The maximum number of checks per ticket, which is enough for six targets to complete their
+/// schedules.
 const MAX_CHECKS: u32 = 128;
-/// Checks of one ticket where ports are guessed: some for each of the flows that meet.
-const MAX_CHECKS_GUESSED: u32 = 512;
-/// Named addresses of the peer, over all messages of one ticket.
-const MAX_NAMED_ADDRESSES: usize = MAX_CANDIDATES + 8;
-/// How long checks go on after the first path works: time for a better one (the same link instead of the NAT's
-/// hairpin).
+/// The maximum number of checks per ticket with port guessing, which allows a few for each
+/// successful guess.
+const MAX_CHECKS_GUESSING: u32 = 512;
+/// The maximum number of addresses that the peer can advertise across all messages of one ticket.
+const MAX_ADVERTISED_ADDRESSES: usize = MAX_CANDIDATES + 8;
+/// How long checks continue after the first direct pair works. This leaves time to find a better
+/// pair, such as one on the local link instead of one that relies on NAT hairpinning.
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long checks go on if a relayed path is the best there can be: the peer's own relay may be known a little later.
+/// How long checks continue after a relayed pair works, if no direct path is possible. The peer's
+/// own relayed address may arrive a little later.
 const RELAYED_SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The state of one candidate pair that is being checked.
 #[derive(Debug, Default)]
 struct Target {
-    sent: u32,
-    verified: bool,
-    /// The address is one that a relay has allocated to the peer.
+    checks_sent: u32,
+    is_verified: bool,
+    /// Whether the remote address is one of the peer's relayed addresses.
     is_relay: bool,
-    /// The NATs let nothing through there, as far as both nodes know them.
-    is_hopeless: bool,
+    /// Whether the known NAT behaviors predict that checks will not get through.
+    is_blocked: bool,
 }
 
-/// The checks of one ticket.
+/// The hole punching state of one ticket.
 #[derive(Debug)]
 pub(super) struct Punch {
-    /// When the introduction arrived.
+    /// The time at which the introduction arrived.
     pub(super) introduced: Instant,
-    /// The start of the time that is reported to the application: its connect call, or the introduction.
+    /// The starting point for the connection setup time that is reported to the application. This
+    /// is the time of its `connect` call, or of the introduction if it made none.
     pub(super) since: Instant,
-    /// This side sends first. A passive one only answers and checks back.
+    /// Whether this node initiates checks. A passive node only sends responses and triggered
+    /// checks.
     pub(super) is_active: bool,
-    /// Neither side has asked for the ticket.
-    pub(super) probe: bool,
-    /// The two have a path, or had one a moment ago, and no data waits for another.
+    /// Whether the server issued the ticket as a test, without a request from either node.
+    pub(super) is_probe: bool,
+    /// Whether the path was open and idle when the ticket arrived, so that no data is waiting for a
+    /// new pair.
     pub(super) is_unhurried: bool,
-    /// The peer's NAT is one that early packets confuse: the peer sends first, also towards a relay.
+    /// Whether the peer has to send first, even to a relay, because an early inbound packet would
+    /// change its NAT mapping.
     pub(super) is_peer_first: bool,
-    /// Whether the outcome need not be reported to the server: either the peer requested the ticket to repair a direct path and
-    /// reports it, or another ticket has replaced this one.
-    pub(super) is_told_elsewhere: bool,
-    expires: Instant,
-    direct: Option<Instant>,
-    sent: u32,
-    unnamed: usize,
-    /// The addresses that were named for the peer.
-    named: Vec<SocketAddr>,
+    /// Whether to skip reporting the outcome to the server. This is set if another ticket has
+    /// replaced this one, or if the peer requested it to repair a direct path and will report the
+    /// outcome itself.
+    pub(super) skip_report: bool,
+    expires_at: Instant,
+    /// The time at which the first direct pair was verified.
+    direct_at: Option<Instant>,
+    checks_sent: u32,
+    peer_reflexive_count: usize,
+    /// The peer's addresses from the introduction and from later messages.
+    advertised: Vec<SocketAddr>,
     targets: SmallMap<CandidatePair, Target>,
+    /// The time of the next check to each target.
     due: SmallTimers<CandidatePair>,
-    /// How the two sides reach each other.
+    /// This node's strategy for reaching the peer.
     pub(super) plan: Plan,
-    /// This node's NAT assigns ports in sequence, so this ticket outdates the last known port.
+    /// Whether this node's NAT assigns ports sequentially, in which case the last known port is out
+    /// of date after this ticket.
     pub(super) counts_on: bool,
     guesses: Option<Guesses>,
-    /// The ticket can lead only to a relayed path.
+    /// Whether the known NAT behaviors rule out a direct path.
     pub(super) settles_for_relay: bool,
-    /// Checks that open this node's NAT and do not reach the peer's.
+    /// The targets that still need an opener: a check with a low TTL that opens this node's NAT but
+    /// expires before it reaches the peer's NAT.
     openers: VecDeque<CandidatePair>,
+    /// The time at which the openers are sent.
     opens_at: Instant,
-    /// Pairs that are checked as soon as the peer is heard from, whose NAT is open then, or else later.
-    held: Vec<CandidatePair>,
+    /// The targets whose first check is delayed. They are checked early if a check arrives from the
+    /// peer, because that shows that its NAT is open.
+    deferred: Vec<CandidatePair>,
 }
 
 impl Punch {
-    /// A ticket that arrived `now`. Without candidates it only answers and checks back.
-    pub(super) fn new(now: Instant, since: Instant, start: Instant, expires: Instant) -> Self {
+    /// Creates the state for a ticket that arrived at `now`. Until candidates are added, it only
+    /// schedules triggered checks.
+    pub(super) fn new(now: Instant, since: Instant, start: Instant, expires_at: Instant) -> Self {
         Self {
             introduced: now,
             since,
             is_active: true,
-            probe: false,
+            is_probe: false,
             is_unhurried: false,
-            is_told_elsewhere: false,
+            skip_report: false,
             is_peer_first: false,
             // A ticket must not expire before it starts.
-            expires: expires.max(start),
-            direct: None,
-            sent: 0,
-            unnamed: 0,
-            named: Vec::new(),
+            expires_at: expires_at.max(start),
+            direct_at: None,
+            checks_sent: 0,
+            peer_reflexive_count: 0,
+            advertised: Vec::new(),
             targets: SmallMap::default(),
             due: SmallTimers::default(),
             plan: Plan::Checks,
@@ -125,10 +149,11 @@ impl Punch {
             settles_for_relay: false,
             openers: VecDeque::new(),
             opens_at: start,
-            held: Vec::new(),
+            deferred: Vec::new(),
         }
     }
 
+    /// Adds candidates as targets, and staggers their first checks beginning at `start`.
     pub(super) fn add_candidates(&mut self, start: Instant, candidates: &[CandidatePair]) {
         let mut at = start;
         for &candidate in candidates.iter().take(MAX_CANDIDATES) {
@@ -138,217 +163,259 @@ impl Punch {
         }
     }
 
-    /// Only a relay connects the two, as far as both know their NATs. The `hopeless` targets, which are not relayed, get one check
-    /// each, in case that was wrong; and when a relayed pair works the ticket soon ends.
-    pub(super) fn settle_for_relay(&mut self, hopeless: &[CandidatePair]) {
+    /// Records that the known NAT behaviors rule out a direct path, so that the ticket finishes
+    /// soon after a relayed pair works.
+    ///
+    /// The `blocked` direct targets are still checked in case the prediction is wrong, but only
+    /// once each if the path is idle.
+    pub(super) fn settle_for_relay(&mut self, blocked: &[CandidatePair]) {
         self.settles_for_relay = true;
-        for pair in hopeless {
+
+        for pair in blocked {
             if let Some(target) = self.targets.get_mut(pair) {
-                target.is_hopeless = true;
+                target.is_blocked = true;
             }
         }
     }
 
-    /// Opens this node's NAT for these targets first. Checks to them follow when the peer is heard from, and else at `late`.
-    pub(super) fn open_first(&mut self, targets: &[CandidatePair], opens_at: Instant, late: Instant) {
-        let mut at = late;
+    /// Schedules openers to these targets for `opens_at`, and defers their regular checks until a
+    /// check arrives from the peer or until `checks_at`, whichever comes first.
+    pub(super) fn open_first(&mut self, targets: &[CandidatePair], opens_at: Instant, checks_at: Instant) {
+        let mut at = checks_at;
         for &target in targets {
             self.due.set(target, Some(at));
             self.openers.push_back(target);
             at += CANDIDATE_INTERVAL;
         }
+
         self.opens_at = opens_at;
-        self.held = targets.to_vec();
+        self.deferred = targets.to_vec();
     }
 
-    /// Stops packets of the peer from releasing the held checks early.
+    /// Prevents the peer's checks from releasing the deferred checks early.
     pub(super) fn hold_none(&mut self) {
-        self.held.clear();
+        self.deferred.clear();
     }
 
-    /// These targets are checked only if the peer's own checks come from there.
+    /// Cancels the scheduled checks to these targets. They are then only checked if the peer sends
+    /// from them.
     pub(super) fn only_answer(&mut self, targets: &[CandidatePair]) {
-        targets.iter().for_each(|target| self.due.set(*target, None));
+        for &target in targets {
+            self.due.set(target, None);
+        }
     }
 
-    /// Stops all checks but those that the peer's own checks trigger.
-    pub(super) fn fall_silent(&mut self) {
+    /// Cancels all scheduled checks because a newer ticket has replaced this one. The peer can
+    /// still trigger checks.
+    pub(super) fn supersede(&mut self) {
         self.due = SmallTimers::default();
-        self.is_told_elsewhere = true;
+        self.skip_report = true;
         self.openers.clear();
-        self.held.clear();
+        self.deferred.clear();
+
         if let Some(guesses) = &mut self.guesses {
             guesses.stop();
         }
     }
 
-    /// True for a candidate that may be checked.
+    /// Returns whether this pair is one of the ticket's targets.
     pub(super) fn has_target(&self, pair: &CandidatePair) -> bool {
         self.targets.contains_key(pair)
     }
 
+    /// Starts guessing ports according to this schedule.
     pub(super) fn guess(&mut self, guesses: Guesses) {
         self.guesses = Some(guesses);
     }
 
+    /// Returns whether any port guesses remain to be sent.
     pub(super) fn is_guessing(&self) -> bool {
         self.guesses.as_ref().and_then(Guesses::deadline).is_some()
     }
 
-    /// Notes how many of the sockets for guesses are open.
-    pub(super) fn sockets_opened(&mut self, first: u16, count: u16) {
+    /// Records how many of the extra sockets for port guessing could be opened.
+    pub(super) fn on_sockets_opened(&mut self, first: u16, count: u16) {
         if let Some(guesses) = &mut self.guesses {
             guesses.opened(first, count);
         }
     }
 
-    /// Nothing is to be expected of this ticket: it ends when its first checks may have been answered.
+    /// Makes the ticket expire no later than `end`, because further checks are unlikely to help.
     pub(super) fn end_early(&mut self, end: Instant) {
-        self.expires = self.expires.min(end);
+        self.expires_at = self.expires_at.min(end);
     }
 
-    /// An opener that is due.
+    /// Returns the next target whose opener is due.
     pub(super) fn next_opener(&mut self, now: Instant) -> Option<CandidatePair> {
         if now < self.opens_at { None } else { self.openers.pop_front() }
     }
 
-    /// A guess that is due.
+    /// Returns the next port guess that is due.
     pub(super) fn next_guess(&mut self, now: Instant) -> Option<Flow> {
         self.guesses.as_mut()?.next_due(now)
     }
 
-    /// Adds a named address of the peer, which is checked from every base.
-    pub(super) fn name(&mut self, remote: SocketAddr) {
-        if self.named.len() < MAX_NAMED_ADDRESSES && !self.named.contains(&remote) {
-            self.named.push(remote);
+    /// Records an address that the peer has advertised, so that it can also be checked through
+    /// allocations that are created later.
+    pub(super) fn add_advertised(&mut self, remote: SocketAddr) {
+        if self.advertised.len() < MAX_ADVERTISED_ADDRESSES && !self.advertised.contains(&remote) {
+            self.advertised.push(remote);
         }
     }
 
-    /// The addresses that were named for the peer.
-    pub(super) fn named(&self) -> Vec<SocketAddr> {
-        self.named.clone()
+    /// Returns the addresses that the peer has advertised.
+    pub(super) fn advertised(&self) -> Vec<SocketAddr> {
+        self.advertised.clone()
     }
 
-    /// Pairs that became known after the start. A known one begins its schedule anew.
-    pub(super) fn add_late(&mut self, now: Instant, pairs: &[CandidatePair]) {
-        let mut at = now;
+    /// Adds pairs that were discovered after the ticket started, and staggers their checks
+    /// beginning at `start`. Existing targets are rescheduled unless they are already verified.
+    pub(super) fn add_late(&mut self, start: Instant, pairs: &[CandidatePair]) {
+        let mut at = start;
         for &pair in pairs {
-            if self.targets.len() >= 2 * MAX_NAMED_ADDRESSES && !self.targets.contains_key(&pair) {
+            if self.targets.len() >= 2 * MAX_ADVERTISED_ADDRESSES && !self.targets.contains_key(&pair) {
                 return;
             }
-            if !self.targets.get_or_insert(pair, Target::default()).verified {
+
+            let target = self.targets.get_or_insert(pair, Target::default());
+            if !target.is_verified {
                 self.due.set(pair, Some(at));
                 at += CANDIDATE_INTERVAL;
             }
         }
     }
 
-    /// Adds a relayed address of the peer. The peer's own packets don't come from there, so even a side that must send nothing to
-    /// the peer may send there.
+    /// Adds one of the peer's relayed addresses as a target. Even a passive node may check it,
+    /// because that does not open its NAT for the peer's direct packets.
     pub(super) fn add_relayed(&mut self, now: Instant, pair: CandidatePair) {
         self.add_late(now, &[pair]);
+
         if let Some(target) = self.targets.get_mut(&pair) {
             target.is_relay = true;
         }
     }
 
-    /// True while nothing was sent under the ticket to where the peer itself is, and no such address was named.
+    /// Returns whether this node is passive and has no direct targets yet, which means that it has
+    /// not sent anything directly to the peer with this ticket.
     pub(super) fn is_passive(&self) -> bool {
         !self.is_active && self.targets.values().all(|target| target.is_relay)
     }
 
-    /// True once a direct path was verified.
+    /// Returns whether a direct pair has been verified.
     pub(super) fn is_direct(&self) -> bool {
-        self.direct.is_some()
+        self.direct_at.is_some()
     }
 
-    fn end(&self) -> Instant {
-        self.direct.map_or(self.expires, |direct| self.expires.min(direct + SETTLE_TIMEOUT))
+    /// Returns the time at which the ticket finishes: when it expires, or shortly after it has
+    /// found a direct pair.
+    fn ends_at(&self) -> Instant {
+        match self.direct_at {
+            Some(direct_at) => self.expires_at.min(direct_at + SETTLE_TIMEOUT),
+            None => self.expires_at,
+        }
     }
 
-    pub(super) fn is_over(&self, now: Instant) -> bool {
-        self.end() <= now
+    /// Returns whether the ticket has finished.
+    pub(super) fn is_finished(&self, now: Instant) -> bool {
+        self.ends_at() <= now
     }
 
+    /// Returns the next time at which a packet is due or the ticket finishes.
     pub(super) fn deadline(&self) -> Instant {
+        let check = self.due.next();
         let opener = self.openers.front().map(|_| self.opens_at);
         let guess = self.guesses.as_ref().and_then(Guesses::deadline);
-        [self.due.next(), opener, guess].into_iter().flatten().fold(self.end(), Instant::min)
+
+        [check, opener, guess].into_iter().flatten().fold(self.ends_at(), Instant::min)
     }
 
-    /// A target whose check is due.
-    pub(super) fn next_due(&mut self, now: Instant) -> Option<CandidatePair> {
+    /// Returns the next target whose check is due.
+    pub(super) fn next_check(&mut self, now: Instant) -> Option<CandidatePair> {
         self.due.pop_due(now)
     }
 
-    /// Postpones a due check until `until`.
-    pub(super) fn postpone(&mut self, to: CandidatePair, until: Instant) {
-        self.due.set(to, Some(until));
+    /// Reschedules a check that was due but could not be sent.
+    pub(super) fn postpone(&mut self, pair: CandidatePair, until: Instant) {
+        self.due.set(pair, Some(until));
     }
 
-    fn most_checks(&self) -> u32 {
-        if self.guesses.is_some() { MAX_CHECKS_GUESSED } else { MAX_CHECKS }
+    /// Returns whether the ticket is below its limit on the total number of checks.
+    fn has_checks_left(&self) -> bool {
+        let limit = if self.guesses.is_some() { MAX_CHECKS_GUESSING } else { MAX_CHECKS };
+        self.checks_sent < limit
     }
 
-    /// A check was sent; the next one comes after the schedule's gap.
-    pub(super) fn sent(&mut self, now: Instant, to: CandidatePair) {
-        self.sent += 1;
-        let Some(target) = self.targets.get_mut(&to) else { return };
-        let gaps = if target.is_relay { &RELAY_GAPS_MS[..] } else { &GAPS_MS[..] };
-        let skipped = if self.is_unhurried { QUICK_GAPS } else { 0 };
-        let gap = gaps[(target.sent as usize + skipped).min(gaps.len() - 1)];
-        target.sent += 1;
-        let most = match (target.is_hopeless, self.is_unhurried) {
+    /// Records that a check was sent, and schedules the next one unless a limit has been reached.
+    pub(super) fn on_check_sent(&mut self, now: Instant, pair: CandidatePair) {
+        self.checks_sent += 1;
+        let Some(target) = self.targets.get_mut(&pair) else { return };
+
+        let intervals = if target.is_relay { &RELAY_INTERVALS_MS[..] } else { &INTERVALS_MS[..] };
+        let skipped = if self.is_unhurried { IDLE_SKIPPED_INTERVALS } else { 0 };
+        let interval_ms = intervals[(target.checks_sent as usize + skipped).min(intervals.len() - 1)];
+        target.checks_sent += 1;
+
+        let limit = match (target.is_blocked, self.is_unhurried) {
             (true, true) => 1,
-            (false, true) => UNHURRIED_CHECKS,
+            (false, true) => MAX_IDLE_CHECKS_PER_TARGET,
             (_, false) => MAX_CHECKS_PER_TARGET,
         };
-        if target.sent < most && self.sent < self.most_checks() {
-            self.due.set(to, Some(now + Duration::from_millis(gap)));
+        if target.checks_sent < limit && self.has_checks_left() {
+            self.due.set(pair, Some(now + Duration::from_millis(interval_ms)));
         }
     }
 
-    /// A valid check came on this pair: the peer's NAT is open, so this node's check leaves at once.
+    /// Schedules a triggered check after an authenticated check has arrived on this pair.
+    ///
+    /// The incoming check shows that the peer's NAT is open, so the deferred checks are released
+    /// too.
     pub(super) fn trigger(&mut self, now: Instant, pair: CandidatePair) {
-        for held in std::mem::take(&mut self.held) {
-            if self.targets.get(&held).is_some_and(|target| target.sent == 0) {
-                self.due.set(held, Some(now));
+        for deferred in std::mem::take(&mut self.deferred) {
+            if self.targets.get(&deferred).is_some_and(|target| target.checks_sent == 0) {
+                self.due.set(deferred, Some(now));
             }
         }
-        let most = if self.guesses.is_some() { MAX_UNNAMED_SOURCES_GUESSED } else { MAX_UNNAMED_SOURCES };
+
         if !self.targets.contains_key(&pair) {
-            if self.unnamed >= most {
+            let limit = if self.guesses.is_some() { MAX_PEER_REFLEXIVE_GUESSING } else { MAX_PEER_REFLEXIVE };
+            if self.peer_reflexive_count >= limit {
                 return;
             }
-            self.unnamed += 1;
+            self.peer_reflexive_count += 1;
         }
+
         let target = self.targets.get_or_insert(pair, Target::default());
-        if self.is_unhurried && target.sent > 0 {
-            // A check of a moment ago may have got through as well, and if not the schedule goes on.
+        if self.is_unhurried && target.checks_sent > 0 {
+            // The previous check may have gotten through. If not, the regular schedule retries it.
             return;
         }
-        if !target.verified && target.sent < MAX_CHECKS_PER_TARGET && self.sent < self.most_checks() {
+
+        if !target.is_verified && target.checks_sent < MAX_CHECKS_PER_TARGET && self.has_checks_left() {
             self.due.set(pair, Some(now));
         }
     }
 
-    /// A check of this node was answered on this pair. True if it is the ticket's first direct one.
-    pub(super) fn verified(&mut self, now: Instant, pair: CandidatePair, kind: PathKind) -> bool {
+    /// Records that the peer has responded to a check on this pair. Returns `true` if this is the
+    /// ticket's first direct pair.
+    pub(super) fn mark_verified(&mut self, now: Instant, pair: CandidatePair, kind: PathKind) -> bool {
         if let Some(target) = self.targets.get_mut(&pair) {
-            target.verified = true;
+            target.is_verified = true;
         }
         self.due.set(pair, None);
+
         if kind == PathKind::Relayed && self.settles_for_relay {
             self.end_early(now + RELAYED_SETTLE_TIMEOUT);
         }
-        let is_first = kind == PathKind::Direct && self.direct.is_none();
-        if is_first {
-            self.direct = Some(now);
+
+        let is_first_direct = kind == PathKind::Direct && self.direct_at.is_none();
+        if is_first_direct {
+            self.direct_at = Some(now);
             if let Some(guesses) = &mut self.guesses {
                 guesses.stop();
             }
         }
-        is_first
+
+        is_first_direct
     }
 }
 
@@ -363,16 +430,17 @@ mod tests {
         CandidatePair::main(SocketAddr::from(([20, 0, 0, n], 4000)))
     }
 
-    /// Sends whatever is due; gives (milliseconds, target).
+    /// Runs the schedule, and returns the time in milliseconds and the target of each check.
     fn run(punch: &mut Punch, start: Instant, until_ms: u32) -> Vec<(u128, CandidatePair)> {
         let mut log = Vec::new();
-        while punch.deadline() < start + MS * until_ms && !punch.is_over(punch.deadline()) {
+        while punch.deadline() < start + MS * until_ms && !punch.is_finished(punch.deadline()) {
             let now = punch.deadline();
-            while let Some(to) = punch.next_due(now) {
+            while let Some(to) = punch.next_check(now) {
                 log.push(((now - start).as_millis(), to));
-                punch.sent(now, to);
+                punch.on_check_sent(now, to);
             }
         }
+
         log
     }
 
@@ -381,10 +449,11 @@ mod tests {
     }
 
     #[test]
-    fn schedule_of_one_candidate() {
+    fn checks_to_one_candidate_back_off() {
         let start = start_of_time();
         let mut punch = punch(start);
         punch.add_candidates(start, &[pair(1)]);
+
         let times: Vec<u128> = run(&mut punch, start, 1_700).into_iter().map(|(ms, _)| ms).collect();
         assert_eq!(times, [0, 20, 50, 100, 200, 400, 800, 1600]);
     }
@@ -395,37 +464,47 @@ mod tests {
         let mut punch = punch(start);
         let candidates: Vec<CandidatePair> = (0..40).map(pair).collect();
         punch.add_candidates(start, &candidates);
+
         let log = run(&mut punch, start, 10_000);
-        let firsts: Vec<u128> = log.iter().filter(|(ms, _)| *ms < 20).map(|(ms, _)| *ms).collect();
-        assert_eq!(firsts, [0, 5, 10, 15]);
+
+        let first_checks: Vec<u128> = log.iter().filter(|(ms, _)| *ms < 20).map(|(ms, _)| *ms).collect();
+        assert_eq!(first_checks, [0, 5, 10, 15]);
         assert!(log.len() <= MAX_CHECKS as usize + MAX_CANDIDATES, "{}", log.len());
         assert!(log.iter().all(|(_, to)| candidates[..MAX_CANDIDATES].contains(to)));
     }
 
     #[test]
-    fn silence_lasts_until_the_expiry_and_a_path_ends_it_sooner() {
+    fn ticket_runs_until_expiry_unless_a_direct_pair_is_verified() {
         let start = start_of_time();
         let mut punch = punch(start);
         assert_eq!(punch.deadline(), start + 10_000 * MS);
+
         punch.trigger(start, pair(1));
-        assert_eq!(punch.next_due(start), Some(pair(1)), "a trigger is due at once");
-        punch.sent(start, pair(1));
-        assert!(!punch.verified(start + 25 * MS, pair(3), PathKind::Relayed), "a relay ends no ticket");
-        assert!(punch.verified(start + 30 * MS, pair(1), PathKind::Direct));
-        assert!(!punch.verified(start + 31 * MS, pair(2), PathKind::Direct), "only the first counts");
-        assert!(!punch.is_over(start + 529 * MS));
-        assert!(punch.is_over(start + 530 * MS));
+        assert_eq!(punch.next_check(start), Some(pair(1)), "a triggered check is due immediately");
+        punch.on_check_sent(start, pair(1));
+
+        assert!(!punch.mark_verified(start + 25 * MS, pair(3), PathKind::Relayed), "the pair is not direct");
+        assert!(punch.mark_verified(start + 30 * MS, pair(1), PathKind::Direct));
+        assert!(
+            !punch.mark_verified(start + 31 * MS, pair(2), PathKind::Direct),
+            "the pair is not the first"
+        );
+        assert!(!punch.is_finished(start + 529 * MS));
+        assert!(punch.is_finished(start + 530 * MS));
+
         punch.trigger(start, pair(1));
-        assert_eq!(punch.next_due(start), None, "a verified target needs no more checks");
+        assert_eq!(punch.next_check(start), None, "a verified target needs no more checks");
     }
 
     #[test]
-    fn unnamed_sources_do_not_grow_the_table() {
+    fn peer_reflexive_targets_are_bounded() {
         let start = start_of_time();
         let mut punch = punch(start);
+
         for n in 0..=255 {
             punch.trigger(start, pair(n));
         }
-        assert_eq!(punch.targets.len(), MAX_UNNAMED_SOURCES);
+
+        assert_eq!(punch.targets.len(), MAX_PEER_REFLEXIVE);
     }
 }

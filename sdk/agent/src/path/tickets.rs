@@ -1,4 +1,7 @@
-//! A ticket's life: from the introduction to its outcome.
+//! Drives each ticket from its introduction to its outcome.
+//!
+//! An introduction creates a [`Punch`], which decides when each packet is due. This module adds the
+//! peer's candidates to it, sends the due packets, and reports the result when the ticket finishes.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -11,72 +14,91 @@ use super::punch::{MAX_CANDIDATES, Punch};
 use super::{Introduced, Output, PathAgent, Plan, Timer, checks};
 use crate::api::{AllocationId, CandidatePair, PathKind};
 
-/// Longest life of a ticket, whatever the server says.
+/// The maximum lifetime of a ticket, even if the server specifies a longer one.
 const MAX_LIFETIME: Duration = Duration::from_secs(30);
-/// Longest head start: the server has no reason for a longer one.
+/// The maximum delay before the first check. A server has no reason to request a longer one.
 const MAX_START_DELAY: Duration = Duration::from_secs(2);
-/// How long a relayed check waits for one of the peer, whose NAT an early packet would confuse.
+/// How long a relayed check waits for the peer to send first, if an early inbound packet would
+/// change the peer's NAT mapping.
 const PEER_FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl PathAgent {
-    pub(super) fn introduced(&mut self, now: Instant, cx: &mut Context<'_>, introduced: Introduced) {
+    /// Starts hole punching with a new ticket.
+    pub(super) fn on_introduced(&mut self, now: Instant, cx: &mut Context<'_>, introduced: Introduced) {
         let ticket = introduced.keys.ticket;
         let start = now + introduced.start_in.min(MAX_START_DELAY);
-        let expires = now + introduced.expires_in.min(MAX_LIFETIME);
-        let mut punch = Punch::new(now, introduced.since, start, expires);
+        let expires_at = now + introduced.expires_in.min(MAX_LIFETIME);
+
+        // An idle direct path does not need a relay yet. If it fails and this ticket finds no
+        // replacement, the node requests another introduction and allocates a relay then.
+        let is_idle = self.is_open() && !self.pairs.is_busy(now);
+        let is_idle_direct = is_idle && self.kind() == Some(PathKind::Direct);
+
+        let mut punch = Punch::new(now, introduced.since, start, expires_at);
         punch.is_active = introduced.is_active;
-        punch.is_unhurried = self.is_open() && !self.pairs.is_busy(now);
-        // A side that loses a direct path without data on it asks again if no other is found, and for a relay then.
-        let is_well_off = punch.is_unhurried && self.kind() == Some(PathKind::Direct);
-        punch.probe = introduced.is_probe;
-        if !punch.probe {
+        punch.is_unhurried = is_idle;
+        punch.is_probe = introduced.is_probe;
+        punch.skip_report =
+            is_idle_direct && self.tickets.is_empty() && !introduced.is_asked && !introduced.is_probe;
+
+        if !introduced.is_probe {
             self.relay_choice.await_pair(now);
         }
-        punch.is_told_elsewhere =
-            is_well_off && self.tickets.is_empty() && !introduced.is_asked && !introduced.is_probe;
-        let all = introduced.candidates.iter().take(MAX_CANDIDATES);
-        let named: Vec<SocketAddr> = all.map(|candidate| addr::unmap(candidate.addr)).collect();
-        self.pairs
-            .set_beside_relay(named.iter().copied().filter(|own| cx.allocations.is_relay(*own)).collect());
+
+        let advertised: Vec<SocketAddr> = introduced
+            .candidates
+            .iter()
+            .take(MAX_CANDIDATES)
+            .map(|candidate| addr::unmap(candidate.addr))
+            .collect();
+        let at_relay_ip = advertised.iter().copied().filter(|remote| cx.allocations.is_relay(*remote));
+        self.pairs.set_direct_at_relay_ip(at_relay_ip.collect());
+
         if introduced.is_active {
             let mut candidates = Self::usable_candidates(cx, &introduced);
-            self.skip_failed_private(&mut candidates, punch.is_unhurried);
+            self.skip_failed_private(&mut candidates, is_idle);
             punch.add_candidates(start, &candidates);
             self.make_plan(cx, &mut punch, start, &introduced);
-            named.iter().for_each(|remote| punch.name(*remote));
+            for &remote in &advertised {
+                punch.add_advertised(remote);
+            }
         }
+
         self.settles_for_relay = punch.settles_for_relay;
         self.is_cheap_to_punch = matches!(punch.plan, Plan::Checks);
         self.is_strict =
             introduced.peer.and_then(|nat| nat.filtering) == Some(Filtering::AddressAndPortDependent);
+
         self.keys.add(introduced.keys);
         cx.counters.tickets += 1;
         if introduced.is_active {
-            self.supersede();
+            self.supersede_idle_tickets();
         }
         self.tickets.insert(ticket, punch);
         self.run_ticket(now, cx, ticket);
-        if introduced.is_active && !is_well_off {
+
+        if introduced.is_active && !is_idle_direct {
             self.push(Output::Allocate);
-            self.add_relayed_pairs(now, cx, ticket, &named, None);
+            self.add_relayed_pairs(now, cx, ticket, &advertised, None);
         }
+
         if self.is_open() {
             self.introduced_anew(now, cx, ticket);
             self.push(Output::Reached);
         }
     }
 
-    /// Where no data waits, a new ticket makes the older ones passive: they name the peer's old addresses, and the new one names
-    /// its current ones.
-    pub(super) fn supersede(&mut self) {
+    /// Stops the scheduled checks of older tickets that no data is waiting for. They list the
+    /// peer's previous addresses, whereas a new ticket lists its current ones.
+    fn supersede_idle_tickets(&mut self) {
         for (ticket, punch) in self.tickets.iter_mut().filter(|(_, punch)| punch.is_unhurried) {
-            punch.fall_silent();
+            punch.supersede();
             self.timers.set(Timer::Ticket(*ticket), Some(punch.deadline()));
         }
     }
 
-    /// The peer of a running ticket has relayed addresses that it did not have before.
-    pub(super) fn more_candidates(
+    /// Adds the peer's new relayed addresses to an active ticket and checks them.
+    pub(super) fn on_relayed_candidates(
         &mut self,
         now: Instant,
         cx: &mut Context<'_>,
@@ -86,18 +108,25 @@ impl PathAgent {
         if !self.tickets.contains_key(&ticket) {
             return;
         }
-        for &to in remotes {
-            self.pairs.add_relay(to);
-            let may_probe = cx.network.may_probe(to);
-            cx.counters.candidates_refused += u64::from(!may_probe);
-            let may_relay = self.may_relay(cx, CandidatePair::main(to));
+
+        for &remote in remotes {
+            self.pairs.add_relay(remote);
+
+            let may_probe = cx.network.may_probe(remote);
+            if !may_probe {
+                cx.counters.candidates_refused += 1;
+            }
+
+            let pair = CandidatePair::main(remote);
+            let may_relay = self.may_relay(cx, pair);
             if let Some(punch) = self.tickets.get_mut(&ticket) {
-                punch.name(to);
+                punch.add_advertised(remote);
                 if may_probe && may_relay {
-                    punch.add_relayed(now, CandidatePair::main(to));
+                    punch.add_relayed(now, pair);
                 }
             }
         }
+
         let is_active = self.tickets.get(&ticket).is_some_and(|punch| punch.is_active);
         self.run_ticket(now, cx, ticket);
         if is_active {
@@ -105,37 +134,46 @@ impl PathAgent {
         }
     }
 
-    /// Sends the due checks of a ticket, or ends it.
+    /// Sends the openers, port guesses and checks that are due for a ticket, or removes the ticket
+    /// if it has finished.
     pub(super) fn run_ticket(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
-        let Some(punch) = self.tickets.get_mut(&ticket) else { return };
-        if punch.is_over(now) {
+        let Some(punch) = self.tickets.get(&ticket) else { return };
+        if punch.is_finished(now) {
             return self.end_ticket(now, cx, ticket);
         }
-        while let Some(to) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_opener(now)) {
-            self.send_opener(now, cx, ticket, to);
+
+        while let Some(pair) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_opener(now)) {
+            self.send_opener(now, cx, ticket, pair);
         }
+
         while let Some(flow) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_guess(now)) {
             self.send_guess(now, cx, ticket, flow);
         }
-        while let Some(to) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_due(now)) {
-            if self.is_left_to_newer(cx, ticket, to) {
+
+        while let Some(pair) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_check(now)) {
+            if self.is_left_to_newer(cx, ticket, pair) {
                 continue;
             }
-            let sent = self.send_check(now, cx, ticket, to);
+
+            let result = self.send_check(now, cx, ticket, pair);
             if let Some(punch) = self.tickets.get_mut(&ticket) {
-                match sent {
-                    Ok(()) => punch.sent(now, to),
-                    Err(again) => punch.postpone(to, again),
+                match result {
+                    Ok(()) => punch.on_check_sent(now, pair),
+                    Err(retry_at) => punch.postpone(pair, retry_at),
                 }
             }
         }
+
         let deadline = self.tickets.get(&ticket).map(Punch::deadline);
         self.timers.set(Timer::Ticket(ticket), deadline);
     }
 
+    /// Removes a ticket, reports its outcome, and schedules an upgrade if the path is relayed.
     pub(super) fn end_ticket(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
         self.timers.set(Timer::Ticket(ticket), None);
         let Some(punch) = self.tickets.remove(&ticket) else { return };
+
+        // A direct outcome is reported as soon as the pair is verified, so only the others remain.
         if !punch.is_direct() {
             let (outcome, rtt) = if self.kind() == Some(PathKind::Relayed) {
                 cx.counters.tickets_relayed += 1;
@@ -144,27 +182,34 @@ impl PathAgent {
                 cx.counters.tickets_failed += 1;
                 (TicketOutcome::Failed, None)
             };
-            if !punch.is_told_elsewhere {
+            if !punch.skip_report {
                 self.push(Output::Outcome { ticket, outcome, rtt });
             }
         }
+
         self.push(Output::Over { ticket, plan: punch.plan });
         cx.budget.sockets.end(now, self.peer, ticket, punch.is_direct());
+
         if !matches!(punch.plan, Plan::Checks | Plan::Relay(_)) {
-            // The peer keeps only the sockets at which checks came last, and many guesses may have come after the selected one.
+            // After port guessing, the peer only keeps the sockets that received checks most
+            // recently. Many guesses may have arrived since the selected pair was last checked.
             self.pairs.check_selected(now);
         }
         if punch.counts_on {
             self.push(Output::PortsUsed);
         }
-        // An older server's test is done, and an unused path costs a check every few seconds.
-        if punch.probe && !self.is_held && self.keys.len() <= 1 {
+
+        // Release a path that only existed for an older server's test, because keeping it open
+        // would cost a check every few seconds.
+        if punch.is_probe && !self.is_held && self.keys.len() <= 1 {
             return self.push(Output::Unused);
         }
+
         self.schedule_upgrade(now, cx);
     }
 
-    /// Lets the peer's addresses in at the relay, and checks them through this node's allocations.
+    /// Creates TURN permissions for the peer's addresses, and checks them through this node's
+    /// allocations. If `only` is set, all other allocations are ignored.
     pub(super) fn add_relayed_pairs(
         &mut self,
         now: Instant,
@@ -175,16 +220,21 @@ impl PathAgent {
     ) {
         let mut pairs = checks::relayed_pairs(cx, remotes, only);
         pairs.retain(|pair| self.may_relay(cx, *pair));
-        self.permit(&pairs);
-        if let Some(punch) = self.tickets.get_mut(&ticket).filter(|_| !pairs.is_empty()) {
-            let waits = |pair: &CandidatePair| punch.is_peer_first && !cx.allocations.is_relay(pair.remote);
-            let (waiting, others): (Vec<CandidatePair>, Vec<CandidatePair>) =
-                pairs.iter().partition(|pair| waits(pair));
-            punch.add_late(now, &others);
-            punch.add_late(now + PEER_FIRST_TIMEOUT, &waiting);
+        self.request_permissions(&pairs);
+
+        if !pairs.is_empty()
+            && let Some(punch) = self.tickets.get_mut(&ticket)
+        {
+            // Checks to the peer's relayed addresses cannot disturb its NAT, so they never wait.
+            let (delayed, immediate): (Vec<CandidatePair>, Vec<CandidatePair>) =
+                pairs.iter().partition(|pair| punch.is_peer_first && !cx.allocations.is_relay(pair.remote));
+            punch.add_late(now, &immediate);
+            punch.add_late(now + PEER_FIRST_TIMEOUT, &delayed);
             self.run_ticket(now, cx, ticket);
         }
-        // After the checks, so that the channel is there when the first of them is answered.
+
+        // Bind the channels right after sending the checks, so that they are ready by the time the
+        // first response arrives.
         self.bind_early(&pairs);
     }
 }
