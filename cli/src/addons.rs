@@ -1,6 +1,8 @@
-//! The commands of the add-ons. Each add-on has one module and one default Cargo feature.
+//! The commands provided by add-ons.
 //!
-//! A build without a feature still lists its commands, and they report which feature they need.
+//! Each add-on has its own module and a Cargo feature that is enabled by default. If a feature is
+//! disabled, its commands still appear in the help, but running one fails with an error that names
+//! the required feature.
 
 #[cfg(feature = "cluster")]
 mod cluster;

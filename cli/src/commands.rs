@@ -1,4 +1,7 @@
-//! The commands, one module each. `operator` has those that call a server's REST interface. The add-ons' commands are in `addons`.
+//! Implementations of the CLI commands, with one module per command.
+//!
+//! Commands that call the server's REST API are in `operator`. Commands provided by add-ons are in
+//! the top-level `addons` module.
 
 pub(crate) mod ca;
 pub(crate) mod config;

@@ -1,4 +1,4 @@
-//! Failures of commands, with their exit codes.
+//! The error type for CLI commands, which maps each failure to an exit code.
 
 use std::fmt::Display;
 use std::process::ExitCode;

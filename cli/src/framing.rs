@@ -1,4 +1,4 @@
-//! Reads and writes messages as JSON, preceded by their length in two bytes.
+//! Reads and writes JSON messages with a two-byte length prefix.
 
 use std::io;
 

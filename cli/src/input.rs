@@ -1,4 +1,4 @@
-//! Readers of payloads, secrets and streamed records.
+//! Helpers for reading payloads, secrets and streamed records.
 
 pub(crate) mod delimited;
 pub(crate) mod payload;

@@ -1,10 +1,15 @@
-//! The exchange between `meetpoint invite` and `meetpoint login URL INVITATION`.
+//! The protocol between `meetpoint invite` and `meetpoint login URL INVITATION`.
 //!
-//! An invitation is a join token for one machine. The operator's node has a name that is derived from it, and gives the invited machine a
-//! lasting token over their encrypted connection. Other members see that name too, so each side proves with the invitation's key that it
-//! has the invitation: no other node can obtain a token or hand out a false one.
+//! An invitation is a short-lived join token for a single machine. `meetpoint invite` runs a
+//! temporary node with a name derived from the invitation. The invited machine connects to that
+//! node and receives a long-lived join token over the encrypted connection.
 //!
-//! An invitation that is made by REST has no such node: the module `join::own_token` exchanges it at the server.
+//! Other members of the cluster can also see the name, so both sides authenticate by signing with
+//! the invitation's key. This prevents other nodes from obtaining the token or supplying a fake
+//! one.
+//!
+//! Invitations created through the REST API do not involve a temporary node. They are redeemed
+//! directly with the server, which is implemented in `join::own_token`.
 
 use std::io;
 use std::time::Duration;

@@ -1,4 +1,7 @@
-//! Joining a cluster: the temporary nodes of commands. Submodules store the login, call the home server and log its outages.
+//! Helpers for commands that join a cluster as a temporary node.
+//!
+//! The submodules store the login settings, send requests to the home server and log server
+//! outages.
 
 pub(crate) mod home_server;
 pub(crate) mod known_servers;

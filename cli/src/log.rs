@@ -1,4 +1,6 @@
-//! The log, written to stderr because stdout is for the output of commands.
+//! Sets up logging.
+//!
+//! Logs are written to stderr, because stdout is reserved for command output.
 
 pub(crate) mod file;
 mod journal;

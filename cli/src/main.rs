@@ -1,5 +1,8 @@
-//! The `meetpoint` binary. All code is in the library, because the compiler can start on a library while it still generates code for the
-//! dependencies, and on a binary only afterwards.
+//! The entry point of the `meetpoint` binary.
+//!
+//! All of the code lives in the library crate to speed up builds. Cargo can start compiling a
+//! library while code generation for its dependencies is still running, whereas a binary has to
+//! wait until they have finished.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,5 @@
-//! Access to the operating system: folders, the host name, limits, the program file and signals.
+//! Operating system helpers for directories, the hostname, resource limits, the current executable
+//! and signals.
 
 pub(crate) mod config_dir;
 pub(crate) mod hostname;

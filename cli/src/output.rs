@@ -1,6 +1,7 @@
-//! Output to stdout and stderr. `println!` and `eprintln!` panic if they can't write, so this crate does not use them.
+//! Helpers for writing to stdout and stderr.
 //!
-//! A command whose reader has closed the pipe, as in `meetpoint status | head -1`, ends quietly.
+//! This crate avoids `println!` and `eprintln!`, because they panic if the write fails. If the
+//! reader closes the pipe, as in `meetpoint status | head -1`, the command exits silently.
 
 pub(crate) mod progress;
 pub(crate) mod qr;

@@ -1,7 +1,9 @@
-//! Installs `meetpoint up` and `meetpoint seed` as services of the operating system.
+//! Installs `meetpoint up` and `meetpoint seed` as system services.
 //!
-//! A unit of systemd has the flags itself. The other managers start `meetpoint --service FILE`, and the flags are in that file
-//! (`settings`): these managers can't change a loaded service without stopping it, and keep no log.
+//! With systemd, the flags are stored in the unit file. Other service managers run
+//! `meetpoint --service FILE` instead, which reads the flags and the log file path from a settings
+//! file (see `settings`). This is necessary because they cannot modify a loaded service without
+//! stopping it, and do not capture its logs.
 
 #[cfg(unix)]
 mod launchd;

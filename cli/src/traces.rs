@@ -1,7 +1,11 @@
-//! Exports traces by OTLP over HTTP, if OpenTelemetry's variables name a collector.
+//! Exports traces using OTLP over HTTP when a collector is configured in the OpenTelemetry
+//! environment variables.
 //!
-//! OpenTelemetry's SDK samples, and queues spans for a thread of its own; when the queue is full they are dropped. A batch that the collector
-//! does not take in time is dropped too. Settings that can't be used only cause a warning: the variables are often set for a whole machine.
+//! The OpenTelemetry SDK samples spans and queues them for a dedicated export thread. Spans are
+//! dropped if the queue is full, or if the collector does not accept a batch in time.
+//!
+//! Invalid settings cause a warning rather than an error, because these variables are often set
+//! system-wide.
 
 mod collector;
 mod otlp;

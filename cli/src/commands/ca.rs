@@ -1,6 +1,8 @@
-//! `meetpoint ca`: a certificate authority for sites that no public one serves.
+//! Implements `meetpoint ca`, a private certificate authority for deployments that cannot use a
+//! public one.
 //!
-//! The authority's only state is its key. Its name is derived from the key, so its certificate can be recreated at any time.
+//! The CA's private key is its only state. The subject name is derived from the key, so the CA
+//! certificate can be regenerated at any time.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! `meetpoint config`, `completions` and `man`, and the error messages for an invalid command line.
+//! Implements `meetpoint config`, `meetpoint completions` and `meetpoint man`, and formats
+//! command-line parsing errors.
 
 use std::process::ExitCode;
 

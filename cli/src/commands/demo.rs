@@ -1,8 +1,10 @@
-//! `meetpoint demo`: shows on one machine how registering a seed makes a private cluster public.
+//! Implements `meetpoint demo`, which shows on a single machine how registering a seed makes a
+//! private cluster public.
 //!
-//! As root on Linux, it creates a small internet of network namespaces, with an office and a home behind port-restricted NATs.
-//! Elsewhere everything runs on loopback, and the demo says what that does not show. Server and nodes are separate
-//! processes of this binary.
+//! When run as root on Linux, the demo uses network namespaces to simulate the internet, with an
+//! office network and a home network behind port-restricted NATs. Otherwise, it runs on loopback
+//! and explains which steps it had to skip. The server and the nodes run as child processes of the
+//! same binary.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
-//! Runs a single server, a replicated server or a seed as a process, and handles its signals.
+//! The run loop and signal handling shared by standalone servers, replicated servers and seeds.
 //!
-//! SIGHUP reloads. The first SIGTERM drains. SIGINT, or a second SIGTERM, shuts down. One more
-//! signal exits immediately.
+//! SIGHUP reloads the configuration. The first SIGTERM starts draining, and SIGINT or a second
+//! SIGTERM starts the shutdown. Another SIGINT or SIGTERM during the shutdown makes the process
+//! exit immediately.
 
 use std::sync::Arc;
 

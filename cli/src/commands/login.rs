@@ -1,4 +1,5 @@
-//! `meetpoint login`: remembers the cluster and this machine's name in it, so that other commands need no flags.
+//! Implements `meetpoint login`, which saves the cluster settings and this machine's node name so
+//! that other commands can run without flags.
 
 use std::io::{self, BufRead};
 use std::time::Duration;

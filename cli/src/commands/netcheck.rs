@@ -1,6 +1,8 @@
-//! `meetpoint netcheck`: examines this machine's network as a node would, without joining a cluster.
+//! Implements `meetpoint netcheck`, which probes the local network the same way a node does, but
+//! without joining a cluster.
 //!
-//! Packets go only to the given servers and to this machine's router, which is asked whether it supports port mapping; no port is mapped.
+//! The command only sends packets to the specified servers and to the local router. It queries the
+//! router for port mapping support, but does not create a mapping.
 
 mod report;
 mod stun;

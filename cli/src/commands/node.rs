@@ -1,4 +1,5 @@
-//! `meetpoint node`: runs a node from the command line, for tests, scripts and first steps.
+//! Implements `meetpoint node`, which runs a node from the command line for testing, scripting and
+//! trying out Meetpoint.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The operator's commands: they call the REST interface, and print the response as a table or as JSON.
+//! Administrative commands that call the server's REST API and print the response as a table or
+//! JSON.
 
 use std::fmt::Display;
 

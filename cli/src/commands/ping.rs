@@ -1,4 +1,5 @@
-//! `meetpoint ping`: joins the cluster as a temporary node, and measures the round trip to another node.
+//! Implements `meetpoint ping`, which joins the cluster as a temporary node and measures the
+//! round-trip time to another node.
 
 use std::time::{Duration, Instant};
 

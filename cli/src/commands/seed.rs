@@ -1,4 +1,4 @@
-//! `meetpoint seed`: runs a seed until a signal, or installs it as a service.
+//! Implements `meetpoint seed`, which runs a seed in the foreground or installs it as a service.
 
 use meetpoint_server::{Seed, Setting};
 

@@ -1,4 +1,4 @@
-//! `meetpoint serve`: starts a single or a replicated server.
+//! Implements `meetpoint serve`, which starts a standalone or replicated server.
 
 use meetpoint_server::{ConfigSource, ServeConfig, Server};
 use tokio_util::task::AbortOnDropHandle;

@@ -1,7 +1,9 @@
-//! `meetpoint upgrade`: replaces this program by the one that its server hands out.
+//! Implements `meetpoint upgrade`, which replaces the current binary with one downloaded from the
+//! server.
 //!
-//! The server only passes the program on. The signature of the release decides whether it is taken, so a server that was taken over can't
-//! run code on its machines, nor set them back to an earlier version.
+//! The server only acts as a mirror. Unless `--unsigned` is used, the download is only installed if
+//! the release signature is valid. A compromised server therefore cannot run arbitrary code on the
+//! machines in its cluster, or downgrade them.
 
 mod download;
 

@@ -1,4 +1,5 @@
-//! Splits a streamed HTTP body into records that end with a delimiter: lines of JSON, or server-sent events.
+//! Splits a streaming HTTP body into delimited records, such as newline-delimited JSON or
+//! server-sent events.
 
 use meetpoint_io::http::StreamedResponse;
 use tokio::io::AsyncRead;

@@ -1,4 +1,4 @@
-//! The payload of a message or an entry, from the command line or from standard input.
+//! Reads the payload of a message or log entry from the command line or stdin.
 
 use std::io::{self, Read as _};
 

@@ -1,4 +1,7 @@
-//! Secrets from the files that flags name. Secrets are not flags themselves, because other users can see command lines.
+//! Reads secrets from files specified on the command line.
+//!
+//! These flags take a path rather than the secret itself, because command lines are visible to
+//! other users on the machine.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The server that this machine is logged in at, for requests by HTTP.
+//! Opens HTTP connections to the server that this machine is logged in to.
 
 use meetpoint::{Fingerprint, ServerStream, ServerUrl, open_stream};
 

@@ -1,5 +1,5 @@
-//! Caches a cluster's servers in `servers.json`, so that a node can start while its configured
-//! server is down.
+//! Caches a cluster's server list in `servers.json`, so that a node can start even if its
+//! configured server is down.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,10 @@
-//! Logs outages of the server for long-running commands: a line when it is lost, and one when it is back.
+//! Logs when a long-running command loses its connection to the server, and when it reconnects.
 //!
-//! Connections to other nodes continue meanwhile; only new ones need the server. The cause is probed here because `Node::server_error` is
-//! only a text, and a changed server key needs advice of its own.
+//! During an outage, existing peer connections keep working, but new ones cannot be opened.
+//!
+//! This module probes the server to determine the cause, because `Node::server_error` only returns
+//! a string. A changed server key must be distinguished from other errors, since the user needs
+//! different instructions in that case.
 
 use std::convert::Infallible;
 use std::future::pending;

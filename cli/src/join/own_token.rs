@@ -1,7 +1,9 @@
-//! Gets a join token of this machine's own from the server, in exchange for an invitation that was made by REST, or for a join token that
-//! needs the operator's approval.
+//! Exchanges an invitation for a join token that is specific to this machine.
 //!
-//! Any other token, and any server that knows no such exchange, is left to the join that follows, which also explains refusals.
+//! The server supports this exchange for invitations created through the REST API, and for join
+//! tokens that require operator approval. For other tokens, or if the server does not support the
+//! exchange, login continues with the original token. If that token is invalid, the subsequent join
+//! reports the error.
 
 use std::time::Duration;
 

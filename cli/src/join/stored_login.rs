@@ -1,4 +1,4 @@
-//! The settings for joining a cluster that `meetpoint login` stores in `login.json`, and other commands read.
+//! The cluster settings that `meetpoint login` saves in `login.json` for use by other commands.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,6 @@
-//! The log of a service whose manager keeps none: a file of limited size, and its predecessor `FILE.old`.
+//! A size-limited log file, for service managers that do not capture logs.
+//!
+//! When the file is full, it is renamed to `FILE.old` and a new one is started.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

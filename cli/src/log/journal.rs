@@ -1,5 +1,7 @@
-//! Adapts the log to systemd's journal: lines have priorities, so that `journalctl -p warning` finds warnings and errors, and no
-//! timestamps, because the journal adds its own.
+//! Formats log lines for the systemd journal.
+//!
+//! Each line is prefixed with its priority, so that `journalctl -p warning` shows warnings and
+//! errors. Timestamps are omitted because the journal adds its own.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;

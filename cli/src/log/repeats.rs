@@ -1,9 +1,12 @@
-//! Repeated warnings and errors are logged once, and then counted.
+//! Deduplicates repeated warnings and errors in the log.
 //!
-//! A condition such as "no free file descriptor" causes the same line many times a second. The first one is logged at
-//! once; after that, one line a minute says how often it was repeated. Lines of one place in the source that differ only in
-//! an id or an address are logged up to [`MAX_TEXTS`] times, and then counted together. So the log stays readable, and its
-//! length bounded, whatever fails.
+//! A condition such as running out of file descriptors can produce the same message many times per
+//! second. The first occurrence is logged immediately. After that, a summary with the repeat count
+//! is logged once per minute.
+//!
+//! Messages from the same call site often differ only in an ID or an address. Up to [`MAX_TEXTS`]
+//! distinct messages are logged per call site, and any others share a single counter. This keeps
+//! the log readable and bounds its growth, no matter what fails.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};

@@ -1,6 +1,8 @@
-//! Writing to stderr: messages for the user, and the lines of the log. A service may have a file in its place.
+//! Writes user-facing messages and log lines to stderr, or to the log file if one is configured for
+//! the service.
 //!
-//! A line of the log that can't be written is lost, and the program goes on: a server must outlive the reader of its log, and a full disk.
+//! If a log line cannot be written, it is dropped. A server must keep running even if the process
+//! that reads its log exits or the disk fills up.
 
 use std::fmt::Display;
 use std::io::{self, Write};

@@ -1,4 +1,6 @@
-//! Log targets that don't depend on a module's path. Log lines show them, and users name them in `--log-level`.
+//! Stable log targets that do not change when a module is moved.
+//!
+//! Targets appear in log lines, and users can filter by them with `--log-level`.
 
 pub(crate) const DEMO: &str = "meetpoint_cli::demo";
 pub(crate) const DEMO_FORWARD: &str = "meetpoint_cli::demo::forward";

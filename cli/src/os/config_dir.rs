@@ -1,4 +1,4 @@
-//! The user's configuration folder.
+//! Locates the user's configuration directory.
 
 #[cfg_attr(unix, path = "config_dir/unix.rs")]
 #[cfg_attr(windows, path = "config_dir/windows.rs")]

@@ -1,4 +1,4 @@
-//! This machine's default name in a cluster.
+//! Derives the default node name from the machine's hostname.
 
 /// The host's name without its domain, if that is a valid node name.
 pub(crate) fn machine_name() -> String {

@@ -1,4 +1,4 @@
-//! This program's own file: where it is, and how it is replaced while it runs.
+//! Locates the current executable, and replaces it while it is running.
 
 use std::ffi::OsStr;
 use std::fs;

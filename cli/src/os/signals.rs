@@ -1,4 +1,4 @@
-//! The requests of users and service managers to stop a command, or to reload the server's files.
+//! Listens for stop and reload requests from the user or a service manager.
 
 #[cfg_attr(unix, path = "signals/unix.rs")]
 #[cfg_attr(windows, path = "signals/windows.rs")]

@@ -1,4 +1,4 @@
-//! A progress line on the terminal, which is cleared at the end.
+//! Shows a progress line in the terminal, and clears it when the operation finishes.
 
 use std::cell::Cell;
 use std::io::{IsTerminal, Write};

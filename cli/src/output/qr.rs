@@ -1,7 +1,8 @@
-//! A text as a QR code (ISO/IEC 18004) for a terminal.
+//! Renders text as a QR code (ISO/IEC 18004) in the terminal.
 //!
-//! Two modules, one above the other, share a character, because that is twice as high as it is wide. Black, white and the quiet zone
-//! are set explicitly, so the code looks the same in dark and in light terminals.
+//! A terminal cell is about twice as tall as it is wide, so each character represents two
+//! vertically adjacent modules (the squares of a QR code). The colors and the quiet zone are drawn
+//! explicitly, so the code looks the same with dark and light themes.
 
 use std::fmt::Write as _;
 

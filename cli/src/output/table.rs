@@ -1,4 +1,4 @@
-//! Tables for the terminal.
+//! Formats tables for terminal output.
 
 use std::fmt;
 use std::iter::once;

@@ -1,4 +1,7 @@
-//! The service with launchd: a daemon for root, else an agent, which runs while its user is logged in at the desktop.
+//! Manages the service with launchd on macOS.
+//!
+//! For root, the service is installed as a launch daemon. For other users, it is installed as a
+//! launch agent, which only runs while the user is logged in to the desktop.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

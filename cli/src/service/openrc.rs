@@ -1,4 +1,4 @@
-//! The service with OpenRC, as on Alpine Linux.
+//! Manages the service with OpenRC, which is used by Alpine Linux and other distributions.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;

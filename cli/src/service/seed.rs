@@ -1,4 +1,6 @@
-//! `meetpoint seed --install`: a service of systemd that runs the seed. The invitation is in the data directory, and not in the unit.
+//! Implements `meetpoint seed --install`, which installs the seed as a systemd service.
+//!
+//! The seed's invitation is stored in the data directory rather than in the unit file.
 
 use std::path::absolute;
 

@@ -1,5 +1,7 @@
-//! The file from which `meetpoint --service FILE` takes its command line. It belongs to the service's account, because whoever writes it
-//! decides what the service does.
+//! The settings file from which `meetpoint --service FILE` reads its arguments.
+//!
+//! Anyone who can write to this file controls what the service does, so it is owned by the account
+//! that the service runs as.
 
 use std::fs;
 use std::io;

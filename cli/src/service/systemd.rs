@@ -1,4 +1,4 @@
-//! The service with systemd: a system unit for root, otherwise a user unit.
+//! Manages the service with systemd, using a system unit for root and a user unit for other users.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};

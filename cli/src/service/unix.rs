@@ -1,4 +1,4 @@
-//! The choice of a service manager on Unix, and what all of them need.
+//! Detects the service manager on Unix, and provides helpers shared by the Unix backends.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;

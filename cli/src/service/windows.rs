@@ -1,4 +1,7 @@
-//! The service on Windows. It runs as the system, so its program and its settings are in `Program Files`, where only administrators write.
+//! Manages the Windows service.
+//!
+//! The service runs as `LocalSystem`, so its executable and settings are stored in `Program Files`,
+//! which only administrators can modify.
 
 use std::ffi::OsString;
 use std::fs;

@@ -1,4 +1,4 @@
-//! The terminal and the standard streams on Unix.
+//! Access to the terminal and the standard streams on Unix.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _};

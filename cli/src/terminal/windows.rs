@@ -1,4 +1,4 @@
-//! The console and the standard streams on Windows.
+//! Access to the console and the standard streams on Windows.
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _};

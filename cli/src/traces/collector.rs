@@ -1,4 +1,5 @@
-//! The collector, as the variables of OpenTelemetry's exporter specification name it, and the request to it.
+//! Reads the collector settings from the standard OpenTelemetry exporter variables, and sends
+//! export requests to the collector.
 
 use std::io::Read as _;
 use std::sync::Arc;

@@ -1,6 +1,8 @@
-//! Encodes spans as OTLP's `ExportTraceServiceRequest` in Protocol Buffers. The field numbers are those of `opentelemetry/proto/trace/v1`.
+//! Encodes spans as an OTLP `ExportTraceServiceRequest` in Protocol Buffers format.
 //!
-//! Only what this program's spans have is written: no events, no links, and attributes as text.
+//! The field numbers come from `opentelemetry/proto/trace/v1`. The encoder only supports the
+//! features that Meetpoint's spans use. It omits events and links, and encodes all attribute values
+//! as strings.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

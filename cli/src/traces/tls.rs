@@ -1,4 +1,5 @@
-//! TLS to the collector, with the files that OpenTelemetry's variables name.
+//! Configures TLS for the collector connection, using the files specified in the OpenTelemetry
+//! environment variables.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Forwards a port on this machine's loopback to the server in its network namespace.
+//! Forwards a loopback port on the host to the demo server, which runs in a network namespace.
 
 use std::convert::Infallible;
 use std::future::pending;

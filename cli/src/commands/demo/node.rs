@@ -1,4 +1,6 @@
-//! A node of the demo. Each step waits for one of its events, and prints it.
+//! Runs a node process for the demo.
+//!
+//! Each step of the demo waits for a specific event from a node and prints it.
 
 use std::net::Ipv4Addr;
 

@@ -1,4 +1,4 @@
-//! The demo's server, and the REST request that registers its seed.
+//! Runs the server process for the demo, and registers its seed through the REST API.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};

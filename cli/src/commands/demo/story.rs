@@ -1,4 +1,4 @@
-//! The demo's steps, with NATs and without.
+//! The steps of the demo, in two variants: behind NATs and on loopback.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The timeline: waits for the output of the demo's processes, and prints events with the time since the start.
+//! Waits for output from the demo's child processes, and prints each event with the elapsed time.
 
 use std::process::Command;
 use std::sync::Arc;

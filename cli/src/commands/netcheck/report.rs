@@ -1,4 +1,6 @@
-//! The findings of `meetpoint netcheck`, as JSON and as text. Pure: no input or output.
+//! Formats the results of `meetpoint netcheck` as JSON or text.
+//!
+//! This module does not perform any I/O.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! A plain STUN Binding (RFC 8489), over a datagram or a stream.
+//! A minimal STUN client that sends a Binding request (RFC 8489) over a datagram socket or a
+//! stream.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

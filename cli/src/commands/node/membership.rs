@@ -1,4 +1,5 @@
-//! The file that holds a node's current membership certificate.
+//! Loads a node's membership certificate from a file, and updates the file when the certificate is
+//! renewed.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The output of `meetpoint node`: one line per event, as a sentence or as a JSON object.
+//! Prints the events of `meetpoint node`, one per line, as text or JSON.
 
 use std::time::Duration;
 

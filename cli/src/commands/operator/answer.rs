@@ -1,7 +1,8 @@
-//! Typed answers of the server.
+//! Deserializes REST responses into typed structs.
 //!
-//! Each command declares the fields that it reads (`openapi.yaml`), and ignores all others. A field that an earlier release omits is
-//! optional. States and kinds are strings, because a later release may add values.
+//! Each command declares only the fields that it needs (see `openapi.yaml`) and ignores the rest.
+//! Fields that older servers do not send are optional. Enumerated values such as states and kinds
+//! are kept as strings, because newer servers may add variants.
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -1,4 +1,5 @@
-//! `meetpoint tokens rotate-admin`, `rotate-viewer` and `drop-replaced`: replaces the tokens of the REST interface.
+//! Implements `meetpoint tokens rotate-admin`, `rotate-viewer` and `drop-replaced`, which rotate
+//! the admin and viewer tokens.
 
 use std::io::{self, Write};
 use std::path::Path;

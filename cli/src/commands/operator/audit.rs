@@ -1,4 +1,4 @@
-//! `meetpoint audit verify`: verifies the hash chain of the audit log.
+//! Implements `meetpoint audit verify`, which verifies the hash chain of the audit log.
 
 use std::path::Path;
 

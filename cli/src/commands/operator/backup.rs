@@ -1,4 +1,4 @@
-//! `meetpoint backup` and `meetpoint restore`.
+//! Implements `meetpoint backup` and `meetpoint restore`.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};

@@ -1,6 +1,8 @@
-//! `meetpoint bundle`: collects diagnostics in an archive, without secrets.
+//! Implements `meetpoint bundle`, which collects diagnostics into a support archive with secrets
+//! redacted.
 //!
-//! The command also works if the server is down: each part that can't be collected is replaced by a file with the error.
+//! The command works even if the server is down. If an item cannot be collected, the archive
+//! contains a file with the error message instead.
 
 mod redact;
 

@@ -1,4 +1,7 @@
-//! A REST client. It connects like the SDK does, so both trust the same certificates and refuse plain HTTP alike.
+//! A client for the server's REST API.
+//!
+//! The client opens connections the same way as the SDK, so it trusts the same certificates and
+//! applies the same restrictions to plain HTTP.
 
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr, UdpSocket};

@@ -1,4 +1,4 @@
-//! `meetpoint events`: prints the server's events.
+//! Implements `meetpoint events`, which prints the server's event stream.
 
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! `meetpoint explain`: the path between two nodes, and the access rules that apply to them.
+//! Implements `meetpoint explain`, which shows the path between two nodes and the access rules that
+//! apply to them.
 
 use meetpoint_proto::url::segment;
 use serde::Deserialize;

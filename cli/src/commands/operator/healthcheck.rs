@@ -1,4 +1,5 @@
-//! `meetpoint healthcheck`: asks the server's `/readyz`, for container engines and scripts.
+//! Implements `meetpoint healthcheck`, which queries the server's `/readyz` endpoint for use in
+//! container health checks and scripts.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

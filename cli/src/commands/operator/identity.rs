@@ -1,4 +1,5 @@
-//! `meetpoint secrets` and `meetpoint revocations`.
+//! Implements `meetpoint secrets` and `meetpoint revocations`, which manage cluster secrets and
+//! node revocations.
 
 use meetpoint_io::date;
 use meetpoint_proto::NodeId;

@@ -1,7 +1,10 @@
-//! `meetpoint invite`: prints commands that install the program on another machine, and log it in.
+//! Implements `meetpoint invite`, which prints the commands to install Meetpoint on another machine
+//! and log it in.
 //!
-//! The command contains a join token that is valid for one machine and a few minutes. `meetpoint invite` joins the cluster with that token
-//! first, so that one use is left, and waits for the machine. The module `invitation` has the exchange between the two.
+//! The printed commands contain a short-lived join token that allows two uses. `meetpoint invite`
+//! uses the first one to join the cluster as a temporary node, and then waits for the invited
+//! machine to join with the second. The exchange between the two nodes is implemented in the
+//! `invitation` module. If the cluster may have access rules, the `at_server` flow is used instead.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! `meetpoint issuers`: the backends whose passes admit nodes.
+//! Implements `meetpoint issuers`, which manages the application backends that are trusted to sign
+//! passes (JWTs).
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! `meetpoint leases`: which node holds which lease.
+//! Implements `meetpoint leases`, which lists leases with their holders, or forcibly releases one.
 
 use meetpoint_proto::url::segment;
 use serde::Deserialize;

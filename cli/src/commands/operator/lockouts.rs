@@ -1,4 +1,4 @@
-//! `meetpoint users`: the users who are locked out.
+//! Implements `meetpoint users`, which locks and unlocks users and lists the locked ones.
 
 use meetpoint_io::date;
 use meetpoint_io::http::Method;

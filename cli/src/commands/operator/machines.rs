@@ -1,4 +1,5 @@
-//! `meetpoint nodes pending`, `approve`, `deny`, `replace`, `set` and `rename`.
+//! Implements the `pending`, `approve`, `deny`, `replace`, `set` and `rename` subcommands of
+//! `meetpoint nodes`.
 
 use meetpoint_io::date;
 use meetpoint_io::http::Method;

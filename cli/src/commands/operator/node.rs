@@ -1,4 +1,4 @@
-//! A node as the server describes it, and its lookup by id or name.
+//! The REST representation of a node, and helpers to look up a node by ID or name.
 
 use serde::Deserialize;
 

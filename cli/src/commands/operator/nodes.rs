@@ -1,4 +1,4 @@
-//! `meetpoint nodes`: the nodes of a cluster.
+//! Implements `meetpoint nodes`, which lists and manages the nodes of a cluster.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

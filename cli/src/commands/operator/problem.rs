@@ -1,4 +1,4 @@
-//! Problem details (RFC 9457): the body of an error response.
+//! Parses the problem details (RFC 9457) in the body of an error response.
 
 use meetpoint_io::http::StatusCode;
 use serde::de::DeserializeOwned;

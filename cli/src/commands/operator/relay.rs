@@ -1,4 +1,5 @@
-//! `meetpoint relay`: static users, credential secrets and allocations.
+//! Implements `meetpoint relay`, which manages the relay's static users, credential secrets and
+//! allocations.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! `meetpoint rules`: the access rules of a cluster.
+//! Implements `meetpoint rules`, which manages the access rules of a cluster.
 
 use std::path::Path;
 

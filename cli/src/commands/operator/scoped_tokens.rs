@@ -1,4 +1,4 @@
-//! `meetpoint api-tokens`: the API tokens with scopes.
+//! Implements `meetpoint api-tokens`, which manages scoped API tokens.
 
 use meetpoint_io::date;
 use meetpoint_proto::url::segment;

@@ -1,4 +1,4 @@
-//! `meetpoint seeds`: the rendezvous servers of a cluster.
+//! Implements `meetpoint seeds`, which manages the seeds of a cluster.
 
 mod drain;
 

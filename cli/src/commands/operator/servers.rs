@@ -1,4 +1,4 @@
-//! `meetpoint servers`: manages servers that replicate one registry.
+//! Implements `meetpoint servers`, which manages a group of replicated servers.
 
 use std::time::{Duration, Instant};
 

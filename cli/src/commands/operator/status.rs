@@ -1,4 +1,4 @@
-//! `meetpoint status`: the server's version, ports, clusters and warnings.
+//! Implements `meetpoint status`, which shows the server's version, ports, clusters and warnings.
 
 use meetpoint_io::date;
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! `meetpoint tokens`: the join tokens of a cluster.
+//! Implements `meetpoint tokens`, which manages the join tokens of a cluster.
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;

@@ -1,4 +1,4 @@
-//! `--announce`: announces the server on the LAN.
+//! Announces the server on the LAN when `--announce` is set.
 
 use std::net::SocketAddr;
 use std::time::Duration;

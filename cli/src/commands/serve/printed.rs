@@ -1,10 +1,13 @@
-//! The lines that `meetpoint serve` prints to stdout.
+//! The startup output that `meetpoint serve` prints to stdout.
 //!
-//! The lines that begin with `listening` and `fingerprint` are for scripts, and never change. On a
-//! terminal, they are followed by a summary with the dashboard URL, the token files and the commands
-//! that add a node. If the log format is JSON, the summary is reduced to the API docs URL, a new admin
-//! token and the join command. In journald and container logs, the `serving` log line contains the
-//! dashboard URL and the certificate fingerprint.
+//! Scripts parse the lines that begin with `listening` and `fingerprint`, so their format must not
+//! change.
+//!
+//! On a terminal, these lines are followed by a summary that shows the dashboard URL, the token
+//! files and the commands for adding a node. If the log format is JSON, the summary only contains
+//! the API docs URL, any newly generated admin token and the join command. Under journald or in a
+//! container, the dashboard URL and the certificate fingerprint are available in the `serving` log
+//! line.
 
 use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Gets the files below `/programs` from the server that this machine is logged in at.
+//! Downloads files from the `/programs` endpoint of the server that this machine is logged in to.
 
 use std::time::Duration;
 

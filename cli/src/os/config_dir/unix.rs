@@ -1,7 +1,8 @@
-//! The user's folders on Unix, and the ownership of the files in them.
+//! User directories and file ownership on Unix.
 //!
-//! Root may use another user's folder, because `sudo` leaves HOME unchanged on many systems. Files that root creates there are given to the
-//! folder's owner, who could not use them otherwise.
+//! On many systems, `sudo` does not change `HOME`, so root may end up using another user's
+//! configuration directory. When root creates a file there, ownership is transferred to the owner
+//! of the directory, who would otherwise be unable to use it.
 
 use std::fs::{self, File};
 use std::io;

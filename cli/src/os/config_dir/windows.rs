@@ -1,5 +1,7 @@
-//! The user's folders on Windows. No file needs a change of owner: private files get their access list when
-//! they are created.
+//! User directories on Windows.
+//!
+//! Unlike on Unix, file ownership never has to be changed, because the ACL of a private file is set
+//! when the file is created.
 
 use std::io;
 use std::path::{Path, PathBuf};

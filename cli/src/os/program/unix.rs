@@ -1,4 +1,4 @@
-//! Replaces a program on Unix.
+//! Replaces an executable on Unix.
 
 use std::fs::{self, File};
 use std::io;

@@ -1,4 +1,6 @@
-//! Replaces a program on Windows, where one that runs can be renamed, but neither replaced nor removed.
+//! Replaces an executable on Windows.
+//!
+//! Windows allows a running executable to be renamed, but not overwritten or deleted.
 
 use std::fs::{self, File};
 use std::io;

@@ -1,4 +1,6 @@
-//! Signals: SIGINT and SIGTERM stop a command, SIGHUP reloads the server's files.
+//! Signal handling on Unix.
+//!
+//! SIGINT and SIGTERM stop the command, and SIGHUP reloads the server's configuration.
 
 use std::future::pending;
 use std::io::IsTerminal;

@@ -1,5 +1,6 @@
-//! Console events, and the service manager's stop request. Windows has no equivalent of SIGHUP:
-//! `POST /v1/reload` reloads a server.
+//! Handles console control events and service stop requests on Windows.
+//!
+//! Windows has no equivalent of SIGHUP, so a server must be reloaded with `POST /v1/reload`.
 
 use std::future::pending;
 use std::io;

@@ -1,7 +1,7 @@
-//! Removes secrets from the text of a support archive.
+//! Redacts secrets from the text files in a support archive.
 //!
-//! The server neither shows nor logs secrets. This is a second line of defence, for logs of other programs and for
-//! mistakes.
+//! The server does not expose or log secrets, so this is a second line of defense. It protects
+//! against mistakes, and against secrets in the logs of other programs.
 
 use meetpoint_io::text_file::read_text;
 use std::path::Path;

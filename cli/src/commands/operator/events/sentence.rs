@@ -1,4 +1,6 @@
-//! The server's events as sentences for people. Programs get JSON.
+//! Formats server events as human-readable sentences.
+//!
+//! Scripts should use the JSON output instead.
 
 use std::collections::HashMap;
 

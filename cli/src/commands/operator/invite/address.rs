@@ -1,4 +1,4 @@
-//! The URL at which another machine reaches the server.
+//! Determines the URL that an invited machine should use to reach the server.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;

@@ -1,4 +1,8 @@
-//! An invitation that the machine exchanges at the server, because access rules may forbid it to reach the node of `meetpoint invite`.
+//! Creates and monitors invitations that are redeemed directly with the server.
+//!
+//! Normally, the invited machine gets its token from the temporary node that `meetpoint invite`
+//! runs. Access rules may block that connection, so clusters that may have rules use this flow
+//! instead.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! `meetpoint relay usage`, `quotas` and `revoke`: what each user has relayed, and may relay.
+//! Implements `meetpoint relay usage`, `quotas` and `revoke`, which report and limit relay traffic
+//! per user.
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;

@@ -1,4 +1,4 @@
-//! `meetpoint seeds drain` and `undrain`.
+//! Implements `meetpoint seeds drain` and `meetpoint seeds undrain`.
 
 use std::time::{Duration, Instant};
 

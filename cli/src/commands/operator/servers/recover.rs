@@ -1,4 +1,5 @@
-//! `meetpoint servers recover`: makes a server the only one after the others are lost.
+//! Implements `meetpoint servers recover`, which lets one replicated server continue alone after
+//! the others have been permanently lost.
 
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
