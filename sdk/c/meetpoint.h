@@ -1,20 +1,36 @@
-/* Meetpoint for programs in C: join a cluster, and talk to its members directly. docs/guides/c.md is the tutorial.
+/* The Meetpoint C API: join a cluster and open encrypted connections to its nodes.
  *
- * Errors. A function that can fail returns a `meetpoint_status`: MEETPOINT_OK, or what went wrong. Then meetpoint_error_text()
- * says what is wrong and what to do, and no result was written. A null pointer where one is not allowed, and text that is not
- * UTF-8, are such errors.
+ * ERRORS
  *
- * Ownership. The caller owns each handle that it gets through a pointer, and passes it to the `_free` function of its type,
- * once, in any order: streams keep their connection; connections end with their node, after they have sent what was written. A null
- * pointer may be freed. The library copies what it is given, and keeps no pointer but those for passes.
- * It may overwrite all of a buffer. A text that it returns belongs to the handle, and is valid until that is freed.
+ * Functions that can fail return a `meetpoint_status`. If the status is not MEETPOINT_OK, no
+ * result is written, and meetpoint_error_text() describes the problem. Passing NULL for a
+ * required pointer, or a string that is not valid UTF-8, is reported as an error.
  *
- * Threads. Every function may be called in any thread, also with a handle that other threads use at this moment. Only
- * `_free` has to be the last call with its handle. A stream takes one operation at a time, in the order of the calls.
- * After a fork() the new process can use the library only if the old one had not.
+ * OWNERSHIP
  *
- * Waiting. Functions marked "waits" block the calling thread, for as long as meetpoint_set_timeout() allows.
- */
+ * You own every handle that is returned through an output parameter, and must pass it to the
+ * matching `_free` function exactly once. Freeing NULL has no effect.
+ *
+ * Handles can be freed in any order. A stream keeps its connection open. When a node is freed,
+ * its connections finish sending any data that was already written, and then close.
+ *
+ * The library copies its arguments and does not retain pointers, except for the callback and
+ * context given to meetpoint_node_start_with_pass(). It may overwrite the whole of an output
+ * buffer. A returned string is owned by its handle, and is valid until the handle is freed.
+ *
+ * THREAD SAFETY
+ *
+ * All functions can be called from any thread, and several threads can use the same handle
+ * concurrently. However, the `_free` function must be the last call on a handle. Operations on a
+ * stream run one at a time, in the order in which they were called.
+ *
+ * After fork(), the child can only use the library if the parent had not used it before the
+ * fork.
+ *
+ * BLOCKING
+ *
+ * Functions that are documented to block suspend the calling thread until they complete. Use
+ * meetpoint_set_timeout() to limit how long they wait. */
 #ifndef MEETPOINT_H
 #define MEETPOINT_H
 
@@ -27,18 +43,30 @@ extern "C" {
 
 typedef enum meetpoint_status {
     MEETPOINT_OK = 0,
-    MEETPOINT_ARGUMENT = 1,              /* an argument is wrong; the same call fails again */
-    MEETPOINT_START = 2,                 /* the node could not start with these settings on this machine */
-    MEETPOINT_NO_SERVER = 3,             /* no server let the node join in time, or no pass came; try again later */
-    MEETPOINT_REJECTED = 4,              /* the cluster does not take this node */
-    MEETPOINT_REFUSED = 5,               /* the server could not introduce the two nodes, no path was found, or a room was refused */
-    MEETPOINT_HANDSHAKE = 6,             /* there is a path, but the handshake failed; try again later */
-    MEETPOINT_PROTOCOL_NOT_ACCEPTED = 7, /* the peer does not accept this protocol */
-    MEETPOINT_NODE_ENDED = 8,            /* this node has left, or was rejected; start a new one */
-    MEETPOINT_CONNECTION = 9,            /* the connection has ended; connect again */
-    MEETPOINT_STREAM = 10,               /* one side gave the stream up, or it was used after its end */
-    MEETPOINT_INTERNAL = 11,             /* a bug in the library */
-    MEETPOINT_TIMEOUT = 12               /* the time of meetpoint_set_timeout() is over */
+    /* An argument is invalid. Retrying will not help. */
+    MEETPOINT_ARGUMENT = 1,
+    /* The node cannot start with these settings on this machine. */
+    MEETPOINT_START = 2,
+    /* Timed out joining a server or fetching a pass. Try again later. */
+    MEETPOINT_NO_SERVER = 3,
+    /* The cluster rejected this node. */
+    MEETPOINT_REJECTED = 4,
+    /* The server could not introduce the nodes, no path was found, or room access was denied. */
+    MEETPOINT_REFUSED = 5,
+    /* A path was found, but the handshake failed. Try again later. */
+    MEETPOINT_HANDSHAKE = 6,
+    /* The peer does not accept this protocol. */
+    MEETPOINT_PROTOCOL_NOT_ACCEPTED = 7,
+    /* This node has left the cluster or was rejected. Start a new node. */
+    MEETPOINT_NODE_ENDED = 8,
+    /* The connection has closed. Open a new one. */
+    MEETPOINT_CONNECTION = 9,
+    /* The stream was reset or stopped, or was used after it finished. */
+    MEETPOINT_STREAM = 10,
+    /* An internal error occurred, which indicates a bug in the library. */
+    MEETPOINT_INTERNAL = 11,
+    /* The timeout set by meetpoint_set_timeout() expired. */
+    MEETPOINT_TIMEOUT = 12
 } meetpoint_status;
 
 typedef struct meetpoint_node meetpoint_node;
@@ -49,115 +77,167 @@ typedef struct meetpoint_room meetpoint_room;
 typedef struct meetpoint_member meetpoint_member;
 typedef struct meetpoint_members meetpoint_members;
 
-/* The text of the last error in this thread; never null. Valid until the next error in this thread. */
+/* Returns the message of the last error on this thread. The result is never NULL, and is valid
+ * until the next error on this thread. */
 const char *meetpoint_error_text(void);
 
-/* The stable code of the last error in this thread, as in "peer_offline", or null. Valid until the next error in this thread. */
+/* Returns the stable code of the last error on this thread, such as "peer_offline", or NULL if
+ * the error has no code. The result is valid until the next error on this thread. */
 const char *meetpoint_error_code(void);
 
-/* Limits each later call of this thread that waits; 0, as at first, for no limit. After MEETPOINT_TIMEOUT the call can be
- * repeated: nothing that a peer has sent is lost. */
+/* Sets the timeout for all subsequent blocking calls on this thread. The default is 0, which
+ * means no timeout.
+ *
+ * A timeout never loses incoming data, so you can retry a call that fails with
+ * MEETPOINT_TIMEOUT. Do not retry meetpoint_send_write(), because it still sends its data. */
 void meetpoint_set_timeout(uint32_t milliseconds);
 
 /* ---- Nodes ---- */
 
-/* Joins a cluster. Waits, 30 seconds at most if nothing else is set.
+/* Starts a node and joins a cluster. Blocks until the node has joined, for up to 30 seconds by
+ * default (see `start_timeout`).
  *
- * `settings` has names and values in turn, and a null pointer after the last one:
- *     const char *settings[] = {"server", "http://127.0.0.1:8080", "name", "alice", "join_token", token, NULL};
+ * `settings` is a NULL-terminated array of alternating names and values:
  *
- * `name` and a right to join are enough: `join_token` or `cluster_secret`. The others: `server` (a URL), `seed`
- * (NAME@HOST:PORT), `cluster`, `membership`, `fingerprint`, `key`, `key_file`, `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE),
- * `node_addr` and `udp_addr` (IP:PORT), `network_type`, `expect_network`, `proxy`, `insecure_http`, `dormant` and `relay_only` (true or
- * false), and in seconds `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`, `datagram_max_age` and `detours`.
- * Those of which there can be several may be repeated. */
+ *     const char *settings[] = {
+ *         "server", "http://127.0.0.1:8080", "name", "alice", "join_token", token, NULL};
+ *
+ * A node needs a `name` and a credential, which is either `join_token` or `cluster_secret`. The
+ * other settings are:
+ *
+ * - Server: `server` (a URL), `seed` (NAME@HOST:PORT), `cluster`, `fingerprint`, `proxy`
+ * - Identity: `key`, `key_file`, `membership`
+ * - Description: `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE)
+ * - Network: `node_addr` (IP:PORT), `udp_addr` (IP:PORT), `network_type`, `expect_network`
+ * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`
+ * - Durations in seconds: `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`,
+ *   `datagram_max_age`, `detours`
+ *
+ * To specify multiple values for a setting such as `server` or `metadata`, repeat its name. */
 meetpoint_status meetpoint_node_start(const char *const settings[], meetpoint_node **node);
 
-/* Gets a pass for the node with this id from your backend. It writes the pass into the `size` bytes at `pass` and returns 0, or
- * returns another number, which appears in the error's text. It runs in a thread of the library, one call at a time for each node.
- * It may block, but needs a time limit of its own, and must not free the node. A call that fails or takes 20 seconds is repeated. */
+/* A callback that fetches a pass (a JWT signed by your backend) for the node with the given ID.
+ *
+ * On success, write the pass to `pass`, which is a buffer of `size` bytes, and return 0. On
+ * failure, return any other value, which is included in the error message.
+ *
+ * The callback runs on a library thread, and is never called concurrently for the same node. It
+ * may block, but should enforce its own timeout, and must not free the node. If it fails or
+ * takes longer than 20 seconds, it is called again. */
 typedef int (*meetpoint_fetch_pass)(void *context, const char *node_id, char *pass, size_t size);
 
-/* Like meetpoint_node_start(), but passes replace `name` and the right to join. `fetch` is called at the start, before each pass
- * ends, and for a room that the pass lacks. `context` has to stay valid until this function fails, or until the node and its
- * protocols are freed. Both wait for a running call of `fetch`. */
+/* Like meetpoint_node_start(), but uses passes instead of `name` and a credential.
+ *
+ * `fetch` is called at startup, before the current pass expires, and when the node enters a room
+ * that the current pass does not grant.
+ *
+ * `context` must remain valid until this function fails, or until the node and all of its
+ * protocols have been freed. In both cases, the library first waits for any running call of
+ * `fetch` to return. */
 meetpoint_status meetpoint_node_start_with_pass(const char *const settings[], meetpoint_fetch_pass fetch, void *context,
                                                 meetpoint_node **node);
 
 #define MEETPOINT_KEY_SIZE 128
 
-/* Writes a new secret key in PEM, for the setting `key`, into MEETPOINT_KEY_SIZE bytes. Whoever has it can act as that node. */
+/* Generates a private key for the `key` setting, and writes it to `buffer` in PEM format. The
+ * buffer must hold at least MEETPOINT_KEY_SIZE bytes. Keep the key secret, because anyone who
+ * has it can impersonate the node. */
 meetpoint_status meetpoint_new_key(char *buffer, size_t size);
 
-/* Another protocol of the node, with connections of its own. End its name with a version, as in "chat/1". It is used like a node,
- * and accepted until it is freed. */
+/* Registers an additional protocol, which has its own connections. The name should end with a
+ * version, as in "chat/1".
+ *
+ * The returned handle is used like a node. The node accepts connections for the protocol until
+ * the handle is freed. */
 meetpoint_status meetpoint_node_protocol(const meetpoint_node *node, const char *name, meetpoint_node **protocol);
 
-/* The node's key, as text. Null for a null pointer. */
+/* Returns the node's ID, which is its public key as a string. Returns NULL if `node` is NULL. */
 const char *meetpoint_node_id(const meetpoint_node *node);
 
-/* The node's name, which a pass decides. Null for a null pointer. */
+/* Returns the node's name. If the node joined with a pass, the name comes from the pass. Returns
+ * NULL if `node` is NULL. */
 const char *meetpoint_node_name(const meetpoint_node *node);
 
-/* Connects to a peer that is present, by its name or id. Waits. */
+/* Connects to an online peer by name or ID. Blocks until the connection is established. */
 meetpoint_status meetpoint_node_connect(const meetpoint_node *node, const char *peer, meetpoint_connection **connection);
 
-/* Like meetpoint_node_connect(), but waits for the peer to join. */
+/* Like meetpoint_node_connect(), but if the peer is offline, blocks until it joins. */
 meetpoint_status meetpoint_node_connect_when_present(const meetpoint_node *node, const char *peer,
                                                      meetpoint_connection **connection);
 
-/* The next connection of a peer. Waits; MEETPOINT_NODE_ENDED once the node has left. */
+/* Blocks until a peer connects. Returns MEETPOINT_NODE_ENDED if the node has shut down. */
 meetpoint_status meetpoint_node_accept(const meetpoint_node *node, meetpoint_connection **connection);
 
-/* Tells the node that the system has reported another network. It checks its server and its paths at once. */
+/* Notifies the node of a network change reported by the operating system. The node immediately
+ * checks its server connection and its paths. */
 meetpoint_status meetpoint_node_network_changed(const meetpoint_node *node);
 
-/* Takes the node offline until it is resumed. Its connections last for `path_loss_timeout`. */
+/* Takes the node offline until meetpoint_node_resume() is called. Its connections stay open for
+ * up to `path_loss_timeout`. */
 meetpoint_status meetpoint_node_suspend(const meetpoint_node *node);
 
-/* Lets a suspended node join again and restore the paths of its connections, in the background. */
+/* Resumes a suspended node. The node rejoins the cluster and restores the paths of its
+ * connections in the background. */
 meetpoint_status meetpoint_node_resume(const meetpoint_node *node);
 
-/* Leaves the cluster: waits until the peers have acknowledged what was written (`linger`), closes all connections and says goodbye
- * to the server. Calls in other threads that wait for the node end with an error. exit() does the same, except on Windows. */
+/* Leaves the cluster gracefully.
+ *
+ * Blocks for up to `linger` until peers have acknowledged all written data, and then closes all
+ * connections and notifies the server. Calls that are blocked on this node in other threads
+ * return an error.
+ *
+ * Except on Windows, exit() does this automatically for every node that is still running. */
 meetpoint_status meetpoint_node_leave(const meetpoint_node *node);
 
-/* Fails with MEETPOINT_CONNECTION if connections have ended before the peer acknowledged all their streams. The error's text has a
- * line for each. */
+/* Checks whether all stream data was delivered. Returns MEETPOINT_CONNECTION if any connection
+ * closed before the peer had acknowledged all of its streams. The error message contains one
+ * line for each such connection. */
 meetpoint_status meetpoint_node_check_delivery(const meetpoint_node *node);
 
-/* Ends the node without a goodbye, if it has not left. Waits for its connections like meetpoint_node_leave. */
+/* Frees the node. If the node has not left the cluster, it shuts down without notifying the
+ * server. Like meetpoint_node_leave(), this blocks while connections send their remaining data. */
 void meetpoint_node_free(meetpoint_node *node);
 
 /* ---- Rooms ---- */
 
-/* Enters a room, whose members see each other. Waits. `metadata` is null, or has keys and values in turn like `settings`. */
+/* Enters a room, which is a named group of nodes that can see each other. Blocks until the node
+ * has entered.
+ *
+ * `metadata` is either NULL or a NULL-terminated array of alternating keys and values. */
 meetpoint_status meetpoint_node_room(const meetpoint_node *node, const char *name, const char *const metadata[],
                                      meetpoint_room **room);
 
-/* The next event: first the members that were there, then all changes in order. `joined` gets 1 if the member is in the room or its
- * description has changed, and 0 if it has left. Waits; MEETPOINT_REFUSED if this node may not stay, MEETPOINT_NODE_ENDED once it has
- * left the room or has ended. */
+/* Blocks until the next room event. The existing members are reported first, followed by all
+ * changes in order.
+ *
+ * Sets `*joined` to 1 if the member is in the room or its details have changed, and to 0 if it
+ * has left. Returns MEETPOINT_REFUSED if this node is no longer allowed in the room, and
+ * MEETPOINT_NODE_ENDED if it has left the room or shut down. */
 meetpoint_status meetpoint_room_next(const meetpoint_room *room, int *joined, meetpoint_member **member);
 
-/* Reads events until one names a new member that is still there. Waits. */
+/* Blocks and consumes events until one reports a new member that is still in the room. */
 meetpoint_status meetpoint_room_next_joined(const meetpoint_room *room, meetpoint_member **member);
 
-/* A list of the other members at present, whichever events have been read. */
+/* Returns a snapshot of the other members of the room, regardless of which events have been
+ * read. */
 meetpoint_status meetpoint_room_members(const meetpoint_room *room, meetpoint_members **members);
 
-/* Leaves the room. Calls in other threads that wait for the room end with an error. */
+/* Leaves the room. Calls that are blocked on this room in other threads return an error. */
 meetpoint_status meetpoint_room_leave(const meetpoint_room *room);
 
-/* Leaves the room, if the node has not left it. */
+/* Frees the handle, and leaves the room if the node is still in it. */
 void meetpoint_room_free(meetpoint_room *room);
 
-/* A member by its index from 0; null after the last one. It belongs to the list. */
+/* Returns the member at the zero-based `index`, or NULL if the index is out of range. The member
+ * is owned by the list, so do not free it. */
 const meetpoint_member *meetpoint_members_get(const meetpoint_members *members, size_t index);
 void meetpoint_members_free(meetpoint_members *members);
 
-/* The description of a member; null for what it lacks, and for a null pointer. Connect to its id. The server attests the owner and
- * the tags, whose index begins at 0. Nobody has checked the metadata. */
+/* Accessors for a room member. Each returns NULL if the value is not set or `member` is NULL.
+ * Tag indices start at 0.
+ *
+ * To connect to a member, use its ID. The owner and tags are verified by the server, but the
+ * metadata is not. */
 const char *meetpoint_member_id(const meetpoint_member *member);
 const char *meetpoint_member_name(const meetpoint_member *member);
 const char *meetpoint_member_owner(const meetpoint_member *member);
@@ -168,81 +248,94 @@ void meetpoint_member_free(meetpoint_member *member);
 /* ---- Connections ---- */
 
 typedef struct meetpoint_path {
-    const char *kind;    /* "direct", "relayed" or "detour"; valid for ever */
-    char remote[64];     /* where the peer's datagrams come from: IP:PORT */
-    uint64_t rtt_us;     /* the round trip */
-    uint64_t elapsed_us; /* from the call that connected to the first verified packet */
+    const char *kind;    /* "direct", "relayed" or "detour" (a static string) */
+    char remote[64];     /* source address of the peer's datagrams, as IP:PORT */
+    uint64_t rtt_us;     /* round-trip time */
+    uint64_t elapsed_us; /* time from the connect call to the first verified packet */
 } meetpoint_path;
 
-/* The id of the peer: the key that it has proven. Give rights to keys and not to names. Null for a null pointer. */
+/* Returns the peer's ID, which is the public key that it authenticated with. Use the ID rather
+ * than the name for authorization. Returns NULL if `connection` is NULL. */
 const char *meetpoint_connection_peer(const meetpoint_connection *connection);
 
-/* The peer's name. Another node may have it later. Null for a null pointer. */
+/* Returns the peer's name. Names can later be reused by other nodes. Returns NULL if
+ * `connection` is NULL. */
 const char *meetpoint_connection_peer_name(const meetpoint_connection *connection);
 
-/* The peer's owner, and its tags by an index from 0, as the server attested them when the connection was opened. Null for what the
- * peer lacks, and for a null pointer. */
+/* These return the peer's owner and its tag at the zero-based `index`, as verified by the server
+ * when the connection was opened. They return NULL if the value is not set or `connection` is
+ * NULL. */
 const char *meetpoint_connection_peer_owner(const meetpoint_connection *connection);
 const char *meetpoint_connection_peer_tag(const meetpoint_connection *connection, size_t index);
 
-/* The connection's present path. The path may change while streams go on. */
+/* Gets the connection's current path. The path can change without interrupting streams. */
 meetpoint_status meetpoint_connection_path(const meetpoint_connection *connection, meetpoint_path *path);
 
-/* Opens a stream in both directions. The peer hears of it with the first byte sent. Waits while there are too many. */
+/* Opens a bidirectional stream. The peer does not see the stream until you send data on it.
+ * Blocks if the limit on concurrent streams has been reached. */
 meetpoint_status meetpoint_connection_open_bi(const meetpoint_connection *connection, meetpoint_send **send,
                                               meetpoint_recv **recv);
 
-/* The peer's next stream in both directions. Waits; MEETPOINT_CONNECTION once the connection has ended. */
+/* Blocks until the peer opens a bidirectional stream. Returns MEETPOINT_CONNECTION if the
+ * connection has closed. */
 meetpoint_status meetpoint_connection_accept_bi(const meetpoint_connection *connection, meetpoint_send **send,
                                                 meetpoint_recv **recv);
 
-/* Like the two functions above, for streams in one direction. */
+/* Like the two functions above, but for unidirectional streams. */
 meetpoint_status meetpoint_connection_open_uni(const meetpoint_connection *connection, meetpoint_send **send);
 meetpoint_status meetpoint_connection_accept_uni(const meetpoint_connection *connection, meetpoint_recv **recv);
 
-/* Sends a message that may be lost. */
+/* Sends an unreliable datagram. */
 meetpoint_status meetpoint_connection_send_datagram(const meetpoint_connection *connection, const void *data, size_t length);
 
-/* The peer's next message. Waits. `length` gets its length; what does not fit into the buffer is lost. */
+/* Blocks until a datagram arrives, and sets `*length` to its full length. If the datagram is
+ * larger than `size`, the excess is discarded. */
 meetpoint_status meetpoint_connection_read_datagram(const meetpoint_connection *connection, void *buffer, size_t size,
                                                     size_t *length);
 
-/* The largest message in bytes; 0 if the peer takes none. */
+/* Returns the maximum datagram size in bytes, or 0 if the peer does not accept datagrams. */
 size_t meetpoint_connection_max_datagram_size(const meetpoint_connection *connection);
 
-/* Closes the connection. The peer gets the code and the reason; data in flight may be lost (meetpoint_send_stopped()). Calls in
- * other threads that wait for the connection end with an error. */
+/* Closes the connection, and sends `code` and `reason` to the peer. Calls that are blocked on
+ * this connection in other threads return an error.
+ *
+ * Data that is still in flight may be lost. To avoid this, call meetpoint_send_stopped() first. */
 meetpoint_status meetpoint_connection_close(const meetpoint_connection *connection, uint32_t code, const char *reason);
 
-/* Frees the handle, and closes the connection when no stream of it is left and the peer has acknowledged what was written. */
+/* Frees the handle. The connection closes once all of its streams have been freed and the peer
+ * has acknowledged all written data. */
 void meetpoint_connection_free(meetpoint_connection *connection);
 
-/* ---- The sending half of a stream ---- */
+/* ---- Send streams ---- */
 
-/* Sends all of `data`. Waits until the stream has taken it. After MEETPOINT_TIMEOUT all of it is sent nevertheless. */
+/* Writes all of `data`, blocking until the stream has accepted it. If the call returns
+ * MEETPOINT_TIMEOUT, the data is still sent in full, so do not write it again. */
 meetpoint_status meetpoint_send_write(const meetpoint_send *send, const void *data, size_t length);
 
-/* Ends the stream after what was written. Waits for other threads that write. */
+/* Finishes the stream, signaling that no more data will be written. Blocks until pending writes
+ * from other threads have completed. */
 meetpoint_status meetpoint_send_finish(const meetpoint_send *send);
 
-/* Waits until the peer has received everything, after meetpoint_send_finish(). MEETPOINT_STREAM if it reads no more. */
+/* Blocks until the peer has received all data. Call this after meetpoint_send_finish(). Returns
+ * MEETPOINT_STREAM if the peer has stopped reading. */
 meetpoint_status meetpoint_send_stopped(const meetpoint_send *send);
 
-/* Gives the stream up: what was not sent yet is dropped, and the peer's reader gets an error. */
+/* Aborts the stream. Any unsent data is discarded, and the peer gets an error when it reads. */
 meetpoint_status meetpoint_send_reset(const meetpoint_send *send, uint32_t code);
 
-/* Ends the stream regularly, if it has not ended. */
+/* Frees the handle, and finishes the stream if it is still open. */
 void meetpoint_send_free(meetpoint_send *send);
 
-/* ---- The receiving half of a stream ---- */
+/* ---- Receive streams ---- */
 
-/* Reads between 1 and `size` bytes, as soon as there are some. Waits. `length` gets their number; 0 at the stream's end. */
+/* Blocks until data is available, and reads up to `size` bytes. Sets `*length` to the number of
+ * bytes read, or to 0 at the end of the stream. */
 meetpoint_status meetpoint_recv_read(const meetpoint_recv *recv, void *buffer, size_t size, size_t *length);
 
-/* Reads no more: the peer's writer gets an error. */
+/* Stops reading from the stream. The peer gets an error when it writes. */
 meetpoint_status meetpoint_recv_stop(const meetpoint_recv *recv, uint32_t code);
 
-/* Stops the stream, if it has not ended. */
+/* Frees the handle, and stops the stream if it is still open. */
 void meetpoint_recv_free(meetpoint_recv *recv);
 
 #ifdef __cplusplus

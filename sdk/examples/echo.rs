@@ -1,7 +1,10 @@
-//! Two nodes in one program: one echoes, the other asks.
+//! Runs two nodes in one process: `alice` sends a message, and `bob` echoes it back.
 //!
-//! Start a server (`meetpoint serve`), then:
-//! `cargo run --example echo -- http://127.0.0.1:8080 "$(cat meetpoint-data/join-token)"`
+//! Start a server with `meetpoint serve`, and then run:
+//!
+//! ```text
+//! cargo run --example echo -- http://127.0.0.1:8080 "$(cat meetpoint-data/join-token)"
+//! ```
 
 use std::error::Error;
 

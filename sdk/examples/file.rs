@@ -1,4 +1,4 @@
-//! Sends a file to a node by its name, or takes what others send.
+//! Sends a file to a named node, or receives files from other nodes.
 //!
 //! ```text
 //! export MEETPOINT_URL=https://203.0.113.10:8080 MEETPOINT_JOIN_TOKEN=mpj1...
@@ -6,7 +6,8 @@
 //! cargo run --example file -- send bob report.pdf
 //! ```
 //!
-//! Received files are stored in the working directory, under the sender's key: a name that the other side chooses is never used as a path.
+//! Received files are saved in the working directory and named after the sender's node ID. For
+//! safety, the receiver never uses a name chosen by the sender as a path.
 
 use std::env;
 use std::error::Error;

@@ -1,6 +1,7 @@
-//! An axum router and a hyper client between two nodes. The lines that differ from TCP are marked.
+//! Serves HTTP between two nodes, using an axum router and a hyper client.
 //!
-//! With `MEETPOINT_URL` and `MEETPOINT_JOIN_TOKEN` set, on two machines:
+//! Comments mark the lines that differ from a regular TCP setup. Set `MEETPOINT_URL` and
+//! `MEETPOINT_JOIN_TOKEN` on two machines, and run one of these commands on each:
 //!
 //! ```text
 //! cargo run --example http -- bob

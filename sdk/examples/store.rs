@@ -1,4 +1,5 @@
-//! A distributed store of files: each node shares a folder, and gets what it lacks from whoever has it.
+//! A distributed file store, in which each node shares a directory and downloads files from any
+//! node that has them.
 //!
 //! ```text
 //! export MEETPOINT_URL=https://203.0.113.10:8080 MEETPOINT_JOIN_TOKEN=mpj1...
@@ -7,8 +8,12 @@
 //! cargo run --example store -- --keep-copies carol backup
 //! ```
 //!
-//! The second node gets `holiday.mp4` into the folder `copies`, and from then on others get it from either. The third one gets a copy of
-//! each file that too few nodes have. Each node's key is in a file beside its folder, so after a restart it is the same holder.
+//! Here, `alice` shares the directory `films`. Next, `bob` downloads `holiday.mp4` into `copies`,
+//! after which other nodes can download it from either of them. Finally, `carol` downloads every
+//! file that is stored on too few nodes.
+//!
+//! Each node saves its key in a file next to its directory, so it keeps its identity across
+//! restarts.
 
 use std::error::Error;
 use std::ffi::OsStr;

@@ -1,4 +1,5 @@
-//! An endpoint: a node or one of its protocols, which connects and accepts.
+//! A common interface for opening and accepting connections, on either a node or one of its
+//! protocols.
 
 use std::sync::Arc;
 

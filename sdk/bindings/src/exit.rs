@@ -1,5 +1,7 @@
-//! Handles the exit of a process that still has nodes. The kernel flushes a TCP socket at exit, but a node
-//! has to send its remaining data itself.
+//! Gracefully shuts down any nodes that are still running when the process exits.
+//!
+//! With TCP, the kernel keeps sending buffered data after the process has exited. QUIC runs in user
+//! space, so a node has to finish sending its data before the exit.
 
 use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
 

@@ -1,4 +1,7 @@
-//! The errors of the SDK in one type. A language that has no Rust enums tells them apart by their kind.
+//! A single error type that covers all SDK errors.
+//!
+//! Other languages cannot match on Rust enums, so they use the error's `Kind` to distinguish
+//! between failures.
 
 use std::any::Any;
 use std::fmt::Display;

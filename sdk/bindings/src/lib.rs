@@ -1,15 +1,15 @@
-//! The code that the SDK's bindings for other languages share:
+//! Code shared by the SDK's language bindings.
 //!
-//! * [`Endpoint`]: a node or one of its protocols, which connects and accepts.
-//! * [`Failure`]: every error of the SDK as a [`Kind`], a stable code and a text.
-//! * [`builder`]: the settings of a node by their names.
-//! * [`Sender`] and [`Receiver`]: streams that several threads or tasks may use, and whose operations can be cancelled
-//!   without loss.
-//! * [`Room`]: a room that several threads or tasks may use.
-//! * [`leave_all`]: the end of the nodes when the process exits.
-//! * [`runtime`]: the threads that run the nodes.
+//! * [`Endpoint`] opens and accepts connections for a node or one of its protocols.
+//! * [`Failure`] represents any SDK error as a [`Kind`], a stable code and a message.
+//! * [`builder`] configures a node from name-value pairs.
+//! * [`Sender`] and [`Receiver`] are stream halves that can be shared between threads or tasks.
+//!   Canceling an operation on them does not lose data.
+//! * [`Room`] is a room handle that can be shared between threads or tasks.
+//! * [`leave_all`] shuts down all nodes when the process exits.
+//! * [`runtime`] returns the Tokio runtime that runs the nodes.
 //!
-//! Deliberately absent: anything of one language.
+//! Language-specific code does not belong in this crate.
 
 mod endpoint;
 mod exit;

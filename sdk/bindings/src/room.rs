@@ -1,4 +1,6 @@
-//! A room that one thread or task may list or leave while another waits for its events.
+//! A room handle that can be shared between threads or tasks.
+//!
+//! One caller can list the members or leave the room while another is waiting for events.
 
 use std::future::poll_fn;
 use std::pin::pin;

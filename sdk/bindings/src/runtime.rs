@@ -1,4 +1,4 @@
-//! The threads that run the nodes of this process.
+//! The process-wide Tokio runtime that runs all nodes.
 
 use std::process;
 use std::sync::LazyLock;

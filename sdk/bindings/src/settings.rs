@@ -1,4 +1,6 @@
-//! The settings of a node by their names, which are those of the functions of [`Builder`].
+//! Configures a node from name-value pairs.
+//!
+//! Each setting is named after the corresponding method of [`Builder`].
 
 use std::fmt::Display;
 use std::str::FromStr;

@@ -1,4 +1,7 @@
-//! Streams whose two halves may be used by several threads or tasks, as objects of other languages are.
+//! Stream halves that can be shared between threads or tasks.
+//!
+//! Other languages do not enforce exclusive access to an object, so these wrappers synchronize
+//! concurrent operations internally.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Connections to peers.
+//! The C API for peer connections.
 
 use std::ffi::{CString, c_char};
 use std::ptr;

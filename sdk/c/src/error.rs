@@ -1,4 +1,7 @@
-//! The one convention for errors: a status, and for each thread the text and code of its last error.
+//! Error reporting for the C API.
+//!
+//! Every fallible function returns a status. The message and code of the most recent error are kept
+//! in thread-local storage.
 
 use std::cell::RefCell;
 use std::ffi::{CString, c_char};

@@ -1,4 +1,6 @@
-//! The arguments and results of functions that C calls. All pointers that are read as memory are read here.
+//! Types and helpers for passing arguments and results across the FFI boundary.
+//!
+//! All code that dereferences raw pointers is in this module.
 
 use std::ffi::{CStr, CString, c_char, c_int};
 use std::marker::PhantomData;

@@ -1,9 +1,14 @@
-//! The SDK for programs in C. `meetpoint.h` documents it for its users.
+//! C bindings for the Meetpoint SDK.
 //!
-//! Each exported function takes nullable references and boxes, which are pointers to C, so it can check them without unsafe
-//! code. It runs in [`ffi::enter`], which keeps errors for `meetpoint_error_text` and lets no panic out.
+//! The user-facing API documentation is in `meetpoint.h`.
 //!
-//! Deliberately absent: callbacks, except for passes. A program that waits for several things does so in several threads.
+//! Exported functions take `Option<&T>` and `Option<Box<T>>` arguments. These have the same ABI as
+//! C pointers, and allow null checks without unsafe code. Fallible functions run inside
+//! [`ffi::enter`], which records errors for `meetpoint_error_text` and prevents panics from
+//! unwinding into C.
+//!
+//! The API deliberately avoids callbacks, except for fetching passes (JWTs). To wait for several
+//! things concurrently, an application uses multiple threads.
 
 mod connection;
 mod error;

@@ -1,4 +1,4 @@
-//! Nodes and their protocols.
+//! The C API for nodes and their protocols.
 
 use std::ffi::{CString, c_char, c_void};
 use std::ptr;

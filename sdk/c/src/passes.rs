@@ -1,4 +1,5 @@
-//! Keys from memory, and passes from a function of the program.
+//! The C API for generating in-memory node keys, and for fetching passes (JWTs) through an
+//! application callback.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Rooms and their members.
+//! The C API for rooms and their members.
 
 use std::collections::BTreeMap;
 use std::ffi::{CString, c_char, c_int};

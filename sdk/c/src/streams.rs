@@ -1,4 +1,4 @@
-//! The two halves of a stream.
+//! The C API for the sending and receiving halves of a stream.
 
 use bytes::Bytes;
 use meetpoint_bindings::{Receiver, Sender};

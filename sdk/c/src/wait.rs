@@ -1,4 +1,6 @@
-//! Waiting: the calls of C block, while threads of this library run the node.
+//! Turns async operations into blocking calls, with an optional per-thread timeout.
+//!
+//! Only the calling thread blocks. The node keeps running on the library's background threads.
 
 use std::cell::Cell;
 use std::time::Duration;

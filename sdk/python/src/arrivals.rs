@@ -1,7 +1,9 @@
-//! Queues of arrivals from peers: connections, streams, data, events.
+//! Cancel-safe queues for incoming connections, streams, data and events.
 //!
-//! `asyncio` may cancel a task after the future that it awaits has its result, which is lost then. So a future only says that
-//! something is there. It stays here until [`Arrivals::take`], after which a task can't be cancelled before it has it.
+//! `asyncio` can cancel a task after the future that it is awaiting has completed, in which case
+//! the result is lost. To avoid this, the future only signals that an item is available. The item
+//! stays in the queue until Python calls [`Arrivals::take`]. That call is synchronous, so the task
+//! cannot be canceled before it receives the item.
 
 use std::future::pending;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Connections and their streams.
+//! Python bindings for connections and streams.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
-//! Events for Python: the name of the class in `meetpoint.events`, and its fields as JSON.
+//! Converts events for use in Python.
+//!
+//! Each event is passed as the name of a class in `meetpoint.events`, together with its fields as
+//! JSON.
 
 use meetpoint::{Event, Peer, Refusal};
 use serde_json::{Value, json};

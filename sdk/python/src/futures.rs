@@ -1,4 +1,4 @@
-//! Rust's futures as futures of `asyncio`, and errors as exceptions.
+//! Converts Rust futures to `asyncio` futures, and Rust errors to Python exceptions.
 
 use std::convert::Infallible;
 use std::fmt::Display;

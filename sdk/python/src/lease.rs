@@ -1,4 +1,4 @@
-//! Leases: names that at most one node of a cluster holds at a time.
+//! Python bindings for leases, which are named locks that one node in a cluster can hold at a time.
 
 use meetpoint::LeaseError;
 use pyo3::prelude::*;

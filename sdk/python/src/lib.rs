@@ -1,9 +1,11 @@
-//! The native part of the Python package `meetpoint`, which is in `sdk/python/meetpoint`.
+//! The native extension module of the `meetpoint` Python package.
 //!
-//! Each waiting function returns an `asyncio` future. If that is cancelled the operation is cancelled as well. What arrives
-//! from peers is kept until Python takes it (`arrivals`), so that a task which is cancelled at that moment loses nothing.
+//! Every asynchronous function returns an `asyncio` future, and canceling the future cancels the
+//! operation. Items received from peers are buffered until Python retrieves them (see `arrivals`),
+//! so canceling a task does not lose data.
 //!
-//! Deliberately absent: what Python can do better itself, such as reading lines, iterating, and documentation for its users.
+//! Anything that is easier to do in Python, such as line reading, iteration and user documentation,
+//! belongs in the Python code in `sdk/python/meetpoint`.
 
 mod arrivals;
 mod cluster;

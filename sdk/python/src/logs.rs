@@ -1,6 +1,7 @@
-//! Logs: the native part of `meetpoint.logs`.
+//! The native implementation of `meetpoint.logs`.
 //!
-//! * `readers`: reading alone and in a group. `settings`: settings from Python, and the state of logs for it.
+//! The `readers` module reads logs, either individually or in a consumer group. The `settings`
+//! module converts settings and log state between Python and Rust.
 
 mod readers;
 mod settings;

@@ -1,4 +1,4 @@
-//! A node and its protocols.
+//! Python bindings for nodes and their protocols.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

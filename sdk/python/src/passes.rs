@@ -1,4 +1,5 @@
-//! Keys from memory, and passes from a function in Python.
+//! Python bindings for generating in-memory node keys, and for fetching passes (JWTs) through a
+//! Python callback.
 
 use std::sync::Arc;
 

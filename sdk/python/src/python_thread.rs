@@ -1,8 +1,10 @@
-//! The one thread that runs Python code: it gives the results of futures to the event loops.
+//! A dedicated thread that calls into Python to deliver the results of futures to their event
+//! loops.
 //!
-//! The threads of the runtime never do, because they would have to wait for the interpreter's lock. Also, whoever uses Python after its
-//! end crashes the process, so this thread ends before. (The crate `pyo3-async-runtimes` crashes if a program ends while a task
-//! waits.)
+//! Tokio worker threads never call into Python, because they would block while waiting for the GIL.
+//! In addition, calling into the interpreter after it has been finalized crashes the process, so
+//! this thread is stopped before finalization. The `pyo3-async-runtimes` crate is not used because
+//! it crashes if the program exits while a task is still pending.
 
 use std::io;
 use std::iter::once;

@@ -1,4 +1,5 @@
-//! Rooms: presence by a name.
+//! Python bindings for rooms, which are named groups that notify their members when a node enters
+//! or leaves.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
-//! Reading a log, alone and in a group. An error arrives like an entry, so a cancelled task loses neither.
+//! Python bindings for reading a log, either individually or in a consumer group.
+//!
+//! Errors are queued in the same way as entries, so neither is lost if a task is canceled.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};

@@ -1,4 +1,6 @@
-//! The settings of logs and groups from Python, and the state of logs for it. Times are seconds.
+//! Converts log and consumer group settings from Python, and log state to Python.
+//!
+//! Durations are expressed in seconds.
 
 use meetpoint::logs::{self, GroupInfo, LogInfo, Start};
 use pyo3::prelude::*;
