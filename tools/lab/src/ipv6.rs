@@ -101,9 +101,9 @@ impl Lab {
             Ok(output) if output.status.success() => Ok(()),
             Ok(output) => {
                 let said = String::from_utf8_lossy(&output.stdout).into_owned();
-                Err(LabError::namespace(host.namespace(), "its link of IPv6 to the server", &said))
+                Err(LabError::namespace(host.namespace(), "failed to reach the server over IPv6", &said))
             }
-            Err(error) => Err(LabError::namespace(host.namespace(), "ping", &error)),
+            Err(error) => Err(LabError::namespace(host.namespace(), "failed to run ping", &error)),
         }
     }
 }

@@ -68,13 +68,13 @@ const FIRST_LAN_HOST: u8 = 2;
 #[non_exhaustive]
 pub enum LabError {
     /// This system has no network namespaces.
-    #[error("the NAT lab needs Linux")]
+    #[error("network namespaces are only available on Linux")]
     NotLinux,
     /// The process may not create network namespaces because it is not root.
-    #[error("the NAT lab needs root to create network namespaces: run it with sudo")]
+    #[error("creating network namespaces requires root privileges; rerun the command with sudo")]
     NotRoot,
     /// A program the lab drives is not installed.
-    #[error("the NAT lab needs `{tool}`: on Debian, apt-get install {package}")]
+    #[error("required tool `{tool}` not found; on Debian, install it with `apt-get install {package}`")]
     MissingTool {
         /// The program that was not found.
         tool: &'static str,
@@ -83,7 +83,8 @@ pub enum LabError {
     },
     /// The process is root, but of a container that may not create namespaces.
     #[error(
-        "the kernel refuses to create a network namespace ({reason}): in a container, run it with --privileged"
+        "failed to create a network namespace: {reason}; if you are using a container, start it with \
+         --privileged"
     )]
     Refused {
         /// The error message of the program that was refused.
@@ -106,7 +107,7 @@ pub enum LabError {
         reason: String,
     },
     /// The address plan has no room for one more.
-    #[error("the lab is full: at most {limit} {what}")]
+    #[error("too many {what} in the NAT lab (limit {limit})")]
     Full {
         /// The kind of thing that has reached its limit.
         what: &'static str,

@@ -38,7 +38,7 @@ pub(super) struct Claim {
 impl Claim {
     /// Reserves a random id, and removes the leftovers of dead labs.
     pub(super) fn new() -> Result<Self, LabError> {
-        let failed = |error: io::Error| LabError::namespace(CLAIM_DIR, "claiming a name", &error);
+        let failed = |error: io::Error| LabError::namespace(CLAIM_DIR, "failed to reserve a lab ID", &error);
         fs::create_dir_all(CLAIM_DIR).map_err(failed)?;
         sweep();
         let mut last = io::ErrorKind::AlreadyExists.into();
@@ -138,15 +138,15 @@ fn owner(name: &str) -> Option<&str> {
 /// A socket made in there keeps belonging to that namespace wherever it is used later.
 pub(super) fn enter<R: Send>(name: &str, inside: impl FnOnce() -> R + Send) -> Result<R, LabError> {
     let failed = |what: &str, error: &dyn Display| LabError::namespace(name, what, error);
-    let namespace = File::open(path(name)).map_err(|error| failed("opening it", &error))?;
+    let namespace = File::open(path(name)).map_err(|error| failed("failed to open the namespace", &error))?;
     let run = || kernel::enter(&namespace).map(|()| inside());
     thread::scope(|scope| {
         let thread = thread::Builder::new()
             .name(name.to_owned())
             .spawn_scoped(scope, run)
-            .map_err(|error| failed("starting a thread", &error))?;
+            .map_err(|error| failed("failed to spawn a thread", &error))?;
         match thread.join() {
-            Ok(outcome) => outcome.map_err(|error| failed("entering it", &error)),
+            Ok(outcome) => outcome.map_err(|error| failed("failed to enter the namespace", &error)),
             Err(payload) => panic::resume_unwind(payload),
         }
     })
@@ -164,7 +164,7 @@ fn remove(name: &str) {
     if let Err(error) = fs::remove_file(&path)
         && path.exists()
     {
-        tracing::warn!(namespace = name, %error, "could not remove a namespace of the lab");
+        tracing::warn!(namespace = name, %error, "failed to remove network namespace");
     }
 }
 

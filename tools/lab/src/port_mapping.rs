@@ -82,14 +82,15 @@ impl PortMappingService {
         let mut command = tools.exec(namespace);
         command.args(["sh", "-c", script, "sh", &config]);
         command.arg(program).arg("-P").arg(&pid_file);
-        let broken = |error: ProcessError| LabError::namespace(namespace, "its port mapping", &error);
+        let broken =
+            |error: ProcessError| LabError::namespace(namespace, "failed to set up port mapping", &error);
         let mut process =
-            Process::spawn(&format!("miniupnpd of {namespace}"), &mut command).map_err(broken)?;
+            Process::spawn(&format!("miniupnpd in {namespace}"), &mut command).map_err(broken)?;
         let listening = |line: &str| match protocol {
             Protocol::Upnp => line.contains("HTTP listening on port").then_some(()),
             Protocol::Pcp => line.contains("Listening for NAT-PMP/PCP traffic").then_some(()),
         };
-        process.expect_line("sign that it listens", START_TIMEOUT, listening).map_err(broken)?;
+        process.expect_line("the startup message", START_TIMEOUT, listening).map_err(broken)?;
         Ok(Self { _process: process, pid_file })
     }
 }

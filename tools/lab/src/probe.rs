@@ -98,10 +98,10 @@ pub enum ProbeError {
     #[error(transparent)]
     Lab(#[from] LabError),
     /// A socket failed.
-    #[error("a socket of the probe: {0}")]
+    #[error("socket error during NAT probe: {0}")]
     Io(#[from] io::Error),
     /// A packet that had to arrive did not, so that nothing can be concluded.
-    #[error("the probe lost {what}")]
+    #[error("NAT probe timed out waiting for {what}")]
     Lost {
         /// The packet that was lost.
         what: &'static str,
@@ -226,7 +226,7 @@ impl PublicSockets {
         let mapped = sighting(near, known)?;
         early.send_to(b"early", mapped)?;
         known.send_to(b"last", mapped)?;
-        expect(near, b"last", "an answer through an open mapping")?;
+        expect(near, b"last", "a response through an existing mapping")?;
         if sighting(near, early)? == mapped {
             Ok(EarlyInbound::Harmless)
         } else {
@@ -238,7 +238,7 @@ impl PublicSockets {
 /// Sends from one socket to another, and returns the source address that the receiver saw.
 pub(super) fn sighting(near: &UdpSocket, far: &UdpSocket) -> Result<SocketAddrV4, ProbeError> {
     near.send_to(b"sighting", far.local_addr()?)?;
-    expect(far, b"sighting", "a packet towards the public network")
+    expect(far, b"sighting", "an outbound packet to reach the public network")
 }
 
 /// The sources of all datagrams that arrive before a packet that must arrive.
@@ -251,7 +251,7 @@ pub(super) fn sources_until(socket: &UdpSocket, last: &[u8]) -> Result<Vec<Socke
             Ok((len, SocketAddr::V4(source))) => (len, source),
             Ok((_, SocketAddr::V6(_))) => continue,
             Err(error) if is_timeout(&error) => {
-                return Err(ProbeError::Lost { what: "an answer through an open mapping" });
+                return Err(ProbeError::Lost { what: "a response through an existing mapping" });
             }
             Err(error) => return Err(error.into()),
         };

@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 #[non_exhaustive]
 pub enum ProcessError {
     /// The child could not be started.
-    #[error("{name} did not start: {source}")]
+    #[error("failed to start {name}: {source}")]
     Start {
         /// Name of the process.
         name: String,
@@ -42,7 +42,7 @@ pub enum ProcessError {
         source: io::Error,
     },
     /// The child did not write the line in time, and is still running.
-    #[error("{name}: no {what} within {waited:?}\n{output}")]
+    #[error("{name}: timed out after {waited:?} waiting for output ({what})\n{output}")]
     NoLine {
         /// Name of the process.
         name: String,
@@ -54,7 +54,7 @@ pub enum ProcessError {
         output: Output,
     },
     /// The child closed its standard output, most likely by ending, without writing the line.
-    #[error("{name}: ended without {what}\n{output}")]
+    #[error("{name}: exited or closed stdout before printing the expected output ({what})\n{output}")]
     Ended {
         /// Name of the process.
         name: String,
@@ -95,7 +95,7 @@ pub struct Output {
 impl fmt::Display for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (stream, lines) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
-            writeln!(f, "--- last lines of its {stream} ---")?;
+            writeln!(f, "--- last lines of {stream} ---")?;
             for line in lines {
                 writeln!(f, "{line}")?;
             }
@@ -299,8 +299,8 @@ impl Process {
         if self.child.try_wait().map_err(io)?.is_some() {
             return Ok(());
         }
-        let pid = i32::try_from(self.child.id())
-            .map_err(|_| io(io::Error::other("the process id is too large")))?;
+        let pid =
+            i32::try_from(self.child.id()).map_err(|_| io(io::Error::other("process ID is out of range")))?;
         kill(Pid::from_raw(pid), Signal::SIGTERM).map_err(|errno| io(errno.into()))
     }
 
@@ -319,7 +319,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Err(error) = self.kill() {
-            tracing::warn!(%error, "could not kill a child");
+            tracing::warn!(%error, "failed to kill child process");
         }
     }
 }

@@ -85,7 +85,7 @@ impl Side {
             self.socket.send_to(PUNCH, heard)?;
         }
         self.socket.send_to(SETTLED, meeting_point.local_addr()?)?;
-        expect(meeting_point, SETTLED, "a packet towards the public network")?;
+        expect(meeting_point, SETTLED, "an outbound packet to reach the public network")?;
         meeting_point.send_to(SETTLED, other.mapped)?;
         let heard = sources_until(&other.socket, SETTLED)?;
         other.heard = heard.last().copied().or(other.heard);

@@ -115,9 +115,10 @@ pub(super) fn await_link(far: &str, near: &str, near_addr: Ipv4Addr) -> Result<(
                 return Ok(());
             }
         }
-        Err(io::Error::new(ErrorKind::TimedOut, "it passes no packets"))
+        Err(io::Error::new(ErrorKind::TimedOut, "timed out waiting for a test packet"))
     };
-    passes().map_err(|error| LabError::namespace(far, &format!("its link to {near}"), &error))
+    passes()
+        .map_err(|error| LabError::namespace(far, &format!("failed to bring up the link to {near}"), &error))
 }
 
 /// Loads the rules first and forwards only then, so that no packet ever passes untranslated.
@@ -132,6 +133,6 @@ fn write_sysctl(namespace: &str, key: &str, value: &str) -> Result<(), LabError>
     let path = Path::new("/proc/sys/net").join(key);
     let written = enter(namespace, || if path.exists() { std::fs::write(&path, value) } else { Ok(()) })?;
     written.map_err(|error| {
-        LabError::namespace(namespace, &format!("writing {value} to {}", path.display()), &error)
+        LabError::namespace(namespace, &format!("failed to write {value} to {}", path.display()), &error)
     })
 }
