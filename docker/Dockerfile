@@ -1,18 +1,22 @@
-# An image with the `meetpoint` binary and its libraries only: no shell, no packages.
+# Builds a minimal image that contains the `meetpoint` binary and its shared libraries, without a
+# shell or package manager.
 #
 #   docker build --file docker/Dockerfile --tag meetpoint .
 #   docker run --rm meetpoint demo --loopback --once
 #
-# docker/compose.yaml and docs/guides/deployment.md explain ports, volumes and networks. The build does not need BuildKit.
+# For ports, volumes and networking, see docker/compose.yaml and docs/guides/deployment.md. BuildKit
+# is not required.
 #
-# tools/packages/build makes the image of a release without an engine, and reads its settings from the last stage of this file.
+# tools/packages/build assembles the release image without a container engine. It reads the image
+# configuration from the last stage of this file.
 
-# Any image with Rust 1.95 or newer, a C compiler, make and CA certificates. Its glibc has to be 2.36 or newer, which reads packed
-# relocations: they save a megabyte.
+# The builder can be any image with Rust 1.95 or newer, a C compiler, make and CA certificates. It
+# needs glibc 2.36 or newer to support packed relocations, which save about a megabyte.
 ARG BUILDER=rust:1.95-bookworm
 FROM ${BUILDER} AS build
 
-# An existing binary in the build context to use instead of building one. Its libraries are taken from this stage.
+# Optional path to a prebuilt binary in the build context, which skips compilation. Its shared
+# libraries are copied from this stage.
 ARG BINARY=
 # The Cargo profile.
 ARG PROFILE=release
@@ -21,9 +25,9 @@ WORKDIR /source
 COPY . .
 ENV SQLX_OFFLINE=true CARGO_TARGET_DIR=/target
 
-# Collects the image's files in /image, with the libraries that ldd lists. The resolver is in the C library; nsswitch.conf has it
-# use /etc/hosts, then DNS. The certificate authorities are for nodes without a fingerprint. /data has another owner, so it is
-# copied separately.
+# Assembles the root file system in /image, including the libraries listed by ldd. nsswitch.conf
+# configures the C library to check /etc/hosts before DNS. The CA certificates are needed by nodes
+# that do not pin a fingerprint. /data is copied separately because it has a different owner.
 RUN set -eu; \
     binary=${BINARY:-/target/$PROFILE/meetpoint}; \
     [ -n "$BINARY" ] || cargo rustc --locked --profile "$PROFILE" --features jemalloc --package meetpoint-cli --bin meetpoint \
@@ -43,7 +47,7 @@ FROM scratch
 ARG VERSION=unknown
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="Meetpoint" \
-      org.opencontainers.image.description="Lets nodes that cannot reach each other meet: the rendezvous server, a node, and the operator's tools" \
+      org.opencontainers.image.description="Self-hosted rendezvous server with STUN, TURN and hole punching, and its command-line tools" \
       org.opencontainers.image.source="https://github.com/meetpoint/meetpoint" \
       org.opencontainers.image.documentation="https://github.com/meetpoint/meetpoint/blob/main/docs/guides/deployment.md" \
       org.opencontainers.image.licenses="MIT OR Apache-2.0" \
@@ -51,24 +55,27 @@ LABEL org.opencontainers.image.title="Meetpoint" \
       org.opencontainers.image.revision="${REVISION}"
 
 COPY --from=build /image/ /
-# The folder's group is that of OpenShift's arbitrary users, so that these can write to it too.
+# /data belongs to group 0, so that the arbitrary user IDs assigned by OpenShift can write to it.
 COPY --from=build --chown=65532:0 /empty/ /
 
-# A number, so that orchestrators can verify that the user is not root.
+# A numeric user ID lets orchestrators verify that the container does not run as root.
 USER 65532:65532
-# All files are written here, also temporary ones; the rest of the file system can be read-only. The data directory has its
-# default name ./meetpoint-data, so `docker exec NAME meetpoint nodes` finds the tokens.
+# All files, including temporary ones, are written under /data, so the root file system can be
+# read-only. The data directory stays at its default location, ./meetpoint-data, so that commands
+# like `docker exec NAME meetpoint nodes` can find the tokens.
 ENV PATH=/usr/local/bin TMPDIR=/data
-# The programs that the server hands out. The image of a release has them; without the folder the server hands out only itself.
+# The binaries that the server offers for download. Release images include this directory. If it is
+# missing, the server only offers its own executable.
 ENV MEETPOINT_PROGRAMS=/usr/share/meetpoint/programs
 WORKDIR /data
 VOLUME /data
 
-# HTTP, control channel and dashboard; STUN and TURN over UDP and TCP; the alternate STUN port; TURN over TLS. The ports of the
-# relay (--relay-ports) are too many to list.
+# Port 8080 serves HTTP, the control channel and the dashboard. Port 3478 is for STUN and TURN, 3479
+# is the alternate STUN port, and 5349 is for TURN over TLS. The relay ports (--relay-ports) are
+# omitted because there are too many to list.
 EXPOSE 8080/tcp 3478/udp 3478/tcp 3479/udp 5349/tcp
 
-# Asks the server at http://127.0.0.1:8080, or at MEETPOINT_SERVER, whether it is ready.
+# Checks that the server at http://127.0.0.1:8080, or at MEETPOINT_SERVER if set, is ready.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10s --retries=3 CMD ["meetpoint", "healthcheck"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["meetpoint"]

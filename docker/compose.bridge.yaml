@@ -1,14 +1,16 @@
-# The server on a Docker network, with every port published: for machines where containers can't use the host's network, such as
-# Docker Desktop.
+# Runs the server on a bridge network with published ports. Use this file if host networking is not
+# available, for example with Docker Desktop.
 #
 #   MEETPOINT_EXTERNAL_IP=203.0.113.10 docker compose --file docker/compose.bridge.yaml up --detach
 #
-# Replace the address with the public address of this machine, which the server can't see from inside the container. Nodes use
-# it to reach the relay, and it makes the cluster public.
+# Replace 203.0.113.10 with this machine's public address, which the server cannot detect from
+# inside the container. Nodes use this address to reach the relay, and setting it makes the cluster
+# public.
 #
-# Disadvantages: the relay has 64 ports instead of 16,384, for one or two allocations each. The server has only one address, so
-# it needs the help of other nodes to prove that a node is reachable. Clients on this machine appear with the address of the
-# bridge's gateway; other clients keep their addresses.
+# This setup has some drawbacks compared to host networking. The relay has only 64 ports instead of
+# 16,384, and each port serves one or two allocations. The server has a single address, so it relies
+# on other nodes to test whether a node is publicly reachable. Clients on this machine appear to
+# come from the bridge's gateway address, although remote clients keep their real addresses.
 services:
   server:
     image: ${MEETPOINT_IMAGE:-meetpoint}
@@ -18,16 +20,20 @@ services:
     environment:
       MEETPOINT_EXTERNAL_IP: ${MEETPOINT_EXTERNAL_IP:?the public address of this machine}
       MEETPOINT_SEEDS: main@${MEETPOINT_EXTERNAL_IP}:8080
-      # The container's address, set below.
+      # Must match the container's ipv4_address below.
       MEETPOINT_RELAY_IP: 172.30.78.2
-      # Published below with the same numbers inside and outside, because clients receive them.
+      # The relay advertises these ports to clients, so they must be published under the same
+      # numbers on the host.
       MEETPOINT_RELAY_PORTS: 49152-49215
-      # How long nodes have to move to another server after `docker compose stop`. Must be below stop_grace_period.
+      # How long nodes are given to move to another server after `docker compose stop`. Must be less
+      # than stop_grace_period.
       MEETPOINT_DRAIN_TIMEOUT: ${MEETPOINT_DRAIN_TIMEOUT:-20s}
-      # The image's own value, which a name without a value would remove.
+      # Repeats the image's default, because listing the variable without a value would unset it.
       MEETPOINT_PROGRAMS: ${MEETPOINT_PROGRAMS:-/usr/share/meetpoint/programs}
-      # All other settings of docs/reference/configuration.md, from the environment of compose or from a file `.env` beside this one. Paths are
-      # those in the container. MEETPOINT_SERVER is the URL for the health check, if the server does not listen on 127.0.0.1:8080.
+      # All other settings (see docs/reference/configuration.md) are passed through from your shell
+      # or from a `.env` file in this directory. Paths refer to files inside the container. If the
+      # server does not listen on 127.0.0.1:8080, set MEETPOINT_SERVER to the URL that the health
+      # check should use.
       <<: {
         MEETPOINT_ACME_DIRECTORY, MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE, MEETPOINT_ADMIT_RELAYED, MEETPOINT_ANNOUNCE,
         MEETPOINT_ANNOUNCE_GROUP, MEETPOINT_ANNOUNCE_INTERVAL, MEETPOINT_ANNOUNCE_NAME, MEETPOINT_AUDIT_RETENTION,
@@ -66,7 +72,8 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # Docker kills the server after this time: MEETPOINT_DRAIN_TIMEOUT plus 20 s to close connections and the registry.
+    # Docker kills the server after this time. Allow MEETPOINT_DRAIN_TIMEOUT plus 20 seconds for
+    # closing connections and the database.
     stop_grace_period: ${MEETPOINT_STOP_GRACE:-45s}
     restart: unless-stopped
 
@@ -74,7 +81,7 @@ networks:
   mesh:
     ipam:
       config:
-        # Any range that this machine does not use.
+        # Any subnet that is not already in use on this machine.
         - subnet: 172.30.78.0/29
 
 volumes:

@@ -1,10 +1,10 @@
-# Three servers that are one service, on one machine: to see what happens when one of them is lost. docs/addons/high-availability.md shows three
-# machines.
+# Runs three replicated servers on one machine, so that you can try out failover. For a deployment
+# on three machines, see docs/addons/high-availability.md.
 #
 #   openssl rand -hex 32 >docker/servers-secret && chown 65532 docker/servers-secret
 #   docker compose --file docker/compose.cluster.yaml up --detach
 #   docker compose --file docker/compose.cluster.yaml exec a meetpoint servers
-#   docker compose --file docker/compose.cluster.yaml kill a      # another server leads within seconds
+#   docker compose --file docker/compose.cluster.yaml kill a  # another server takes over within seconds
 x-server: &server
   image: ${MEETPOINT_IMAGE:-meetpoint}
   build:
@@ -48,7 +48,7 @@ networks:
   servers:
     ipam:
       config:
-        # Any range that this machine does not use.
+        # Any subnet that is not already in use on this machine.
         - subnet: 172.30.79.0/29
 
 secrets:

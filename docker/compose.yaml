@@ -1,22 +1,25 @@
-# The server on the host's network. From the root of a clone, this starts it, and builds the image `meetpoint` unless `docker build` or
-# `docker load` has made it:
+# Runs the server with host networking. Run this command from the repository root. It builds the
+# `meetpoint` image first, unless you have already built or loaded it:
 #
 #   docker compose --file docker/compose.yaml up --detach
 #
-# Or without compose, once the image exists:
+# If the image exists, you can also start the server without Compose:
 #
 #   docker run --detach --name meetpoint --network host --restart unless-stopped --volume meetpoint:/data meetpoint
 #
-# After either, these lines print the admin token, for http://127.0.0.1:8080/docs, and the token with which nodes join:
+# Once the server is running, print the admin token (for http://127.0.0.1:8080/docs) and the join
+# token (for nodes):
 #
 #   docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -
 #   docker cp meetpoint:/data/meetpoint-data/join-token - | tar -xOf -
 #
-# The cluster is private until a public seed is registered. To start it public and with a relay, set MEETPOINT_PUBLIC to this machine's
-# public address or name. The host's network is recommended: on a Docker network, each of the thousands of relay ports needs a firewall
-# rule and a proxy process, and clients are behind one more NAT.
+# The cluster is private until you register a public seed. To make it public from the start and
+# enable the relay, set MEETPOINT_PUBLIC to this machine's public IP address or hostname.
 #
-# To try a server and nodes on this machine alone:
+# Host networking is recommended. On a bridge network, each of the thousands of relay ports needs a
+# firewall rule and a proxy process, and traffic goes through an additional NAT.
+#
+# To run a local demo with a server and two nodes:
 #
 #   docker compose --file docker/compose.yaml run --rm demo
 services:
@@ -28,12 +31,15 @@ services:
     container_name: ${MEETPOINT_CONTAINER:-meetpoint}
     network_mode: host
     environment:
-      # How long nodes have to move to another server after `docker compose stop`. Must be below stop_grace_period.
+      # How long nodes are given to move to another server after `docker compose stop`. Must be less
+      # than stop_grace_period.
       MEETPOINT_DRAIN_TIMEOUT: ${MEETPOINT_DRAIN_TIMEOUT:-20s}
-      # The image's own value, which a name without a value would remove.
+      # Repeats the image's default, because listing the variable without a value would unset it.
       MEETPOINT_PROGRAMS: ${MEETPOINT_PROGRAMS:-/usr/share/meetpoint/programs}
-      # All other settings of docs/reference/configuration.md, from the environment of compose or from a file `.env` beside this one. Paths are
-      # those in the container. MEETPOINT_SERVER is the URL for the health check, if the server does not listen on 127.0.0.1:8080.
+      # All other settings (see docs/reference/configuration.md) are passed through from your shell
+      # or from a `.env` file in this directory. Paths refer to files inside the container. If the
+      # server does not listen on 127.0.0.1:8080, set MEETPOINT_SERVER to the URL that the health
+      # check should use.
       <<: {
         MEETPOINT_ACME_DIRECTORY, MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE, MEETPOINT_ADMIT_RELAYED, MEETPOINT_ANNOUNCE,
         MEETPOINT_ANNOUNCE_GROUP, MEETPOINT_ANNOUNCE_INTERVAL, MEETPOINT_ANNOUNCE_NAME, MEETPOINT_AUDIT_RETENTION,
@@ -63,7 +69,8 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # Docker kills the server after this time: MEETPOINT_DRAIN_TIMEOUT plus 20 s to close connections and the registry.
+    # Docker kills the server after this time. Allow MEETPOINT_DRAIN_TIMEOUT plus 20 seconds for
+    # closing connections and the database.
     stop_grace_period: ${MEETPOINT_STOP_GRACE:-45s}
     restart: unless-stopped
 

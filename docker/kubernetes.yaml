@@ -1,12 +1,13 @@
-# Three servers that are one service.
+# Runs three replicated servers on Kubernetes.
 #
 #   docker build --file docker/Dockerfile --tag meetpoint:0.2.0 .
 #   kubectl create secret generic meetpoint --from-literal=servers-secret="$(openssl rand -hex 32)"
 #   kubectl apply --filename docker/kubernetes.yaml
 #   kubectl exec meetpoint-0 -- meetpoint servers
 #
-# The pods use the network of their machines, so that nodes anywhere reach STUN and the relay. For nodes outside of the private
-# network add MEETPOINT_SEEDS, and MEETPOINT_EXTERNAL_IP where the machines are behind a 1:1 NAT.
+# The pods use host networking, so that STUN and the relay are reachable from outside Kubernetes. To
+# serve nodes outside your private network, also set MEETPOINT_SEEDS. If the hosts are behind a 1:1
+# NAT, set MEETPOINT_EXTERNAL_IP as well.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,7 +15,8 @@ metadata:
 spec:
   replicas: 3
   serviceName: meetpoint-servers
-  # The first server founds the service when the others have answered.
+  # The pods must start in parallel, because the first server waits for the others to respond before
+  # it bootstraps the Raft group.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: meetpoint}
@@ -24,7 +26,8 @@ spec:
     spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
-      # Kubernetes' variables for the service `meetpoint` would have the same prefix as the program's own.
+      # Otherwise, Kubernetes would inject MEETPOINT_* variables for the `meetpoint` Service, which
+      # conflict with Meetpoint's own settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 45
       securityContext:
@@ -34,8 +37,9 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: server
-          # The image of docker/Dockerfile, with a tag of its own for each version: machines keep an image by its tag. Replace
-          # `meetpoint` by its place in your registry, or load it on every machine.
+          # Built from docker/Dockerfile. Use a unique tag for each version, because hosts cache
+          # images by tag. Replace `meetpoint` with the path in your container registry, or load the
+          # image on every host.
           image: meetpoint:0.2.0
           imagePullPolicy: IfNotPresent
           args: [serve]
@@ -56,7 +60,8 @@ spec:
             - {name: http, containerPort: 8080}
             - {name: raft, containerPort: 8081}
             - {name: stun, containerPort: 3478, protocol: UDP}
-          # A large registry is checked before the server answers.
+          # The server checks its database before it responds, which can take a while if the
+          # database is large.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
@@ -84,7 +89,7 @@ spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 1Gi}}
 ---
-# Gives the servers DNS names by which they find each other, also before they are ready.
+# A headless Service that lets the servers find each other by DNS name, even before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -96,7 +101,8 @@ spec:
   ports:
     - {name: raft, port: 8081}
 ---
-# The service for nodes and operators. Any server proxies them to the leader. Nodes in the cluster find the service by the port's name:
+# The Service that nodes and operators connect to. Each server forwards requests to the leader.
+# Nodes running in Kubernetes can discover it through the port name, using
 # `meetpoint node --seeds-of meetpoint.NAMESPACE`.
 apiVersion: v1
 kind: Service

@@ -1,6 +1,7 @@
-# Tests of alerts.yml in the worst cases: promtool test rules alerts.test.yml
+# Tests alerts.yml against worst-case scenarios. Run with `promtool test rules alerts.test.yml`.
 #
-# Each case names all alerts that fire, so it also shows which do not. `a+bxn` is a, and then n times b more; `_` is no sample.
+# Each case lists every alert that should fire, so it also checks that no others do. In a series,
+# `a+bxn` starts at a and increases by b, n times. `_` is a missing sample.
 rule_files:
   - alerts.yml
 

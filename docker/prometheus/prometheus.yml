@@ -10,10 +10,11 @@ scrape_configs:
   - job_name: meetpoint
     static_configs:
       - targets: ["127.0.0.1:9100"]
-  # Without --metrics, from another machine, with the viewer token:
+  # To scrape a remote server that runs without --metrics, use the viewer token instead:
   # - job_name: meetpoint
   #   scheme: https
-  #   # A copy of tls/cert.pem from the server's data directory. Leave tls_config out if a public authority vouches for the certificate.
+  #   # ca_file is a copy of tls/cert.pem from the server's data directory. Omit tls_config if the
+  #   # certificate was issued by a public CA.
   #   tls_config: { ca_file: /etc/prometheus/meetpoint.pem, server_name: localhost }
   #   authorization: { credentials_file: /etc/prometheus/meetpoint-viewer-token }
   #   static_configs:
