@@ -73,7 +73,7 @@ struct Outbound {
 }
 
 /// The STUN servers that the broker uses.
-pub(crate) struct StunEnds {
+pub(crate) struct StunServers {
     /// The channels to the local STUN server.
     pub(crate) channels: StunChannels,
     /// The STUN servers of the seeds.
@@ -101,7 +101,7 @@ pub(crate) struct BrokerTask {
     /// started, which are replayed after the registry responds.
     joining: BTreeMap<(ClusterName, NodeId, ConnId), Vec<Input>>,
     /// Rate limits the audit log entries for rejected joins.
-    noted_refusals: TokenBucket,
+    audited_rejections: TokenBucket,
     /// Rate limits the log messages for invalid proofs of a cluster secret.
     logged_secrets: TokenBucket,
     limiters: Limiters,
@@ -116,7 +116,7 @@ impl BrokerTask {
         access: &AccessLimits,
         service: Arc<Service>,
         BrokerEnd { requests, awaited }: BrokerEnd,
-        stun: StunEnds,
+        stun: StunServers,
         tasks: TaskTracker,
     ) -> Self {
         let (response_sender, responses) = mpsc::channel(MAX_PENDING_RESPONSES);
@@ -136,7 +136,7 @@ impl BrokerTask {
             response_sender,
             connections: BTreeMap::new(),
             joining: BTreeMap::new(),
-            noted_refusals: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
+            audited_rejections: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             logged_secrets: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             limiters: Limiters::new(access),
             lookups: Lookups::default(),
@@ -373,10 +373,10 @@ impl BrokerTask {
                 }
                 Output::Redirect { conn, cluster } => self.redirect(conn, &cluster),
                 Output::EndAllocations { cluster, presence } => {
-                    self.tell_relays(&cluster, StunRequest::removed(presence));
+                    self.notify_relays(&cluster, StunRequest::removed(presence));
                 }
                 Output::Unpair { cluster, presences } => {
-                    self.tell_relays(&cluster, StunRequest::unpaired(presences));
+                    self.notify_relays(&cluster, StunRequest::unpaired(presences));
                 }
                 // This fails on a standalone server, where no control link is subscribed.
                 Output::Awaited { node } => {
@@ -408,7 +408,7 @@ impl BrokerTask {
             ServerMessage::Cluster { .. } => self.send_seeds(conn),
             ServerMessage::Welcome(welcome) => {
                 welcome.leaderless = self.service.is_leaderless();
-                self.name_seeds(welcome);
+                self.add_seeds_to_welcome(welcome);
             }
             ServerMessage::Resumed(resumption) => resumption.leaderless = self.service.is_leaderless(),
             _ => {}

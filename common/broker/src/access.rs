@@ -77,7 +77,7 @@ impl Broker {
         self.review_permits(now, name);
         self.update_listings(now, name);
         for conn in members {
-            self.retry_own(now, conn);
+            self.retry_own_requests(now, conn);
         }
     }
 
@@ -138,7 +138,7 @@ impl Broker {
         self.review_permits_of(now, &name, node, is_changed || has_left);
         if is_changed {
             self.describe_in_rooms(now, conn);
-            self.retry_own(now, conn);
+            self.retry_own_requests(now, conn);
             self.retry_waiting_for(now, conn);
         }
     }

@@ -38,7 +38,7 @@ impl Broker {
             // The new network type allows different candidates, so pending requests may be able to
             // proceed.
             for &conn in &members {
-                self.retry_own(now, conn);
+                self.retry_own_requests(now, conn);
             }
         } else if relaying_changed {
             for &conn in &members {
@@ -69,7 +69,7 @@ impl Broker {
 
     /// Removes a cluster and rejects all of its connections, including those that are still
     /// joining.
-    pub(crate) fn cluster_gone(&mut self, now: Instant, name: &ClusterName) {
+    pub(crate) fn remove_cluster(&mut self, now: Instant, name: &ClusterName) {
         let belongs_to_cluster = |conn: &Conn| match &conn.phase {
             Phase::Greeting => false,
             Phase::Challenged(joining) | Phase::Admitting(joining) => joining.cluster == *name,

@@ -89,7 +89,7 @@ impl Broker {
             }
             ClientMessage::DialBackSeen { nonce } => self.dial_back_seen(now, conn, nonce),
             ClientMessage::Unsolicited { ticket } => self.unsolicited(now, conn, ticket),
-            ClientMessage::Behavior { behavior } => self.behavior_told(now, conn, behavior),
+            ClientMessage::Behavior { behavior } => self.handle_nat_behavior(now, conn, behavior),
             ClientMessage::Connect { request, peer, wait, .. } => {
                 self.connect(now, conn, request, Request { peer, wait });
             }

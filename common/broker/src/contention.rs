@@ -30,7 +30,7 @@ impl Broker {
     pub(crate) fn admit(&mut self, now: Instant, conn: ConnId) {
         match self.other_process(conn) {
             Some((member, refusal)) => self.contend(now, conn, member, refusal),
-            None => self.ask_registry(conn),
+            None => self.request_admission(conn),
         }
     }
 

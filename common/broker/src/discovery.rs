@@ -288,7 +288,7 @@ impl Broker {
         if has_mapped_anew {
             self.mapping_changed(now, conn);
         }
-        self.retry_own(now, conn);
+        self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
     }
 }

@@ -38,7 +38,7 @@ impl Broker {
         if is_observed {
             self.mapping_changed(now, conn);
         }
-        self.retry_own(now, conn);
+        self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
     }
 

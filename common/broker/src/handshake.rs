@@ -172,7 +172,7 @@ impl Broker {
     }
 
     /// Asks the registry to check the node's credentials and store the join.
-    pub(crate) fn ask_registry(&mut self, conn: ConnId) {
+    pub(crate) fn request_admission(&mut self, conn: ConnId) {
         if let Some(state) = self.conns.get_mut(&conn) {
             // The result of an earlier request may be outdated.
             state.attestation = None;
@@ -260,7 +260,7 @@ impl Broker {
     }
 
     /// Handles a join that the registry has rejected.
-    pub(crate) fn registry_refused(
+    pub(crate) fn handle_registry_rejection(
         &mut self,
         now: Instant,
         conn: ConnId,
@@ -289,7 +289,7 @@ impl Broker {
 
     /// Overrides the name that a joining node requested with the name assigned by the registry, if
     /// any.
-    pub(crate) fn give_name(&mut self, conn: ConnId, name: Option<NodeName>) {
+    pub(crate) fn assign_name(&mut self, conn: ConnId, name: Option<NodeName>) {
         let phase = self.conns.get_mut(&conn).map(|state| &mut state.phase);
         if let (Some(Phase::Admitting(joining)), Some(name)) = (phase, name) {
             joining.name = name;

@@ -101,7 +101,7 @@ impl Broker {
             target: target_conn,
             nodes: [requester.node, target.node],
             direct_after: None,
-            is_blind: requester.behavior.is_none() || target.behavior.is_none(),
+            is_nat_unknown: requester.behavior.is_none() || target.behavior.is_none(),
             is_target_passive: !target_active,
         };
 
@@ -111,8 +111,8 @@ impl Broker {
         self.note_pair(now, [requester_conn, target_conn], ticket);
         self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.ticket_lifetime));
 
-        self.tell_relays(requester_conn);
-        self.tell_relays(target_conn);
+        self.send_relay_list(requester_conn);
+        self.send_relay_list(target_conn);
         self.send(target_conn, ServerMessage::Introduction(Box::new(for_target)));
         self.send(requester_conn, ServerMessage::Introduction(Box::new(for_requester)));
 

@@ -205,10 +205,10 @@ impl Broker {
                 self.resumed(now, conn, credential);
             }
             Input::Admitted { conn, not_after_unix_s, credential, resume_token, given_name } => {
-                self.give_name(conn, given_name);
+                self.assign_name(conn, given_name);
                 self.admitted(now, conn, not_after_unix_s, credential, resume_token);
             }
-            Input::Refused { conn, code, detail } => self.registry_refused(now, conn, code, detail),
+            Input::Refused { conn, code, detail } => self.handle_registry_rejection(now, conn, code, detail),
             Input::Held { conn, wait } => {
                 self.refuse(now, conn, Refusal::new(Code::RateLimited).retry_after_ms(millis(wait).max(1)));
             }
@@ -237,11 +237,11 @@ impl Broker {
             Input::ServerNumbers { own, others } => self.round_trips.number_servers(own, others),
             Input::Moved(site) => self.moved(now, site),
             Input::Cluster(config) => self.set_cluster(now, config),
-            Input::ClusterGone { cluster } => self.cluster_gone(now, &cluster),
+            Input::ClusterGone { cluster } => self.remove_cluster(now, &cluster),
             Input::Renewed { conn, not_after_unix_s, credential } => {
                 self.renewed(now, conn, not_after_unix_s, credential);
             }
-            Input::NotRenewed { conn, code } => self.not_renewed(now, conn, code),
+            Input::NotRenewed { conn, code } => self.handle_renewal_failure(now, conn, code),
             Input::Revoke { cluster, node, until_unix_s } => self.revoke(now, &cluster, node, until_unix_s),
             Input::ForeignRevocation { cluster, text } => self.foreign_revocation(now, &cluster, text),
             Input::Restore { cluster, node } => self.restore(&cluster, &node),

@@ -90,7 +90,7 @@ impl Broker {
     }
 
     /// Handles a renewal that has failed in the registry.
-    pub(crate) fn not_renewed(&mut self, now: Instant, conn: ConnId, code: Code) {
+    pub(crate) fn handle_renewal_failure(&mut self, now: Instant, conn: ConnId, code: Code) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.renewing = false;
         let is_outdated = presence.is_outdated;

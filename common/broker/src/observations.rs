@@ -153,13 +153,13 @@ impl Broker {
         self.unmute(conn);
         self.mapping_changed(now, conn);
         if is_first {
-            self.first_seen(now, conn, source.is_ipv4());
+            self.handle_first_observation(now, conn, source.is_ipv4());
         } else {
-            self.seen_elsewhere(now, conn);
+            self.handle_address_change(now, conn);
         }
 
         // Pending requests from or for this member may be able to proceed now.
-        self.retry_own(now, conn);
+        self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
     }
 }

@@ -46,7 +46,7 @@ impl Broker {
             presence.relay_choice.rtts.truncate(MAX_RELAYS);
             presence.relay_choice.rtts.shrink_to_fit();
         }
-        self.tell_relays(conn);
+        self.send_relay_list(conn);
         self.review_relays(now, conn);
     }
 
@@ -79,7 +79,7 @@ impl Broker {
                 .any(|(relay, state)| state == RelayState::Draining && relay.ips.contains(&ip))
         };
         if !peers.is_empty() || presence.relays.iter().any(|addr| is_draining(addr.ip())) {
-            self.tell_relays(conn);
+            self.send_relay_list(conn);
         }
         for peer in peers {
             self.choose_relays(now, conn, peer);
@@ -99,7 +99,7 @@ impl Broker {
             pair.relays.clone_from(&relays);
             pair.is_told = true;
             is_news = true;
-            self.tell_relays(conn);
+            self.send_relay_list(conn);
             self.send(conn, ServerMessage::RelayChoice { peer, relays: relays.clone() });
         }
         if is_news {

@@ -30,7 +30,7 @@ impl Broker {
             .relay_allocation
             .take_if(|relay_allocation| relay_allocation.relayed.iter().all(|addr| relays.contains(addr)));
         presence.relays = relays;
-        self.tell_relays(conn);
+        self.send_relay_list(conn);
         self.show_if_changed(now, conn, &before);
     }
 
@@ -42,7 +42,7 @@ impl Broker {
         let before = presence.relayed(now);
         presence.relay_allocation = Some(RelayAllocation { relayed, until: now + MAX_UNREPORTED_TIME });
         self.show_if_changed(now, conn, &before);
-        self.retry_own(now, conn);
+        self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
     }
 

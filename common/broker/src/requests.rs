@@ -347,7 +347,7 @@ impl Broker {
     }
 
     /// Retries a member's own requests, for example after its candidates have changed.
-    pub(crate) fn retry_own(&mut self, now: Instant, conn: ConnId) {
+    pub(crate) fn retry_own_requests(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
         let requests: Vec<u32> = presence.requests.keys().copied().collect();
 

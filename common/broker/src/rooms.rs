@@ -192,7 +192,7 @@ impl Broker {
         let name = presence.cluster.clone();
         let node = presence.node;
         self.review_permits_of(now, &name, node, has_left);
-        self.retry_own(now, conn);
+        self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
     }
 }

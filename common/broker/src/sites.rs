@@ -196,7 +196,7 @@ impl Broker {
     /// was last sent.
     ///
     /// Idle members are not updated until their next introduction.
-    pub(crate) fn tell_relays(&mut self, conn: ConnId) {
+    pub(crate) fn send_relay_list(&mut self, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         if presence.revision < TAKES_RELAY_CHOICE || cluster.config.effective == EffectiveNetwork::Private {
             return;

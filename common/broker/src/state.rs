@@ -126,7 +126,7 @@ pub(crate) struct Ticket {
     /// The time after which a direct path was found, as the first side says that has one.
     pub(crate) direct_after: Option<Duration>,
     /// The NAT behavior of one side was not known.
-    pub(crate) is_blind: bool,
+    pub(crate) is_nat_unknown: bool,
     /// The target is proven to be reachable, and only answers.
     pub(crate) is_target_passive: bool,
 }

@@ -21,7 +21,7 @@ impl Broker {
     ///
     /// Port prediction needs the behavior of both NATs. If a ticket was created before both were
     /// known and one of them turns out to be symmetric, the nodes are introduced again.
-    pub(crate) fn behavior_told(&mut self, now: Instant, conn: ConnId, behavior: NatBehavior) {
+    pub(crate) fn handle_nat_behavior(&mut self, now: Instant, conn: ConnId, behavior: NatBehavior) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.behavior = Some(behavior);
 
@@ -34,7 +34,7 @@ impl Broker {
         let tickets: Vec<TicketId> = presence.requested.iter().chain(&presence.targeted).copied().collect();
         for ticket in tickets {
             let Some(record) = self.tickets.get(&ticket) else { continue };
-            if !record.is_blind || record.direct_after.is_some() {
+            if !record.is_nat_unknown || record.direct_after.is_some() {
                 continue;
             }
 
@@ -51,7 +51,7 @@ impl Broker {
             });
 
             if let Some(record) = self.tickets.get_mut(&ticket) {
-                record.is_blind = !are_both_known;
+                record.is_nat_unknown = !are_both_known;
             }
             if are_both_known && has_capacity && is_either_symmetric {
                 self.introduce(now, requester_conn, target_conn, Cause::NewInformation);
@@ -63,7 +63,7 @@ impl Broker {
     ///
     /// The member's active tickets do not include the new address, so it is introduced again to
     /// those peers that also have an address in this family.
-    pub(crate) fn first_seen(&mut self, now: Instant, conn: ConnId, is_ipv4: bool) {
+    pub(crate) fn handle_first_observation(&mut self, now: Instant, conn: ConnId, is_ipv4: bool) {
         let Some(presence) = self.presence(conn) else { return };
 
         let tickets = presence.requested.iter().chain(&presence.targeted);
@@ -89,7 +89,7 @@ impl Broker {
     ///
     /// The tickets that the member requested just before the change still list its old address, so
     /// it is introduced to their targets again.
-    pub(crate) fn seen_elsewhere(&mut self, now: Instant, conn: ConnId) {
+    pub(crate) fn handle_address_change(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
 
         let targets: BTreeSet<ConnId> = presence

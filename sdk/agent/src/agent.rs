@@ -53,7 +53,7 @@ use crate::relay::{RelaySet, Relays, Survey};
 use crate::requests::Requests;
 use crate::rooms::Rooms;
 use crate::stun::{Class, Datagram, Method};
-use membership::ToldCandidates;
+use membership::ReportedCandidates;
 use offers::Offers;
 use peers::{Peer, Tickets};
 use power::PowerState;
@@ -102,7 +102,7 @@ pub struct Agent {
     relay_list: RelayList,
     survey: Survey,
     /// The candidates that were last sent to the server.
-    reported_candidates: Option<ToldCandidates>,
+    reported_candidates: Option<ReportedCandidates>,
     /// The application's latest report on its cluster layer, if it has one.
     member_report: Option<MemberReport>,
     offers: Offers,
@@ -422,7 +422,7 @@ impl Agent {
             Step::Renewed(renewal) => self.renewed(now, *renewal),
             Step::Resumed(resumption) => self.resumed(now, *resumption),
             Step::NoPass => self.rooms.pass_settled(&mut self.env),
-            Step::Lost => self.presence_ended(now),
+            Step::Lost => self.session_ended(now),
             Step::Deliver(message) => self.deliver(now, *message),
         }
     }
@@ -533,13 +533,13 @@ impl Agent {
                 self.check(now, pair(Base::Extra(number)), &datagram);
             }
             (Socket::Extra(number), Class::Success | Class::Error) => {
-                self.check_answered(now, pair(Base::Extra(number)), &datagram);
+                self.handle_check_response(now, pair(Base::Extra(number)), &datagram);
             }
             (Socket::Main, Class::Request) => self.check(now, pair(Base::Main), &datagram),
             (Socket::Main, Class::Indication) => self.nat.dialled_back(env, now, source.ip(), &datagram),
             (Socket::Main, Class::Success | Class::Error) => {
                 if !self.nat.heard(env, network, now, source, &datagram) {
-                    self.check_answered(now, pair(Base::Main), &datagram);
+                    self.handle_check_response(now, pair(Base::Main), &datagram);
                 } else if self.membership.as_ref().is_some_and(|joined| joined.server == source.ip()) {
                     self.control.machine_responded();
                 }
@@ -548,7 +548,7 @@ impl Agent {
                 self.check(now, pair(Base::Carrier(carrier)), &datagram);
             }
             (Socket::Carrier(carrier), Class::Success | Class::Error) => {
-                self.check_answered(now, pair(Base::Carrier(carrier)), &datagram);
+                self.handle_check_response(now, pair(Base::Carrier(carrier)), &datagram);
             }
             (Socket::Extra(_) | Socket::Carrier(_), _) => {
                 self.env.counters.unsolicited += 1;

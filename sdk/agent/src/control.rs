@@ -187,7 +187,7 @@ pub(crate) struct Control {
     /// Whether the latest attempt appears to have been intercepted by a captive portal.
     is_intercepted: bool,
     /// When the node went offline. Before the first join, this is the time of the first input.
-    away_since: Option<Instant>,
+    offline_since: Option<Instant>,
 }
 
 impl Control {
@@ -213,7 +213,7 @@ impl Control {
             give_up_after,
             urgency: Urgency::default(),
             is_intercepted: false,
-            away_since: None,
+            offline_since: None,
         }
     }
 
@@ -243,7 +243,7 @@ impl Control {
     fn give_up_at(&self) -> Option<Instant> {
         match self.state {
             State::Opening { .. } | State::Handshake { .. } | State::Waiting { .. } => {
-                Some(self.away_since? + self.give_up_after?)
+                Some(self.offline_since? + self.give_up_after?)
             }
             State::Member(_) | State::Leaving { .. } | State::Suspended { .. } | State::Ended => None,
         }
@@ -272,7 +272,7 @@ impl Control {
         if let State::Opening { give_up: give_up @ None, race_at, .. } = &mut self.state {
             *give_up = Some(now + OPEN_TIMEOUT);
             *race_at = Some(now + CONNECTION_ATTEMPT_DELAY);
-            self.away_since = Some(now);
+            self.offline_since = Some(now);
         }
     }
 
@@ -346,7 +346,7 @@ impl Control {
             is_confirmed: false,
         };
         self.is_intercepted = false;
-        self.away_since.get_or_insert(now);
+        self.offline_since.get_or_insert(now);
     }
 
     /// Handles a newly opened connection by starting the handshake.
@@ -559,7 +559,7 @@ impl Control {
         self.was_member = true;
         self.pinned_key = Some(membership.cluster_key);
         self.servers.welcomed(is_visitor, token);
-        self.away_since = None;
+        self.offline_since = None;
 
         // A foreign server cannot renew the certificate.
         let renewal = if is_visitor { None } else { Some(RenewalPlan::new(env, now, membership.lifetime)) };
@@ -655,7 +655,7 @@ impl Control {
             return self.terminate(env, Ended::Rejected(refusal.clone()));
         }
 
-        let is_recent_outage = self.away_since.is_some_and(|since| now < since + PORTAL_TIMEOUT);
+        let is_recent_outage = self.offline_since.is_some_and(|since| now < since + PORTAL_TIMEOUT);
         let max_delay =
             if self.is_intercepted && is_recent_outage { PORTAL_RETRY_DELAY } else { Duration::MAX };
         let is_optional =
@@ -672,7 +672,7 @@ impl Control {
         env.push(Output::CloseControl);
         env.event(Event::Disconnected { refusal, retry_in });
         self.state = State::Waiting { until: now + retry_in, is_optional, is_ordered };
-        self.away_since.get_or_insert(now);
+        self.offline_since.get_or_insert(now);
 
         if was_member { Step::Lost } else { Step::Quiet }
     }

@@ -362,13 +362,13 @@ impl Nat {
 
     /// The NAT may have moved the mappings: has them observed now rather than at the next refresh.
     pub(crate) fn suspect(&mut self, now: Instant) {
-        self.all_observers_mut().for_each(|observer| observer.look_by(now));
+        self.all_observers_mut().for_each(|observer| observer.refresh_by(now));
     }
 
     /// Observes the mappings whose last observation is older than `since`, with a small tolerance.
     pub(crate) fn suspect_unseen(&mut self, now: Instant, since: Instant) {
         let current = || self.observers.values().map(Failover::current);
-        if !current().all(|observer| observer.has_looked_since(since, MAX_OBSERVATION_AGE)) {
+        if !current().all(|observer| observer.is_confirmed_since(since, MAX_OBSERVATION_AGE)) {
             self.suspect(now);
         }
     }
@@ -382,7 +382,7 @@ impl Nat {
     /// should know first: handling that costs less than unanswered checks, after which neither side knows whose NAT was the cause.
     pub(crate) fn look_before_next_check(&mut self, now: Instant, interval: Duration) {
         for observer in self.all_observers_mut().filter(|observer| !observer.is_silent()) {
-            observer.look_at(now, now + interval.mul_f64(OBSERVE_AFTER_FRACTION), interval);
+            observer.schedule_refresh_at(now, now + interval.mul_f64(OBSERVE_AFTER_FRACTION), interval);
         }
     }
 

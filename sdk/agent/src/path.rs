@@ -279,7 +279,7 @@ pub(crate) struct PathAgent {
     /// Whether this node requested the path and the application is still using it.
     is_held: bool,
     /// Whether the NAT behaviors in the latest introduction rule out a direct path.
-    settles_for_relay: bool,
+    is_relay_only: bool,
     /// Whether the peer's NAT uses address- and port-dependent filtering, according to the latest
     /// introduction.
     is_strict: bool,
@@ -305,7 +305,7 @@ impl PathAgent {
             relay_choice: RelayChoice::default(),
             upgrade_backoff: None,
             is_held: false,
-            settles_for_relay: false,
+            is_relay_only: false,
             is_strict: false,
             is_cheap_to_punch: false,
             timers: SmallTimers::default(),
@@ -440,8 +440,8 @@ impl PathAgent {
     }
 
     /// Returns the smoothed round-trip time of the selected pair, ignoring any detour.
-    pub(crate) fn usual_trip(&self) -> Option<Duration> {
-        self.pairs.usual_trip()
+    pub(crate) fn smoothed_rtt(&self) -> Option<Duration> {
+        self.pairs.smoothed_rtt()
     }
 
     /// Returns whether any route through another peer is being measured or used.
@@ -457,12 +457,12 @@ impl PathAgent {
     /// Returns whether the path is using an allocation or may need one soon. Tickets for an idle
     /// path do not count, because no data is waiting for them to find a pair.
     pub(crate) fn needs_allocation(&self) -> bool {
-        self.pairs.use_relay() || self.tickets.values().any(|punch| !punch.is_unhurried)
+        self.pairs.uses_any_allocation() || self.tickets.values().any(|punch| !punch.is_path_idle)
     }
 
     /// Returns whether the path is relayed, or the NATs allow only a relayed path.
     pub(crate) fn is_relayed(&self) -> bool {
-        self.settles_for_relay || self.kind() == Some(PathKind::Relayed)
+        self.is_relay_only || self.kind() == Some(PathKind::Relayed)
     }
 
     /// Returns whether a valid pair uses this allocation. While a ticket is active, this includes
@@ -612,7 +612,7 @@ impl PathAgent {
             return;
         }
 
-        let min_interval = if self.settles_for_relay { RELAY_ONLY_UPGRADE_INTERVAL } else { Duration::ZERO };
+        let min_interval = if self.is_relay_only { RELAY_ONLY_UPGRADE_INTERVAL } else { Duration::ZERO };
         let backoff = self.upgrade_backoff.get_or_insert_with(|| Backoff::new(UPGRADE_BACKOFF));
         let delay = UPGRADE_DELAY + backoff.next_delay(cx.rng).max(min_interval);
 

@@ -325,7 +325,7 @@ impl Relays {
             self.end_ungranted_streams(now, cx.env);
         }
 
-        if is_needed || self.is_likely(cx.network) {
+        if is_needed || self.expects_relaying(cx.network) {
             self.want(now, cx);
         }
     }
@@ -356,7 +356,7 @@ impl Relays {
         self.run_streams(now, cx.env);
 
         self.is_needed = demand.is_any;
-        let is_needed = demand.is_any || self.is_likely(cx.network);
+        let is_needed = demand.is_any || self.expects_relaying(cx.network);
         if self.retry.take_if(|at| *at <= now).is_some() && is_needed {
             self.want(now, cx);
             self.keep_stream(now, cx.env, demand.needs_stream);
@@ -371,7 +371,7 @@ impl Relays {
             }
         }
 
-        self.take_news(now, cx.env);
+        self.process_client_events(now, cx.env);
         if self.replace_at.take_if(|at| *at <= now).is_some() {
             self.replace(now, cx, demand);
         }
@@ -395,14 +395,14 @@ impl Relays {
 
     /// Returns whether to keep an allocation in advance, because most of this node's paths are
     /// likely to be relayed, at least initially.
-    fn is_likely(&self, network: &Network) -> bool {
-        let is_likely = self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false);
+    fn expects_relaying(&self, network: &Network) -> bool {
+        let expects_relaying = self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false);
         // A displaced node can wait for the server's `Wanted` message instead, but the server only
         // sends that message if the relay has a TCP or TLS port.
         let can_be_wanted =
             self.server().is_some_and(|server| server.access.tcp.or(server.access.tls).is_some());
 
-        is_likely && !self.is_reserved && !(self.is_displaced && can_be_wanted)
+        expects_relaying && !self.is_reserved && !(self.is_displaced && can_be_wanted)
     }
 
     /// Releases all allocations.
@@ -419,7 +419,7 @@ impl Relays {
         self.retiring.clear();
         self.recovery = Recovery::default();
 
-        self.take_news(now, env);
+        self.process_client_events(now, env);
         for id in self.ids().collect::<Vec<AllocationId>>() {
             self.lost(id);
         }
@@ -453,7 +453,7 @@ impl Relays {
     /// The Binding exchange that revealed the mapping also provided a challenge for it, so no
     /// additional round trip is needed.
     pub(crate) fn follow(&mut self, now: Instant, cx: &mut Context<'_>, is_relayed: bool) {
-        let is_needed = is_relayed || self.is_likely(cx.network);
+        let is_needed = is_relayed || self.expects_relaying(cx.network);
         for client in self.clients.values_mut() {
             let challenged = (cx.challenged)(client.access().server);
             client.moved(cx.env, now, challenged, is_needed);
@@ -467,7 +467,7 @@ impl Relays {
         let Some(Server { access, .. }) = &self.server else { return };
 
         for client in self.clients.values_mut() {
-            if client.is_of(access) {
+            if client.matches_user(access) {
                 client.renew(&access.username, &access.password);
             }
         }
@@ -512,11 +512,11 @@ impl Relays {
             let Some(client) = self.clients.get_mut(&id) else { continue };
             if datagram.method() == Some(Method::Turn) {
                 if client.handle(env, now, datagram) {
-                    self.take_news(now, env);
+                    self.process_client_events(now, env);
                     return None;
                 }
             } else if let Some((remote, data)) = datagram.data()
-                && client.reaches_to(remote)
+                && client.can_reach(remote)
             {
                 return Some((CandidatePair { base: Base::Relay(id), remote: addr::unmap(remote) }, data));
             }
@@ -561,7 +561,7 @@ impl Relays {
     }
 
     /// Processes the clients' pending events, and removes clients that have closed.
-    fn take_news(&mut self, now: Instant, env: &mut Env) {
+    fn process_client_events(&mut self, now: Instant, env: &mut Env) {
         for id in self.ids().collect::<Vec<AllocationId>>() {
             while let Some(news) = self.clients.get_mut(&id).and_then(Client::poll_news) {
                 let pair = |remote| CandidatePair { base: Base::Relay(id), remote };

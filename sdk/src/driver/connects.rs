@@ -60,7 +60,7 @@ impl Request {
     ///
     /// An offline error may be stale for a late caller, because the peer could have joined between
     /// the server's response and that call.
-    pub(super) fn take_unanswered(&mut self, refusal: &Refusal) -> Vec<ConnectReply> {
+    pub(super) fn take_retryable_callers(&mut self, refusal: &Refusal) -> Vec<ConnectReply> {
         if refusal.code == Code::PeerOffline { std::mem::take(&mut self.late_callers) } else { Vec::new() }
     }
 
@@ -177,8 +177,8 @@ mod tests {
         assert_eq!(connects.add(now, &bob("bob"), canceled_caller()), Some(3));
 
         let mut request = connects.take(1).unwrap();
-        assert_eq!(request.take_unanswered(&Refusal::new(Code::NoPath)).len(), 0);
-        assert_eq!(request.take_unanswered(&Refusal::new(Code::PeerOffline)).len(), 1);
+        assert_eq!(request.take_retryable_callers(&Refusal::new(Code::NoPath)).len(), 0);
+        assert_eq!(request.take_retryable_callers(&Refusal::new(Code::PeerOffline)).len(), 1);
     }
 
     #[test]

@@ -233,7 +233,7 @@ impl Driver {
 
     fn connect_ended(&mut self, request: u32, result: Result<NodeId, Refusal>) {
         let Some(mut request) = self.connects.take(request) else { return };
-        let unanswered = result.as_ref().err().map(|refusal| request.take_unanswered(refusal));
+        let unanswered = result.as_ref().err().map(|refusal| request.take_retryable_callers(refusal));
         if let Some(callers) = unanswered.filter(|callers| !callers.is_empty()) {
             self.connect(request.target.word.clone(), request.target.wait, callers);
         }

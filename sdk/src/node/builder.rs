@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::addons::{Addons, ConfiguredDirectory};
-use super::first_join::first_outcome;
+use super::first_join::wait_for_first_join;
 use super::start_error::{StartError, parse_secrets};
 use super::text::Text;
 use super::{Node, Started};
@@ -1031,7 +1031,7 @@ impl Builder {
         let node = Node::new(started);
         node.tasks().spawn("shutdown", driver.run());
         // From this point on, dropping the node stops the driver.
-        match first_outcome(&mut stage, deadline, after_approval, waits_for_portal).await {
+        match wait_for_first_join(&mut stage, deadline, after_approval, waits_for_portal).await {
             Some(Stage::Joined) if has_pass => Ok(Node { name: node.current_name().into(), ..node }),
             Some(Stage::Joined) => Ok(node),
             Some(Stage::Ended(Ended::Rejected(refusal))) => Err(StartError::Rejected(refusal)),

@@ -25,7 +25,7 @@ const MAX_PORTAL_RETRY_DELAY: Duration = Duration::from_secs(120);
 /// While the node is waiting for approval, the deadline is extended so that at least
 /// `after_approval` remains after the next attempt. If `waits_for_portal` is set, the deadline is
 /// also extended while a captive portal intercepts the attempts.
-pub(super) async fn first_outcome(
+pub(super) async fn wait_for_first_join(
     stages: &mut watch::Receiver<Stage>,
     mut deadline: Instant,
     after_approval: Option<Duration>,

@@ -7,7 +7,7 @@ use meetpoint_proto::id::Fingerprint;
 use tokio::time::Instant;
 
 use super::portal;
-use super::stream::{OPEN_TIMEOUT, OpenError, OpenOptions, connect_by};
+use super::stream::{OPEN_TIMEOUT, OpenError, OpenOptions, connect_with_deadline};
 use super::url::ServerUrl;
 
 /// Tests whether a server is reachable, by connecting to it in the same way as a node.
@@ -24,7 +24,7 @@ pub async fn examine_server(
     pin: Option<Fingerprint>,
 ) -> Result<Option<SocketAddr>, OpenError> {
     let options = OpenOptions::new(Arc::default(), server, pin, true);
-    match connect_by(&options, Instant::now() + OPEN_TIMEOUT).await {
+    match connect_with_deadline(&options, Instant::now() + OPEN_TIMEOUT).await {
         Ok(link) => Ok((options.egress.nat64.incoming(link.remote) != link.remote).then_some(link.remote)),
         Err(error) => Err(portal::diagnose(&options, error).await),
     }

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::secret_trust;
-use super::stream::{self, ByteStream, Link, OpenError, OpenOptions, connect_by};
+use super::stream::{self, ByteStream, Link, OpenError, OpenOptions, connect_with_deadline};
 
 /// Timeout of a request, besides the time for which the server is asked to wait.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -72,7 +72,8 @@ pub(crate) fn open(
     deadline: Instant,
 ) -> BoxFuture<'_, Result<Option<Polling>, OpenError>> {
     Box::pin(async move {
-        let Link { mut stream, local, remote, unproven, .. } = connect_by(options, deadline).await?;
+        let Link { mut stream, local, remote, unproven, .. } =
+            connect_with_deadline(options, deadline).await?;
         let keys = options.secrets.keys();
         let mut request = Request::new(Method::POST, options.server.authority(), OPEN_PATH);
         if let Some(unproven) = &unproven {

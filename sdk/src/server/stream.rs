@@ -158,7 +158,7 @@ async fn open_through(
 /// # Errors
 /// See [`OpenError`].
 pub(crate) async fn stream(options: &OpenOptions) -> Result<(ServerStream, bool), OpenError> {
-    let link = connect_by(options, Instant::now() + OPEN_TIMEOUT).await?;
+    let link = connect_with_deadline(options, Instant::now() + OPEN_TIMEOUT).await?;
     match link.unproven {
         Some(_) => Err(OpenError::SecretUnproven { server: options.server.clone() }),
         None => Ok((ServerStream(link.stream), link.secure)),
@@ -201,7 +201,10 @@ impl AsyncWrite for ServerStream {
 }
 
 /// Connects to a server before the deadline.
-pub(crate) fn connect_by(options: &OpenOptions, deadline: Instant) -> BoxFuture<'_, Result<Link, OpenError>> {
+pub(crate) fn connect_with_deadline(
+    options: &OpenOptions,
+    deadline: Instant,
+) -> BoxFuture<'_, Result<Link, OpenError>> {
     Box::pin(async move {
         let server = &options.server;
         let late = |stage| move |_elapsed| OpenError::TimedOut { server: server.clone(), stage };

@@ -10,7 +10,7 @@ use futures_util::future::{BoxFuture, select_ok};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::polling::{self, Polling};
-use super::stream::{OPEN_TIMEOUT, OpenError, OpenOptions, connect_by};
+use super::stream::{OPEN_TIMEOUT, OpenError, OpenOptions, connect_with_deadline};
 use super::websocket::{self, Control};
 
 /// How long to wait for the response to an upgrade request before trying polling in parallel. Some
@@ -41,7 +41,7 @@ pub(crate) fn open(
             return Ok(use_polling(polling, &"no messages arrived on the previous WebSocket"));
         }
 
-        let link = connect_by(options, deadline).await?;
+        let link = connect_with_deadline(options, deadline).await?;
         let mut upgrade = websocket::upgrade_with_deadline(options, link, deadline);
         let delayed_polling = async {
             sleep(UPGRADE_DELAY).await;
@@ -82,7 +82,7 @@ async fn fall_back_to_polling(
 ) -> Result<Transport, OpenError> {
     let polling = match polling::open(options, deadline).await {
         Ok(Some(polling)) => polling,
-        Err(fatal) if fatal.is_hopeless() => return Err(fatal),
+        Err(fatal) if fatal.is_permanent() => return Err(fatal),
         Ok(None) | Err(_) => return Err(error),
     };
 

@@ -20,7 +20,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::secret_trust::{self, Unproven};
 use super::stream::{
-    ByteStream, CONTROL_PATH, Link, OPEN_TIMEOUT, OpenError, OpenOptions, OpenStage, connect_by,
+    ByteStream, CONTROL_PATH, Link, OPEN_TIMEOUT, OpenError, OpenOptions, OpenStage, connect_with_deadline,
 };
 use super::url::ServerUrl;
 
@@ -59,12 +59,12 @@ impl std::fmt::Debug for Control {
 /// # Errors
 /// See [`OpenError`].
 pub(crate) async fn open(options: &OpenOptions) -> Result<Control, OpenError> {
-    open_by(options, Instant::now() + OPEN_TIMEOUT).await
+    open_with_deadline(options, Instant::now() + OPEN_TIMEOUT).await
 }
 
 /// Like [`open`], but with an explicit deadline.
-async fn open_by(options: &OpenOptions, deadline: Instant) -> Result<Control, OpenError> {
-    let link = connect_by(options, deadline).await?;
+async fn open_with_deadline(options: &OpenOptions, deadline: Instant) -> Result<Control, OpenError> {
+    let link = connect_with_deadline(options, deadline).await?;
     upgrade_with_deadline(options, link, deadline).await
 }
 

@@ -383,7 +383,7 @@ impl ConnectFailures {
     /// The error, if waiting does not help with any server and there will be no others: then the user has to change something.
     pub(crate) fn hopeless(&self) -> Option<Arc<OpenError>> {
         let hopeless = |(_, failure): &(String, Option<ConnectFailure>)| match failure {
-            Some(ConnectFailure::Open(error)) if error.is_hopeless() => Some(Arc::clone(error)),
+            Some(ConnectFailure::Open(error)) if error.is_permanent() => Some(Arc::clone(error)),
             _ => None,
         };
         if self.may_grow {

@@ -82,7 +82,7 @@ impl BrokerTask {
                 self.publish(&cluster, Sender::Server, &judged);
             }
             Event::Introduced { cluster, ticket, from, to, presences: [a, b] } => {
-                self.tell_relays(&cluster, StunRequest::Introduced { a, b, lifetime: PAIR_LIFETIME });
+                self.notify_relays(&cluster, StunRequest::Introduced { a, b, lifetime: PAIR_LIFETIME });
                 info!(%cluster, %ticket, %from, %to, "peers introduced");
                 self.meetings.introduced();
                 let status = events::Event::NodeStatus {
@@ -115,9 +115,9 @@ impl BrokerTask {
 
     fn end_at_relays(&mut self, cluster: &ClusterName, node: NodeId, presence: PresenceId) {
         if self.broker.is_removed(cluster, &node) {
-            self.tell_relays(cluster, StunRequest::removed(presence));
+            self.notify_relays(cluster, StunRequest::removed(presence));
         }
-        self.tell_relays(cluster, StunRequest::Ended { presence });
+        self.notify_relays(cluster, StunRequest::Ended { presence });
     }
 
     fn judged_unfit(&self, cluster: &ClusterName, node: NodeId, status: &'static str, code: Code) {
@@ -131,7 +131,7 @@ impl BrokerTask {
 
     /// Writes a refused join to the audit log, at a bounded rate.
     pub(super) fn note_refusal(&mut self, actor: Actor, cluster: &ClusterName, error: &ServiceError) {
-        if let Some(left_out) = self.noted_refusals.pass(Instant::now()) {
+        if let Some(left_out) = self.audited_rejections.pass(Instant::now()) {
             self.service.note_refusal(UnixMs::now(), actor, cluster.to_string(), error, left_out);
         }
     }

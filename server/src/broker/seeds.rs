@@ -48,7 +48,7 @@ impl BrokerTask {
 
     /// Notifies all relays that are available to a cluster of an event, such as an introduction or
     /// the end of a session.
-    pub(super) fn tell_relays(&mut self, cluster: &ClusterName, request: StunRequest) {
+    pub(super) fn notify_relays(&mut self, cluster: &ClusterName, request: StunRequest) {
         self.stun.tell(request);
         self.sites.links.request(cluster, None, request);
     }
@@ -95,7 +95,7 @@ impl BrokerTask {
     ///
     /// If there is only one, it is omitted. That seed is this server, possibly at an address that
     /// the node cannot reach.
-    pub(super) fn name_seeds(&self, welcome: &mut Welcome) {
+    pub(super) fn add_seeds_to_welcome(&self, welcome: &mut Welcome) {
         let Ok(cluster) = self.service.cluster(&welcome.certificate.cluster) else { return };
 
         if cluster.seeds.iter().filter(|seed| seed.approved).count() > 1 {

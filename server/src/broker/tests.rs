@@ -80,7 +80,7 @@ pub(crate) async fn rig() -> Rig {
         &access(),
         Arc::clone(&service),
         broker_requests,
-        StunEnds { channels, sites, homes: Arc::default() },
+        StunServers { channels, sites, homes: Arc::default() },
         tasks.clone(),
     );
     let halt = CancellationToken::new();

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::addons::{self, Addons};
-use crate::broker::{BrokerTask, StunEnds};
+use crate::broker::{BrokerTask, StunServers};
 use crate::config::data_dir::DataDir;
 use crate::config::data_dir::files;
 use crate::config::{AccessLimits, ServeConfig};
@@ -315,7 +315,7 @@ fn broker(
     config: &ServeConfig,
     service: &Arc<Service>,
     requests: BrokerEnd,
-    stun: StunEnds,
+    stun: StunServers,
     relay: RelayAccess,
     tasks: &ServerTasks,
 ) -> Result<BrokerTask, StartError> {

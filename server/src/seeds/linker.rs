@@ -185,7 +185,8 @@ impl Linker {
 
     /// Stores the result of a seed check in the registry. Errors are only logged.
     pub(super) async fn note(&self, cluster: &ClusterName, seed: SeedRow, checked: Checked) {
-        if let Err(error) = self.service.note_seed_check(UnixMs::now(), cluster.as_str(), seed, checked).await
+        if let Err(error) =
+            self.service.record_seed_check(UnixMs::now(), cluster.as_str(), seed, checked).await
         {
             warn!(%error, "failed to save seed check result");
         }

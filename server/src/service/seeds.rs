@@ -265,7 +265,7 @@ impl Service {
     /// `probed` is the seed as it was when the verification started. The result is discarded if the
     /// seed has since been deleted, if its address or key has changed, or if its invitation is
     /// still pending.
-    pub(crate) async fn note_seed_check(
+    pub(crate) async fn record_seed_check(
         &self,
         now: UnixMs,
         cluster: &str,

@@ -186,7 +186,7 @@ impl StunServer {
                 Some(Due::Pruned) => {}
                 Some(Due::Ended) => self.counters.relay.ended += 1,
                 Some(Due::Refused(allocation)) => {
-                    self.refuse_allocate(&allocation, TurnError::InsufficientCapacity);
+                    self.reject_allocate(&allocation, TurnError::InsufficientCapacity);
                 }
                 Some(Due::Open(key)) => self.open_sockets(now, key),
             }

@@ -25,13 +25,13 @@ impl Agent {
         self.timers.set(Timer::Detours, self.detours.map(|_| now + SEARCH_INTERVAL));
         let direct = self.peers.iter().filter(|(_, peer)| peer.is_direct());
         let mut near: Vec<(Duration, NodeId)> =
-            direct.filter_map(|(id, peer)| Some((peer.path.usual_trip()?, *id))).collect();
+            direct.filter_map(|(id, peer)| Some((peer.path.smoothed_rtt()?, *id))).collect();
         near.sort_unstable();
         // A carrier would learn of a peer that the rules may hide from it.
         let is_on = self.detours.is_some() && !self.env.has_rules;
         for id in self.peers.keys().copied().collect::<Vec<NodeId>>() {
             let Some(path) = self.peers.get(&id).map(|peer| &peer.path) else { continue };
-            let trip = path.usual_trip().filter(|_| is_on && path.is_busy(now));
+            let trip = path.smoothed_rtt().filter(|_| is_on && path.is_busy(now));
             let nearer = near.iter().take_while(|(near, _)| trip.is_some_and(|trip| *near < trip));
             let carriers: Vec<NodeId> = nearer
                 .map(|(_, carrier)| *carrier)

@@ -20,7 +20,7 @@ use crate::requests::Purpose;
 use crate::{nat, path};
 
 /// The host, relayed and port-mapped candidates that were last sent to the server, in that order.
-pub(super) type ToldCandidates = [Vec<SocketAddr>; 3];
+pub(super) type ReportedCandidates = [Vec<SocketAddr>; 3];
 
 impl Agent {
     /// Handles the start of a session. The server has no state from earlier sessions, so the node
@@ -40,7 +40,7 @@ impl Agent {
         let supports_leases = membership.leases;
         let previous = self.membership.as_ref().map(|previous| &previous.certificate.name);
         let is_renamed = previous.is_some_and(|previous| *previous != membership.certificate.name);
-        self.settle_in(now, membership);
+        self.apply_membership(now, membership);
 
         self.restore_access(now);
         self.send_member_report();
@@ -60,14 +60,14 @@ impl Agent {
         if is_renamed {
             // Peers only learn a node's name from its certificate, which they receive in an
             // introduction.
-            for peer in self.reached_peers() {
+            for peer in self.peers_to_reintroduce() {
                 self.ask_anew(now, peer);
             }
         }
     }
 
     /// Handles the loss of the session, and stops the activities that depend on the server.
-    pub(super) fn presence_ended(&mut self, now: Instant) {
+    pub(super) fn session_ended(&mut self, now: Instant) {
         self.reset_power();
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
@@ -86,7 +86,7 @@ impl Agent {
         let Some(previous) = self.membership.clone() else { return };
         let Resumption { effective, now_unix_ms, stun, revoked, leaderless, has_rules, .. } = resumption;
 
-        self.presence_ended(now);
+        self.session_ended(now);
         if !self.is_acceptable_network(&previous, effective) {
             return self.reject_network_change(now, &previous, effective);
         }
@@ -120,7 +120,7 @@ impl Agent {
 
     /// Stores the membership, starts the activities that the cluster's effective network allows,
     /// and stops all others.
-    pub(super) fn settle_in(&mut self, now: Instant, mut membership: Welcomed) {
+    pub(super) fn apply_membership(&mut self, now: Instant, mut membership: Welcomed) {
         // A resting node sends no STUN requests, so it sets the credential aside for later.
         self.power.stun = if self.env.is_resting { membership.stun.take() } else { None };
 
@@ -196,7 +196,7 @@ impl Agent {
         };
         self.control.set_misplaced(&mut self.env, now, is_misplaced);
 
-        self.settle_in(now, membership);
+        self.apply_membership(now, membership);
         for number in requests_to_resend {
             self.send_request(now, number);
         }
@@ -286,7 +286,7 @@ impl Agent {
 
         if has_moved {
             self.survey.reset(&mut self.env);
-            for peer in self.reached_peers() {
+            for peer in self.peers_to_reintroduce() {
                 self.ask_anew(now, peer);
             }
         }
@@ -295,7 +295,7 @@ impl Agent {
     /// Handles a NAT rebinding, which gives the node a new external address.
     pub(super) fn rebound(&mut self, now: Instant) {
         self.follow_with_relays(now);
-        for peer in self.reached_peers() {
+        for peer in self.peers_to_reintroduce() {
             self.feed_path(now, peer, path::Input::Rebound);
         }
     }
@@ -335,7 +335,7 @@ impl Agent {
     /// Sends the server this node's view of the members in the cluster layer. The server discards
     /// the report when the session ends.
     pub(super) fn send_member_report(&mut self) {
-        if self.reads_new_types()
+        if self.server_accepts_new_types()
             && let Some(report) = &self.member_report
         {
             self.env.send(ClientMessage::Members(report.clone()));
@@ -343,7 +343,7 @@ impl Agent {
     }
 
     /// Returns whether the current server tolerates message types that were added after revision 0.
-    pub(super) fn reads_new_types(&self) -> bool {
+    pub(super) fn server_accepts_new_types(&self) -> bool {
         let revision = self.membership.as_ref().map(|server| server.revision);
         self.control.is_member() && revision.is_some_and(|revision| revision >= IGNORES_NEW_TYPES)
     }

@@ -34,7 +34,7 @@ impl Agent {
 
     /// Sends the offers if they have changed, now or as soon as the minimum interval allows.
     pub(super) fn send_offers(&mut self, now: Instant) {
-        if self.offers.own == self.offers.reported || !self.reads_new_types() {
+        if self.offers.own == self.offers.reported || !self.server_accepts_new_types() {
             return;
         }
         let wait = self.offers.next.filter(|next| now < *next);

@@ -65,7 +65,7 @@ pub(super) struct Peer {
 impl Peer {
     /// Returns whether `name_or_id` refers to this peer. A name only matches while the peer is
     /// online.
-    pub(super) fn answers_to(&self, id: &NodeId, name_or_id: &str) -> bool {
+    pub(super) fn matches_name_or_id(&self, id: &NodeId, name_or_id: &str) -> bool {
         means_node(name_or_id, id, self.name.as_str())
             && (self.is_present || name_or_id.parse::<NodeId>().is_ok())
     }
@@ -295,7 +295,12 @@ impl Agent {
     }
 
     /// Routes a check response to the path that sent the check.
-    pub(super) fn check_answered(&mut self, now: Instant, pair: CandidatePair, response: &Datagram<'_>) {
+    pub(super) fn handle_check_response(
+        &mut self,
+        now: Instant,
+        pair: CandidatePair,
+        response: &Datagram<'_>,
+    ) {
         match self.budget.sent.get(&response.id()) {
             Some(sent) if self.peers.contains_key(&sent.peer) => {
                 self.feed_path(now, sent.peer, Input::CheckResponse { pair, answer: response });
@@ -318,7 +323,7 @@ impl Agent {
     }
 
     /// Returns up to [`MAX_REINTRODUCTIONS`] peers that have an open path.
-    pub(super) fn reached_peers(&self) -> Vec<NodeId> {
+    pub(super) fn peers_to_reintroduce(&self) -> Vec<NodeId> {
         let connected = self.peers.iter().filter(|(_, peer)| peer.path.is_open());
         connected.map(|(id, _)| *id).take(MAX_REINTRODUCTIONS).collect()
     }
@@ -409,7 +414,7 @@ impl Agent {
                 }
             }
             PathOutput::BlackHole(drops) => {
-                if self.reads_new_types() {
+                if self.server_accepts_new_types() {
                     self.env.send(ClientMessage::BlackHole { peer, drops });
                 }
             }
@@ -527,7 +532,7 @@ impl Agent {
 
         let was_open = self.peers.get(&peer).is_some_and(|peer| peer.path.is_open());
         self.feed_path(now, peer, Input::Release);
-        if was_open && self.reads_new_types() {
+        if was_open && self.server_accepts_new_types() {
             self.env.send(ClientMessage::PathEnded { peer });
         }
 

@@ -147,7 +147,7 @@ impl Agent {
         self.nat.stop(&mut self.env);
         self.nat.forget(&mut self.env);
         if let Some(membership) = self.membership.clone() {
-            self.settle_in(now, membership);
+            self.apply_membership(now, membership);
         }
         self.end_relays(now);
         // The relays find out anew whether the node needs an allocation in advance.
@@ -165,7 +165,7 @@ impl Agent {
         self.env.is_resting = false;
         self.power.waking_until = Some(now + WAKE_TIMEOUT);
         self.control.wake(&mut self.env, now);
-        self.settle_in(now, membership);
+        self.apply_membership(now, membership);
     }
 
     fn suspend(&mut self, now: Instant) {

@@ -66,7 +66,7 @@ impl Agent {
 
     /// Requests new introductions for the direct paths. Relayed paths schedule their own upgrades.
     pub(super) fn review_paths(&mut self, now: Instant) {
-        for id in self.reached_peers() {
+        for id in self.peers_to_reintroduce() {
             if self.peers.get(&id).is_some_and(|peer| peer.is_direct()) {
                 self.ask_anew(now, id);
             }

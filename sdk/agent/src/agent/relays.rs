@@ -78,7 +78,7 @@ impl Agent {
     /// delay, and only if the relay is full for all nodes.
     fn try_next_relay(&mut self, now: Instant) {
         let Some(key) = self.relays.home.key() else { return };
-        if self.sites.note_refusal(now, key, &self.relay_list.closed) {
+        if self.sites.handle_relay_full(now, key, &self.relay_list.closed) {
             self.choose_relay();
             self.want_home_relay(now);
         }
@@ -303,7 +303,7 @@ impl Agent {
 
         match datagram.class() {
             Class::Request => self.check(now, pair, &datagram),
-            Class::Success | Class::Error => self.check_answered(now, pair, &datagram),
+            Class::Success | Class::Error => self.handle_check_response(now, pair, &datagram),
             Class::Indication => {}
         }
     }

@@ -27,7 +27,7 @@ impl Agent {
     pub(super) fn connect(&mut self, now: Instant, request: u32, peer: String, wait: bool) {
         self.cancel_connect(request);
         let mut peers = self.peers.iter();
-        let reached = peers.find(|(id, known)| known.path.is_open() && known.answers_to(id, &peer));
+        let reached = peers.find(|(id, known)| known.path.is_open() && known.matches_name_or_id(id, &peer));
         if let Some((&id, _)) = reached {
             self.feed_path(now, id, path::Input::Hold);
             self.feed_path(now, id, path::Input::Reused);

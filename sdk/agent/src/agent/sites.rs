@@ -182,7 +182,7 @@ impl Sites {
     /// relay to try.
     ///
     /// If there is none, the node stays with this relay and retries later.
-    pub(super) fn note_refusal(&mut self, now: Instant, key: IpAddr, closed: &[IpAddr]) -> bool {
+    pub(super) fn handle_relay_full(&mut self, now: Instant, key: IpAddr, closed: &[IpAddr]) -> bool {
         self.refusals.retain(|(known, at)| *known != key && now < *at + REFUSAL_LIFETIME);
 
         let has_other = self

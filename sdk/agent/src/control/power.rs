@@ -87,7 +87,7 @@ impl Control {
     pub(crate) fn resume(&mut self, now: Instant) -> bool {
         let State::Suspended { retry_at } = self.state else { return false };
         self.state = State::Waiting { until: retry_at.unwrap_or(now), is_optional: false, is_ordered: false };
-        self.away_since = Some(now);
+        self.offline_since = Some(now);
         self.retry_now(now);
         true
     }

@@ -161,7 +161,7 @@ impl Observer {
     }
 
     /// Ensures that the next request is sent no later than `at`.
-    pub(crate) fn look_by(&mut self, at: Instant) {
+    pub(crate) fn refresh_by(&mut self, at: Instant) {
         if let State::Idle { until } = &mut self.state {
             *until = at.min(*until);
         }
@@ -171,7 +171,7 @@ impl Observer {
     /// unconfirmed for more than `max_age`.
     ///
     /// A request that is already due or in flight is not rescheduled.
-    pub(crate) fn look_at(&mut self, now: Instant, at: Instant, max_age: Duration) {
+    pub(crate) fn schedule_refresh_at(&mut self, now: Instant, at: Instant, max_age: Duration) {
         self.before_check = Some(at);
 
         if let (State::Idle { until }, Some((_, confirmed_at))) = (&mut self.state, self.mapped)
@@ -183,7 +183,7 @@ impl Observer {
 
     /// Returns whether the server has confirmed the mapping since `since`, or at most `tolerance`
     /// before it.
-    pub(crate) fn has_looked_since(&self, since: Instant, tolerance: Duration) -> bool {
+    pub(crate) fn is_confirmed_since(&self, since: Instant, tolerance: Duration) -> bool {
         self.mapped.is_some_and(|(_, confirmed_at)| confirmed_at + tolerance >= since)
     }
 

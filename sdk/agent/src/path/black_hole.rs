@@ -91,7 +91,7 @@ impl PathAgent {
     fn run_test(&mut self, cx: &mut Context<'_>, test: SizeTest) {
         self.detector.test = Some(test);
         self.send_probe(test.probed_at, cx, test.pair);
-        let wait = self.pairs.usual_trip().unwrap_or_default() + ANSWER_MARGIN;
+        let wait = self.pairs.smoothed_rtt().unwrap_or_default() + ANSWER_MARGIN;
         self.timers.set(Timer::SizeTest, Some(test.probed_at + wait));
     }
 
@@ -135,7 +135,7 @@ impl PathAgent {
         let Some(pair) = self.path().map(|path| path.pair).filter(|pair| self.pairs.is_valid(*pair)) else {
             return;
         };
-        let wait = 2 * self.pairs.usual_trip().unwrap_or_default() + SILENCE_MARGIN;
+        let wait = 2 * self.pairs.smoothed_rtt().unwrap_or_default() + SILENCE_MARGIN;
         let is_proof = |test: SizeTest| {
             test.pair == pair
                 && test.is_doubted

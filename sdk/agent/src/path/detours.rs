@@ -40,7 +40,7 @@ const RTT_WEIGHT: u32 = 8;
 /// The measurements of the route through one carrier.
 #[derive(Debug)]
 struct Route {
-    usual_trip: Option<Duration>,
+    smoothed_rtt: Option<Duration>,
     /// When the route is checked next.
     due: Instant,
     unanswered: u32,
@@ -50,7 +50,7 @@ struct Route {
 
 impl Route {
     fn new(now: Instant) -> Self {
-        Self { usual_trip: None, due: now, unanswered: 0, quicker_since: None, rests_until: None }
+        Self { smoothed_rtt: None, due: now, unanswered: 0, quicker_since: None, rests_until: None }
     }
 
     fn is_measured(&self) -> bool {
@@ -75,7 +75,7 @@ impl Detours {
     /// The detour that is taken, and its usual round trip.
     fn taken(&self) -> Option<(NodeId, Duration)> {
         let carrier = self.taken?;
-        Some((carrier, self.routes.get(&carrier)?.usual_trip?))
+        Some((carrier, self.routes.get(&carrier)?.smoothed_rtt?))
     }
 
     /// These peers may carry, the nearest first.
@@ -109,7 +109,7 @@ impl Detours {
                 self.taken = self.taken.filter(|taken| taken != carrier);
                 continue;
             }
-            let trip = route.usual_trip.filter(|_| self.taken == Some(*carrier));
+            let trip = route.smoothed_rtt.filter(|_| self.taken == Some(*carrier));
             route.due = now + trip.map_or(CHECK_INTERVAL, |trip| trip * 2 + ANSWER_MARGIN);
             route.unanswered += 1;
             due.push(*carrier);
@@ -122,8 +122,8 @@ impl Detours {
         let in_use = self.taken().map_or(own_trip, |(_, trip)| trip);
         let is_taken = self.taken == Some(carrier);
         let Some(route) = self.routes.get_mut(&carrier).filter(|route| route.is_measured()) else { return };
-        let usual = route.usual_trip.map_or(trip, |usual| (usual * (RTT_WEIGHT - 1) + trip) / RTT_WEIGHT);
-        (route.usual_trip, route.unanswered) = (Some(usual), 0);
+        let usual = route.smoothed_rtt.map_or(trip, |usual| (usual * (RTT_WEIGHT - 1) + trip) / RTT_WEIGHT);
+        (route.smoothed_rtt, route.unanswered) = (Some(usual), 0);
         route.due = now + if is_taken { ACTIVE_CHECK_INTERVAL } else { CHECK_INTERVAL };
         if is_taken {
             self.taken = self.taken.filter(|_| usual < own_trip);
@@ -180,7 +180,7 @@ impl PathAgent {
 
     /// A check was answered that went through this peer.
     pub(super) fn carrier_answered(&mut self, now: Instant, carrier: NodeId, trip: Duration) {
-        if let Some(own_trip) = self.pairs.usual_trip() {
+        if let Some(own_trip) = self.pairs.smoothed_rtt() {
             self.detour_by(|detours| detours.answered(now, carrier, trip, own_trip));
         }
     }

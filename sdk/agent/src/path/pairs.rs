@@ -212,7 +212,7 @@ impl Pairs {
     }
 
     /// Returns the smoothed RTT of the selected pair.
-    pub(super) fn usual_trip(&self) -> Option<Duration> {
+    pub(super) fn smoothed_rtt(&self) -> Option<Duration> {
         self.selected.and_then(|selected| self.valid.get(&selected)).map(|valid| valid.smoothed)
     }
 
@@ -465,7 +465,7 @@ impl Pairs {
     }
 
     /// Schedules an immediate check of every pair that has none outstanding, if data is flowing.
-    pub(super) fn check_spares(&mut self, now: Instant) {
+    pub(super) fn check_responsive_pairs(&mut self, now: Instant) {
         if !self.is_busy(now) {
             return;
         }
@@ -641,7 +641,7 @@ impl Pairs {
     }
 
     /// Returns whether any valid pair uses one of this node's allocations.
-    pub(super) fn use_relay(&self) -> bool {
+    pub(super) fn uses_any_allocation(&self) -> bool {
         self.valid.keys().any(|pair| matches!(pair.base, Base::Relay(_)))
     }
 

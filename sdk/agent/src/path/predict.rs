@@ -48,11 +48,11 @@ impl PathAgent {
     }
 
     /// Where no data waits, leaves out the private addresses that have led nowhere before, if the peer has a public one.
-    pub(super) fn skip_failed_private(&mut self, candidates: &mut Vec<CandidatePair>, is_unhurried: bool) {
+    pub(super) fn skip_failed_private(&mut self, candidates: &mut Vec<CandidatePair>, is_path_idle: bool) {
         let private =
             candidates.iter().map(|pair| pair.remote).filter(|remote| !addr::is_public(remote.ip()));
         let tried = std::mem::replace(&mut self.tried_private, private.collect());
-        if is_unhurried && self.tried_private.len() < candidates.len() {
+        if is_path_idle && self.tried_private.len() < candidates.len() {
             candidates.retain(|pair| !tried.contains(&pair.remote) || self.pairs.is_valid(*pair));
         }
     }
@@ -81,11 +81,11 @@ impl PathAgent {
                 direct.map(|candidate| CandidatePair::main(addr::unmap(candidate.addr))).collect();
             // Plans are about IPv4, whose NATs they know.
             if pairs.iter().all(|pair| pair.remote.is_ipv4()) {
-                punch.settle_for_relay(&pairs);
+                punch.mark_relay_only(&pairs);
             }
         }
         let counts = |behavior: NatBehavior| matches!(behavior.allocator, Some(Allocator::Sequential { .. }));
-        punch.counts_on = own.is_some_and(counts);
+        punch.has_sequential_ports = own.is_some_and(counts);
         open_nats(cx, punch, start, introduced);
         self.start_guesses(cx, punch, start, introduced);
     }
@@ -132,7 +132,7 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &I
         // The peer takes any sign of this side for a sign that its NAT is open, and checks by a relay do not wait for the start.
         if is_own && start >= punch.introduced + CHECK_DELAY {
             punch.open_first(&pairs, punch.introduced, start);
-            punch.hold_none();
+            punch.disable_early_release();
         } else if is_own {
             // An opener would delay the check, because packets to one address are paced.
             punch.add_late(punch.introduced, &pairs);
@@ -144,7 +144,7 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &I
     // from it would be early. Once it is seen the server introduces both anew.
     let is_seen = |pair: &CandidatePair| cx.is_observed[usize::from(pair.remote.is_ipv6())];
     let (pairs, unseen): (Vec<CandidatePair>, Vec<CandidatePair>) = pairs.into_iter().partition(is_seen);
-    punch.only_answer(&unseen);
+    punch.cancel_checks(&unseen);
     let has_relay = cx.allocations.can_relay();
     let (opens_at, wait) = match punch.plan {
         Plan::Spread { sockets } => (start, guessed_after(sockets) + GUESSING_TIME),
@@ -154,7 +154,7 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &I
     };
     punch.open_first(&pairs, opens_at, start + wait);
     if matches!(punch.plan, Plan::Spread { .. }) {
-        punch.hold_none();
+        punch.disable_early_release();
     }
 }
 

@@ -87,7 +87,7 @@ pub(super) struct Punch {
     pub(super) is_probe: bool,
     /// Whether the path was open and idle when the ticket arrived, so that no data is waiting for a
     /// new pair.
-    pub(super) is_unhurried: bool,
+    pub(super) is_path_idle: bool,
     /// Whether the peer has to send first, even to a relay, because an early inbound packet would
     /// change its NAT mapping.
     pub(super) is_peer_first: bool,
@@ -109,10 +109,10 @@ pub(super) struct Punch {
     pub(super) plan: Plan,
     /// Whether this node's NAT assigns ports sequentially, in which case the last known port is out
     /// of date after this ticket.
-    pub(super) counts_on: bool,
+    pub(super) has_sequential_ports: bool,
     guesses: Option<Guesses>,
     /// Whether the known NAT behaviors rule out a direct path.
-    pub(super) settles_for_relay: bool,
+    pub(super) is_relay_only: bool,
     /// The targets that still need an opener: a check with a low TTL that opens this node's NAT but
     /// expires before it reaches the peer's NAT.
     openers: VecDeque<CandidatePair>,
@@ -132,7 +132,7 @@ impl Punch {
             since,
             is_active: true,
             is_probe: false,
-            is_unhurried: false,
+            is_path_idle: false,
             skip_report: false,
             is_peer_first: false,
             // A ticket must not expire before it starts.
@@ -144,9 +144,9 @@ impl Punch {
             targets: SmallMap::default(),
             due: SmallTimers::default(),
             plan: Plan::Checks,
-            counts_on: false,
+            has_sequential_ports: false,
             guesses: None,
-            settles_for_relay: false,
+            is_relay_only: false,
             openers: VecDeque::new(),
             opens_at: start,
             deferred: Vec::new(),
@@ -168,8 +168,8 @@ impl Punch {
     ///
     /// The `blocked` direct targets are still checked in case the prediction is wrong, but only
     /// once each if the path is idle.
-    pub(super) fn settle_for_relay(&mut self, blocked: &[CandidatePair]) {
-        self.settles_for_relay = true;
+    pub(super) fn mark_relay_only(&mut self, blocked: &[CandidatePair]) {
+        self.is_relay_only = true;
 
         for pair in blocked {
             if let Some(target) = self.targets.get_mut(pair) {
@@ -193,13 +193,13 @@ impl Punch {
     }
 
     /// Prevents the peer's checks from releasing the deferred checks early.
-    pub(super) fn hold_none(&mut self) {
+    pub(super) fn disable_early_release(&mut self) {
         self.deferred.clear();
     }
 
     /// Cancels the scheduled checks to these targets. They are then only checked if the peer sends
     /// from them.
-    pub(super) fn only_answer(&mut self, targets: &[CandidatePair]) {
+    pub(super) fn cancel_checks(&mut self, targets: &[CandidatePair]) {
         for &target in targets {
             self.due.set(target, None);
         }
@@ -351,11 +351,11 @@ impl Punch {
         let Some(target) = self.targets.get_mut(&pair) else { return };
 
         let intervals = if target.is_relay { &RELAY_INTERVALS_MS[..] } else { &INTERVALS_MS[..] };
-        let skipped = if self.is_unhurried { IDLE_SKIPPED_INTERVALS } else { 0 };
+        let skipped = if self.is_path_idle { IDLE_SKIPPED_INTERVALS } else { 0 };
         let interval_ms = intervals[(target.checks_sent as usize + skipped).min(intervals.len() - 1)];
         target.checks_sent += 1;
 
-        let limit = match (target.is_blocked, self.is_unhurried) {
+        let limit = match (target.is_blocked, self.is_path_idle) {
             (true, true) => 1,
             (false, true) => MAX_IDLE_CHECKS_PER_TARGET,
             (_, false) => MAX_CHECKS_PER_TARGET,
@@ -385,7 +385,7 @@ impl Punch {
         }
 
         let target = self.targets.get_or_insert(pair, Target::default());
-        if self.is_unhurried && target.checks_sent > 0 {
+        if self.is_path_idle && target.checks_sent > 0 {
             // The previous check may have gotten through. If not, the regular schedule retries it.
             return;
         }
@@ -403,7 +403,7 @@ impl Punch {
         }
         self.due.set(pair, None);
 
-        if kind == PathKind::Relayed && self.settles_for_relay {
+        if kind == PathKind::Relayed && self.is_relay_only {
             self.end_early(now + RELAYED_SETTLE_TIMEOUT);
         }
 

@@ -36,7 +36,7 @@ impl PathAgent {
 
         let mut punch = Punch::new(now, introduced.since, start, expires_at);
         punch.is_active = introduced.is_active;
-        punch.is_unhurried = is_idle;
+        punch.is_path_idle = is_idle;
         punch.is_probe = introduced.is_probe;
         punch.skip_report =
             is_idle_direct && self.tickets.is_empty() && !introduced.is_asked && !introduced.is_probe;
@@ -64,7 +64,7 @@ impl PathAgent {
             }
         }
 
-        self.settles_for_relay = punch.settles_for_relay;
+        self.is_relay_only = punch.is_relay_only;
         self.is_cheap_to_punch = matches!(punch.plan, Plan::Checks);
         self.is_strict =
             introduced.peer.and_then(|nat| nat.filtering) == Some(Filtering::AddressAndPortDependent);
@@ -91,7 +91,7 @@ impl PathAgent {
     /// Stops the scheduled checks of older tickets that no data is waiting for. They list the
     /// peer's previous addresses, whereas a new ticket lists its current ones.
     fn supersede_idle_tickets(&mut self) {
-        for (ticket, punch) in self.tickets.iter_mut().filter(|(_, punch)| punch.is_unhurried) {
+        for (ticket, punch) in self.tickets.iter_mut().filter(|(_, punch)| punch.is_path_idle) {
             punch.supersede();
             self.timers.set(Timer::Ticket(*ticket), Some(punch.deadline()));
         }
@@ -195,7 +195,7 @@ impl PathAgent {
             // recently. Many guesses may have arrived since the selected pair was last checked.
             self.pairs.check_selected(now);
         }
-        if punch.counts_on {
+        if punch.has_sequential_ports {
             self.push(Output::PortsUsed);
         }
 

@@ -95,7 +95,7 @@ impl PathAgent {
     /// Whether only a relay connects the two nodes, and the selected pair survives a NAT rebinding: this node's allocation moves
     /// with it, and the peer's permission covers all ports of its IP address. If that fails, unanswered checks reveal it.
     fn is_kept_by_relay(&self, cx: &Context<'_>) -> bool {
-        let is_relayed = self.settles_for_relay && self.kind() == Some(PathKind::Relayed);
+        let is_relayed = self.is_relay_only && self.kind() == Some(PathKind::Relayed);
         let selected = self.pairs.selected().filter(|_| is_relayed);
         selected.is_some_and(|pair| cx.allocations.outlives_mapping(pair.base))
     }
@@ -108,7 +108,7 @@ impl PathAgent {
         let is_alone = is_alone || self.pairs.selected().is_some_and(|pair| self.pairs.is_silent(pair));
 
         if unanswered == SUSPICIOUS_UNANSWERED {
-            self.pairs.check_spares(now);
+            self.pairs.check_responsive_pairs(now);
             self.push(Output::Observe { since: None });
         } else if unanswered == DOUBTFUL_UNANSWERED && is_alone {
             self.push(Output::Introduce(Reason::Roam));
@@ -118,7 +118,7 @@ impl PathAgent {
     /// An open path is introduced anew, by this ticket.
     pub(super) fn introduced_anew(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
         let Some(punch) = self.tickets.get(&ticket) else { return };
-        if !punch.is_unhurried || !punch.is_active {
+        if !punch.is_path_idle || !punch.is_active {
             return self.validate_all(now, cx);
         }
         let shows_nothing_new = self.pairs.selected().is_some_and(|pair| punch.has_target(&pair));
@@ -178,7 +178,7 @@ impl PathAgent {
             ANSWER_TIMEOUT + CHECK_INTERVAL * (BUSY_CHECKS - most_checks) + self.pairs.standby_trip();
         if cause == Cause::Reused {
             // A slow path is no reason for an introduction.
-            grace += self.pairs.usual_trip().unwrap_or_default();
+            grace += self.pairs.smoothed_rtt().unwrap_or_default();
         }
         self.validation = Some(PathValidation {
             silent,

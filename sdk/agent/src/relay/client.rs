@@ -4,7 +4,7 @@
 //! never delays another. A response is only accepted if it comes from the server, arrives on the
 //! socket that sent the request, and is authenticated with the client's key. The exception is a
 //! challenge, which is unauthenticated (RFC 8489, section 9.2.5), so the client only accepts a few
-//! of them in a row. Responses are handled in [`answers`], and permissions and channels in `peers`.
+//! of them in a row. Responses are handled in [`responses`], and permissions and channels in `peers`.
 //!
 //! If the server issues mobility tickets (RFC 8016), the allocation can move to the node's new
 //! address and keep its peers, permissions and channels. Otherwise the server reports that the new
@@ -15,8 +15,8 @@
 //! to all peers. It also does not support IPv6 relaying, and it pulls in 76 crates. The server's
 //! tests use it as an independent client.
 
-mod answers;
 mod peers;
+mod responses;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -273,7 +273,7 @@ impl Client {
     }
 
     /// Returns whether the allocation can send to `remote`.
-    pub(crate) fn reaches_to(&self, remote: SocketAddr) -> bool {
+    pub(crate) fn can_reach(&self, remote: SocketAddr) -> bool {
         self.reaches()[usize::from(remote.is_ipv6())]
     }
 
@@ -287,7 +287,7 @@ impl Client {
 
     /// Returns whether `access` is for the same relay and user, ignoring the expiry time in the
     /// username.
-    pub(crate) fn is_of(&self, access: &StunAccess) -> bool {
+    pub(crate) fn matches_user(&self, access: &StunAccess) -> bool {
         let user = |name: &str| name.split_once(':').map(|(_, user)| user.to_owned());
         self.access.relay == access.relay && user(&self.access.username) == user(&access.username)
     }
@@ -320,7 +320,7 @@ impl Client {
     }
 
     /// Handles the loss of the allocation's stream.
-    pub(crate) fn broke(&mut self) {
+    pub(crate) fn on_stream_closed(&mut self) {
         self.fail(if self.is_granted() { RECONNECT_DELAY } else { RETRY_DELAY });
     }
 

@@ -83,7 +83,7 @@ impl Relays {
 
     /// Whether the allocation was made in a presence that is over, or at another relay.
     pub(super) fn is_outdated(&self, client: &Client) -> bool {
-        self.server.as_ref().is_some_and(|server| !client.is_of(&server.access))
+        self.server.as_ref().is_some_and(|server| !client.matches_user(&server.access))
     }
 
     /// Whether the allocation is on a stream, although the main socket could carry it.
@@ -123,7 +123,7 @@ impl Relays {
         }
         let could_be_better = !self.is_socket_taken()
             && self.clients.values().any(|client| client.is_granted() && self.is_substitute(client));
-        let is_needed = demand.is_any || self.is_likely(cx.network);
+        let is_needed = demand.is_any || self.expects_relaying(cx.network);
         if is_needed && self.may_try(now) && could_be_better {
             self.allocate(now, cx);
         } else if is_needed && !self.has_allocation() {
@@ -163,7 +163,7 @@ impl Relays {
         }
         self.retiring.remove(&id);
         self.lost(id);
-        self.take_news(now, env);
+        self.process_client_events(now, env);
         self.news.push_back(News::Candidates);
     }
 }

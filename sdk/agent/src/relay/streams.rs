@@ -82,7 +82,7 @@ impl Relays {
                 client.end(env, now);
             }
         }
-        self.take_news(now, env);
+        self.process_client_events(now, env);
     }
 
     /// Counts UDP as blocked if an allocation over it has ended in silence, as when a firewall or a VPN is switched on.
@@ -152,9 +152,9 @@ impl Relays {
 
         for client in self.clients.values_mut() {
             if client.access().socket == Socket::Stream(stream) {
-                client.broke();
+                client.on_stream_closed();
             }
         }
-        self.take_news(now, env);
+        self.process_client_events(now, env);
     }
 }

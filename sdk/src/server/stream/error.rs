@@ -226,7 +226,7 @@ pub enum OpenError {
 
 impl OpenError {
     /// Waiting does not help: the user has to do something.
-    pub(crate) fn is_hopeless(&self) -> bool {
+    pub(crate) fn is_permanent(&self) -> bool {
         matches!(
             self,
             Self::Sealed { .. }
@@ -267,7 +267,7 @@ impl OpenError {
             | Self::Tls { .. }
             | Self::Upgrade { .. } => true,
             Self::TimedOut { .. } => false,
-            _ => self.is_hopeless(),
+            _ => self.is_permanent(),
         }
     }
 }

@@ -293,7 +293,9 @@ async fn a_silent_server_is_given_up() {
     for (scheme, expect) in [("http", OpenStage::Upgrade), ("https", OpenStage::Tls)] {
         let (port, task) = answering(None).await;
         let deadline = Instant::now() + Duration::from_millis(200);
-        let error = open_by(&options(&format!("{scheme}://127.0.0.1:{port}")), deadline).await.unwrap_err();
+        let error = open_with_deadline(&options(&format!("{scheme}://127.0.0.1:{port}")), deadline)
+            .await
+            .unwrap_err();
         assert!(matches!(error, OpenError::TimedOut { stage, .. } if stage == expect), "{error}");
         task.abort();
     }

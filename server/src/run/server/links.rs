@@ -5,7 +5,7 @@ use std::sync::Arc;
 use meetpoint_relay::{RelayHandle, StunChannels};
 use parking_lot::Mutex;
 
-use crate::broker::StunEnds;
+use crate::broker::StunServers;
 use crate::config::ServeConfig;
 use crate::http::control::seed_links::{Links, accept_client};
 use crate::http::state::raft_group::RaftGroup;
@@ -44,7 +44,7 @@ pub(super) fn connect(
     listen_addrs: &ListenAddrs,
     relay: &RelayHandle,
     channels: StunChannels,
-) -> (Links, StunEnds) {
+) -> (Links, StunServers) {
     let homes = Homes {
         key: keys.seed_identity.key.clone(),
         identity: Arc::clone(&keys.identity),
@@ -54,6 +54,6 @@ pub(super) fn connect(
         responder: Responder::new(config, relay, listen_addrs, &keys.seed_identity.addresses),
         table: Arc::default(),
     };
-    let stun = StunEnds { channels, sites: Arc::clone(&linker.sites), homes: Arc::clone(&homes.table) };
+    let stun = StunServers { channels, sites: Arc::clone(&linker.sites), homes: Arc::clone(&homes.table) };
     (Links { linker: Arc::new(linker), homes }, stun)
 }

@@ -58,7 +58,7 @@ fn seed(service: &Service, name: &str) -> SeedRow {
 
 async fn check(service: &Service, name: &str, checked: Checked) -> SeedRow {
     let asked = seed(service, name);
-    service.note_seed_check(NOW, CLUSTER, asked, checked).await.unwrap();
+    service.record_seed_check(NOW, CLUSTER, asked, checked).await.unwrap();
     seed(service, name)
 }
 
@@ -210,14 +210,14 @@ async fn verification_results_are_stored() {
     let asked = seed(&service, "b");
     let moved = put(&service, new_seed("b@10.0.0.3:80")).await.unwrap().0;
     assert_eq!((moved.public_key, moved.status), (None, SeedStatus::Unverified));
-    service.note_seed_check(NOW, CLUSTER, asked, proven(7, "10.0.0.2")).await.unwrap();
+    service.record_seed_check(NOW, CLUSTER, asked, proven(7, "10.0.0.2")).await.unwrap();
     assert_eq!(seed(&service, "b").status, SeedStatus::Unverified, "that was said of another place");
     let pinned = NewSeed { public_key: Some(PublicKey::from(&key(8))), ..new_seed("b@10.0.0.3:80") };
     assert_eq!(put(&service, pinned).await.unwrap().0.public_key, Some(PublicKey::from(&key(8))));
     // A seed may be deleted while it is probed.
     let gone = seed(&service, "b");
     service.delete_seed(NOW, ACTOR, CLUSTER, "b").await.unwrap();
-    service.note_seed_check(NOW, CLUSTER, gone, proven(8, "10.0.0.3")).await.unwrap();
+    service.record_seed_check(NOW, CLUSTER, gone, proven(8, "10.0.0.3")).await.unwrap();
     assert!(matches!(service.seed(CLUSTER, "b"), Err(ServiceError::UnknownSeed)));
 }
 

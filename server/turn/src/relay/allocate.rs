@@ -41,7 +41,7 @@ impl StunServer {
     pub(crate) fn relay_opened(&mut self, now: Instant, id: RelayId) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(key) = relay.opened(now, id, &mut self.random) {
-            self.answer_allocate(key);
+            self.respond_to_allocate(key);
         }
     }
 
@@ -74,7 +74,7 @@ impl StunServer {
     /// Rejects the Allocate request of an allocation that could not get a port.
     fn reject_out_of_ports(&mut self, allocation: &Allocation) {
         self.refused(Quota::Ports, allocation.credential.user(), allocation.tuple.client);
-        self.refuse_allocate(allocation, Quota::Ports.error());
+        self.reject_allocate(allocation, Quota::Ports.error());
     }
 
     /// Counts a request that exceeded a quota, and records its user and source address.
@@ -84,7 +84,7 @@ impl StunServer {
     }
 
     /// Sends the deferred success response to an Allocate request.
-    pub(crate) fn answer_allocate(&mut self, key: Key) {
+    pub(crate) fn respond_to_allocate(&mut self, key: Key) {
         let Some(relay) = &self.relay else { return };
         let Some(mut writer) = relay.allocate_response(key) else { return };
         let Some(allocation) = relay.slab.get(key) else { return };
@@ -103,7 +103,7 @@ impl StunServer {
     }
 
     /// Sends a deferred error response to an Allocate request.
-    pub(crate) fn refuse_allocate(&mut self, allocation: &Allocation, error: TurnError) {
+    pub(crate) fn reject_allocate(&mut self, allocation: &Allocation, error: TurnError) {
         let mut writer = Writer::new(Class::Error, ALLOCATE, allocation.transaction_id);
         writer.error_code(error.code());
         protect(&mut writer, Some(allocation.credential.key()), allocation.has_fingerprint);

@@ -90,12 +90,12 @@ impl AllocationTable {
                 attr::DONT_FRAGMENT => dont_fragment = true,
                 kind => {
                     is_understood &= !attr::is_comprehension_required(kind)
-                        || attr::is_known_in_turn(kind, self.can_refuse_fragments);
+                        || attr::is_known_in_turn(kind, self.supports_dont_fragment);
                 }
             }
         }
 
-        if !is_understood || (dont_fragment && !self.can_refuse_fragments) {
+        if !is_understood || (dont_fragment && !self.supports_dont_fragment) {
             return drop_packet(&mut counters.dropped.malformed);
         }
         let (Some(peer), Some(payload)) = (peer, payload) else {

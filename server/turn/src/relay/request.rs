@@ -71,9 +71,9 @@ impl StunServer {
             // This may be a replay by an attacker who has read the user's first request in transit.
             return self.fail(request, None, Failure::Refused(Refusal::StaleNonce));
         }
-        let can_refuse_fragments = relay.can_refuse_fragments;
+        let supports_dont_fragment = relay.supports_dont_fragment;
         let mut list = [0; MAX_UNKNOWN];
-        let is_known = |kind| attr::is_known_in_turn(kind, can_refuse_fragments);
+        let is_known = |kind| attr::is_known_in_turn(kind, supports_dont_fragment);
         let unknown = unknown_attributes(message, is_known, &mut list);
         if !unknown.is_empty() {
             return self.fail(request, Some(&login), Failure::UnknownAttributes(unknown));

@@ -101,7 +101,7 @@ impl StunServer {
         match message.0 {
             Message::Granted { claim, lease } => {
                 let id = self.relay.as_mut()?.adopt(now, claim, lease)?;
-                self.answer_allocate(claim);
+                self.respond_to_allocate(claim);
                 Some(id)
             }
             Message::Moved(moved) => self.take_in(now, *moved),
@@ -129,7 +129,7 @@ impl StunServer {
             Message::Refused { claim } => {
                 let refused = self.relay.as_mut().and_then(|relay| relay.give_up(claim));
                 if let Some(allocation) = refused {
-                    self.refuse_allocate(&allocation, TurnError::InsufficientCapacity);
+                    self.reject_allocate(&allocation, TurnError::InsufficientCapacity);
                 }
             }
             Message::Datagram(datagram) => {

@@ -82,7 +82,7 @@ pub(crate) struct AllocationTable {
     pub(super) rules: PeerRules,
     pub(super) slab: Slab<Allocation>,
     pub(super) reservations: BTreeMap<[u8; 8], Reservation>,
-    pub(super) can_refuse_fragments: bool,
+    pub(super) supports_dont_fragment: bool,
     pub(super) introductions: Introductions,
     /// The presences of removed nodes, the oldest first.
     pub(super) removed: VecDeque<PresenceId>,
@@ -116,7 +116,7 @@ impl AllocationTable {
             rules: relay.rules.clone(),
             slab: Slab::default(),
             reservations: BTreeMap::new(),
-            can_refuse_fragments: config.dont_fragment,
+            supports_dont_fragment: config.dont_fragment,
             introductions: Introductions::default(),
             removed: VecDeque::new(),
             ledger: Ledger::default(),

@@ -204,7 +204,7 @@ fn relayed_pairs_end_when_a_direct_one_has_lasted() {
     let (mut pairs, start) = (pairs(), start_of_time());
     pairs.answered(start, &by(relayed(1), 50), MS);
     pairs.answered(start, &by(pair(2), 20), MS);
-    while pairs.use_relay() {
+    while pairs.uses_any_allocation() {
         let now = pairs.deadline().unwrap();
         while let Some((due, _)) = pairs.next_consent(now) {
             pairs.answered(now, &by(due, 30), MS);

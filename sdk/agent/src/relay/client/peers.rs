@@ -56,7 +56,7 @@ impl Client {
     pub(crate) fn permit(&mut self, env: &mut Env, now: Instant, remotes: &[SocketAddr]) {
         let mut new_peers = Vec::new();
         for &remote in remotes {
-            if !self.reaches_to(remote) || self.peers.contains_key(&remote) || self.peers.len() >= MAX_PEERS {
+            if !self.can_reach(remote) || self.peers.contains_key(&remote) || self.peers.len() >= MAX_PEERS {
                 continue;
             }
             self.peers.insert(remote, Peer { last_sent: now, has_pending_request: true, channel: None });
@@ -70,7 +70,7 @@ impl Client {
 
     /// Requests a channel to a peer. [`News::Bound`] is reported once the server confirms it.
     pub(crate) fn bind(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) {
-        if !self.reaches_to(remote) || (self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&remote)) {
+        if !self.can_reach(remote) || (self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&remote)) {
             return;
         }
 

@@ -9,8 +9,8 @@ use meetpoint_turn::{
     Secrets, StunServer, node_user,
 };
 
-use super::answers::{MAX_REDIRECTIONS, MISMATCH_RETRY_DELAY, QUOTA_RETRY_DELAY};
 use super::peers::MAX_PEERS;
+use super::responses::{MAX_REDIRECTIONS, MISMATCH_RETRY_DELAY, QUOTA_RETRY_DELAY};
 use super::*;
 use crate::api::{BackoffConfig, Config, Output, StreamId};
 use crate::stun::{self, Datagram};
