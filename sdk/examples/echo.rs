@@ -36,7 +36,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     send.finish()?;
     let answer = String::from_utf8(recv.read_to_end(1024).await?)?;
     let path = *connection.path().borrow();
-    println!("{answer:?} came back, {} by {} after {:?}", path.kind.as_str(), path.remote, path.elapsed);
+    println!(
+        "received {answer:?} ({} path via {}, found in {:?})",
+        path.kind.as_str(),
+        path.remote,
+        path.elapsed
+    );
     alice.leave().await;
     echo.await?;
     Ok(())

@@ -56,10 +56,10 @@ async fn send(node: &Node, peer: &str, path: &str) -> Result<()> {
         return Err(undelivered.into());
     }
     let way = match connection.path().borrow().kind {
-        PathKind::Relayed => "by the relay",
-        _ => "directly",
+        PathKind::Relayed => "relayed",
+        _ => "direct",
     };
-    println!("{total} bytes sent, at the end {way}");
+    println!("{total} bytes sent (final path: {way})");
     Ok(())
 }
 
@@ -67,7 +67,7 @@ async fn receive(node: &Node) -> Result<()> {
     while let Some(connection) = node.accept().await {
         tokio::spawn(async move {
             if let Err(error) = take(&connection).await {
-                eprintln!("from {}: {error}", connection.peer());
+                eprintln!("failed to receive from {}: {error}", connection.peer());
             }
         });
     }

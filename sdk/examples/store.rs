@@ -52,7 +52,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     directory.flush().await?;
-    println!("sharing {folder}; Ctrl+C ends it");
+    println!("sharing {folder}; press Ctrl-C to stop");
     tokio::select! {
         ended = tokio::signal::ctrl_c() => ended?,
         failed = keep_copies(&directory, Path::new(folder)), if is_keeping => failed?,

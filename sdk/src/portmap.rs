@@ -182,7 +182,7 @@ impl Lease {
         match timeout(REMOVAL_TIMEOUT, removal).await {
             Ok(Ok(())) => tracing::debug!(%addr, "port mapping removed"),
             Ok(Err(error)) => {
-                tracing::debug!(%addr, %error, "failed to remove port mapping; leaving it to expire")
+                tracing::debug!(%addr, %error, "failed to remove port mapping; leaving it to expire");
             }
             Err(_) => tracing::debug!(%addr, "timed out removing port mapping; leaving it to expire"),
         }

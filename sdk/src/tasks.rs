@@ -256,9 +256,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn kind_of_task_decides_whether_its_end_fails_the_owner() {
-        let panicked = Some("the task \"a\" panicked: a bug");
+        let panicked = Some("task \"a\" panicked: a bug");
         check(|tasks| tasks.spawn_essential("a", panics()), panicked).await;
-        check(|tasks| tasks.spawn_essential("a", async {}), Some("the task \"a\" returned early")).await;
+        check(|tasks| tasks.spawn_essential("a", async {}), Some("task \"a\" returned early")).await;
         check(|tasks| tasks.spawn("a", panics()), panicked).await;
         check(|tasks| tasks.spawn("a", async {}), None).await;
         check(|tasks| drop(tasks.spawn_isolated("a", panics())), None).await;

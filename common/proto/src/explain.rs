@@ -160,7 +160,7 @@ pub fn prospect(a: &Party<'_>, b: &Party<'_>) -> Prospect {
     }
 }
 
-/// The prospect between a NAT with endpoint-independent mapping (`stable`) and a symmetric NAT. It depends on
+/// The prospect between a NAT with one mapping for all destinations (`stable`) and a symmetric NAT. It depends on
 /// the filtering of `stable`.
 fn by_filter(stable: NatBehavior) -> Prospect {
     match stable.filtering {
@@ -184,6 +184,8 @@ const fn is_foreseeable(behavior: &NatBehavior) -> bool {
 }
 
 /// The common name of the node's type of NAT.
+///
+/// These texts must not change, because `meetpoint netcheck --json` reports them as `nat.kind`.
 #[must_use]
 pub fn nat(behavior: Option<NatBehavior>) -> &'static str {
     let NatBehavior { mapping, filtering, allocator, udp_blocked, .. } = behavior.unwrap_or_default();
@@ -203,11 +205,11 @@ pub fn nat(behavior: Option<NatBehavior>) -> &'static str {
         (Some(Mapping::EndpointIndependent), Some(Filtering::AddressAndPortDependent)) => {
             "a port-restricted NAT"
         }
-        (Some(Mapping::EndpointIndependent), None) => "a NAT with endpoint-independent mapping",
-        (Some(Mapping::AddressDependent), _) => "a NAT with address-dependent mapping",
+        (Some(Mapping::EndpointIndependent), None) => "a NAT with one mapping for all destinations",
+        (Some(Mapping::AddressDependent), _) => "a NAT with another mapping for each address",
         (Some(Mapping::AddressAndPortDependent), _) => match allocator {
-            Some(Allocator::Sequential { .. }) => "a symmetric NAT with sequential ports",
-            Some(Allocator::Block { .. }) => "a symmetric NAT with port block allocation",
+            Some(Allocator::Sequential { .. }) => "a symmetric NAT that gives out ports in a row",
+            Some(Allocator::Block { .. }) => "a symmetric NAT with a block of ports",
             Some(Allocator::Random) => "a symmetric NAT with random ports",
             Some(Allocator::Preserving) | None => "a symmetric NAT",
         },

@@ -40,7 +40,7 @@ pub enum ProtocolError {
     /// A protocol with this name is already registered, or the name is reserved by the node.
     ///
     /// To use a protocol in several places, clone its existing handle.
-    #[error("this protocol is already registered; clone the existing handle, or drop it first")]
+    #[error("protocol name is reserved or already registered; use the existing handle or another name")]
     InUse,
     /// The limit of 32 protocols has been reached. The node's built-in protocols count toward it.
     ///

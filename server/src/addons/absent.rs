@@ -155,10 +155,7 @@ mod tests {
             assert_eq!(arg.get_env().unwrap(), *variable);
         }
         for arg in command.get_arguments() {
-            if matches!(
-                arg.get_help_heading(),
-                Some("Notifications" | "Public addresses" | "Several servers")
-            ) {
+            if matches!(arg.get_help_heading(), Some("Notifications" | "Public addresses" | "Replication")) {
                 assert!(listed.iter().any(|(flag, _)| arg.get_long() == Some(flag)), "{}", arg.get_id());
             }
         }

@@ -109,7 +109,7 @@ pub struct ServeArgs {
 
 /// Replication between several servers.
 #[derive(Debug, Clone, Default, Args)]
-#[command(next_help_heading = "Several servers")]
+#[command(next_help_heading = "Replication")]
 pub struct RaftArgs {
     /// Address to listen on for replication with other servers.
     ///

@@ -55,7 +55,7 @@ enum Unregistered {
     Io(#[from] io::Error),
     #[error("unexpected status response (is this a Meetpoint server?): {0}")]
     Status(#[from] serde_json::Error),
-    #[error("server responded with {status}: {detail}")]
+    #[error("server responded with {status} {detail}")]
     Refused { status: StatusCode, detail: String },
 }
 

@@ -90,7 +90,7 @@ async fn no_call_fails_during_a_rolling_restart() {
     // The supervisors do not start these members again.
     let stopped = boss.rolling_restart().only("services").patience(Duration::from_secs(3)).run(drop).await;
     assert!(
-        matches!(&stopped, Err(RestartError::NotBack { member, state: "offline", .. }) if member == "ada"),
+        matches!(&stopped, Err(RestartError::NotBack { member, state: "away", .. }) if member == "ada"),
         "{stopped:?}"
     );
     boss.describe(|details| drop(details.metadata.insert("role".to_owned(), "boss".to_owned())))

@@ -85,7 +85,7 @@ impl Device {
     }
 
     fn expect_peer(&mut self, owner: &str, name: &str, addr: IpAddr) {
-        let greeting = format!("{owner} writes hello from {name}");
+        let greeting = format!("{owner} sent hello from {name}");
         while !self.printed.contains(&greeting) {
             self.read_line().unwrap_or_else(|error| panic!("{greeting}: {error}"));
         }

@@ -44,7 +44,7 @@ fn greets(mut sender: Command, prints: &str, bob: &mut Process) {
     for run in 0..RUNS {
         assert_eq!(succeeds(&mut sender).trim(), prints);
         let heard = bob.expect_line("a greeting", STEP_TIMEOUT, |line| Some(line.to_owned()));
-        assert_eq!(heard.unwrap_or_else(|error| panic!("run {run}: {error}")), "alice writes hello");
+        assert_eq!(heard.unwrap_or_else(|error| panic!("run {run}: {error}")), "alice sent: hello");
     }
 }
 
@@ -75,9 +75,12 @@ fn the_other_programs_do_what_the_guide_says() {
     succeeds(&mut machine.program("lease"));
     let copy = machine.home.path().join("copy.mp4");
     for _ in 0..RUNS {
-        for (name, prints) in
-            [("join", "joined as"), ("lease", "page 7"), ("events", "left,"), ("sources", "joined as")]
-        {
+        for (name, prints) in [
+            ("join", "joined as"),
+            ("lease", "page 7"),
+            ("events", "left the cluster"),
+            ("sources", "joined as"),
+        ] {
             let printed = succeeds(&mut machine.program(name));
             assert!(printed.contains(prints), "{name}: {printed}");
         }

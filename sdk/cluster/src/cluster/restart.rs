@@ -239,11 +239,9 @@ async fn is_back(cluster: Cluster, before: Member, patience: Duration) -> Result
             }
             newest if begun.elapsed() > patience => {
                 let state = match newest {
-                    Some(member) if member.state == State::Alive => {
-                        "running, but missing some of its services"
-                    }
+                    Some(member) if member.state == State::Alive => "back without all of its services",
                     Some(member) => member.state.as_str(),
-                    None => "offline",
+                    None => "away",
                 };
                 return Err(RestartError::NotBack { member: before.name, after: patience, state });
             }

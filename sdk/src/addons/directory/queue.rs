@@ -237,7 +237,7 @@ impl Queue {
             }
             BatchOutcome::Refused(reason) => self.lose(all, reason),
             BatchOutcome::Failed(reason) if self.failures >= self.policy.retry_attempts => {
-                self.lose(all, reason)
+                self.lose(all, reason);
             }
             BatchOutcome::Failed(_) => {
                 let delay = self.policy.retry_delay.saturating_mul(1 << self.failures.min(16));

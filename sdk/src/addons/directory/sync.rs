@@ -76,7 +76,7 @@ impl Directory {
         for _ in 0..self.0.policy.retry_attempts {
             match self.0.client.compare(what, content_type, body).await {
                 Err(error) if error.is_transient() => {
-                    tracing::debug!(%error, "sync request failed; retrying")
+                    tracing::debug!(%error, "sync request failed; retrying");
                 }
                 outcome => return outcome,
             }

@@ -11,29 +11,29 @@ pub(crate) fn register(registry: &mut Registry, metrics: &Metrics) {
         ("logs", "Number of logs across all clusters", totals.logs),
         (
             "logs_writable",
-            "1 if new log entries and mailbox messages can be stored, otherwise 0",
+            "1 if new log entries and stored messages can be stored, otherwise 0",
             is_writable.into(),
         ),
         ("logs_entries", "Number of entries across all logs", totals.entries),
-        ("logs_bytes", "Total size of all log entries and mailbox messages", totals.bytes),
+        ("logs_bytes", "Total size of all log entries and stored messages", totals.bytes),
         (
             "logs_largest_cluster_bytes",
-            "Size of the log entries and mailbox messages of the largest cluster",
+            "Size of the log entries and stored messages of the largest cluster",
             totals.largest_cluster_bytes,
         ),
-        ("logs_quota_bytes", "Per-cluster storage quota for log entries and mailbox messages", quota),
+        ("logs_quota_bytes", "Per-cluster storage quota for log entries and stored messages", quota),
         ("logs_most_behind", "Lag of the slowest consumer group, in entries", totals.most_behind),
         ("logs_dead_letters", "Number of dead letters across all consumer groups", totals.dead_letters),
         ("logs_aside", "Deprecated alias of logs_dead_letters", totals.dead_letters),
-        ("kept_messages", "Number of mailbox messages waiting for delivery", totals.kept),
+        ("kept_messages", "Number of stored messages waiting for delivery", totals.kept),
     ];
     for (name, help, value) in gauges {
         registry.register(name, help, ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)));
     }
     let counters = [
-        ("logs_appended", "Number of log entries and mailbox messages written", appended),
+        ("logs_appended", "Number of log entries and stored messages written", appended),
         ("logs_refused_full", "Number of writes rejected because a limit was reached", refused_full),
-        ("kept_messages_expired", "Number of mailbox messages that expired undelivered", expired),
+        ("kept_messages_expired", "Number of stored messages that expired undelivered", expired),
     ];
     for (name, help, value) in counters {
         registry.register(name, help, ConstCounter::new(value));

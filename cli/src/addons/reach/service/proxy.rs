@@ -34,7 +34,9 @@ pub(in crate::addons::reach) fn restore() {
         Ok(variables) => Variables(variables).use_by_default(),
         // The parser's message may have the password.
         Err(_) => {
-            tracing::warn!("proxy.json is corrupt, so no proxy will be used; reinstall the service to fix it")
+            tracing::warn!(
+                "proxy.json is corrupt, so no proxy will be used; reinstall the service to fix it"
+            );
         }
     }
 }
