@@ -4,19 +4,21 @@ info:
   description: |
     ## Start here
 
-    1. **Token.** Press **Authorize**, and paste the content of `admin-token` of the server's data directory. With Docker:
+    1. **Authenticate.** Click **Authorize** and paste the contents of the `admin-token` file from the server's data directory. If you use Docker, print the token with:
 
        `docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -`
 
-    2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, press **Try it out**, set `host` to this server's public address, and press **Execute**.
+    2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, click **Try it out**, set `host` to this server's public address, and click **Execute**.
 
-    3. **List the nodes.** Under **nodes**, `GET /v1/clusters/{cluster}/nodes` shows how each one can be reached.
+    3. **List the nodes.** Under **nodes**, `GET /v1/clusters/{cluster}/nodes` shows how each node can be reached.
 
-    4. **Explain a pair.** Under **nodes**, `GET /v1/clusters/{cluster}/paths/{a}/{b}` says why two nodes have a direct path, or why not.
+    4. **Diagnose a connection.** Under **nodes**, `GET /v1/clusters/{cluster}/paths/{a}/{b}` explains why two nodes can or cannot connect directly.
 
-    The first cluster is called `default`. The [dashboard](../) shows the same state live.
+    The initial cluster is named `default`. The [dashboard](../) shows the same information in real time.
 
-    Every refusal is a problem detail (RFC 9457) with a stable `code` and a `hint`. Lists come in pages: give `next` of one page as `after` of the next request. Times are milliseconds since 1970. `RateLimit-Policy` says how many requests are allowed, `RateLimit` how many are left; beyond them the answer is 429 with `Retry-After`.
+    Errors are returned as problem details (RFC 9457) with a stable `code` and a `hint`. Lists are paginated: to get the next page, set the `after` parameter to the `next` value of the previous response. Timestamps are in milliseconds since the Unix epoch.
+
+    Requests are rate limited. The `RateLimit-Policy` header reports your quota, and the `RateLimit` header reports how many requests remain. If you exceed the quota, the server responds with status 429 and a `Retry-After` header.
   license:
     name: MIT OR Apache-2.0
     identifier: MIT OR Apache-2.0
@@ -26,16 +28,21 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows a block with its present holders, nearest first.
+      summary: Get a block and the online nodes that hold it
       description: |-
-        A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body like that of a report, in base64url without padding, whose
-        payload is `GET /v1/clusters/...` as in the request. A node that asks often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which
-        is valid for all blocks for five minutes.
+        Holders are sorted nearest first.
+
+        Instead of using an API token, a node can authenticate with the header
+        `Authorization: Node TEXT`. `TEXT` is a `SignedBody` JSON object, encoded as unpadded base64url.
+        Its payload is the method and path of the request, such as `GET /v1/clusters/default/blocks/b1`.
+
+        To avoid signing every request, a node can sign `GET /v1/clusters/{cluster}/blocks/*` once. That
+        signature is valid for all blocks for five minutes.
       operationId: get_block_in_default
       parameters:
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -98,12 +105,12 @@ paths:
     post:
       tags:
       - blocks
-      summary: Reports that a node has a block, or no longer has it.
+      summary: Report whether a node holds a block
       operationId: locate_block_in_default
       parameters:
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -112,7 +119,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`; or with the admin token, and the node named'
+        description: 'A message signed by the node, with a payload such as `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
         content:
           application/json:
             schema:
@@ -124,7 +131,7 @@ paths:
         required: true
       responses:
         '204':
-          description: Stored
+          description: The update was stored
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -162,13 +169,13 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows a block's metadata.
+      summary: Get the metadata of a block
       description: Fields that no node has reported are `null`.
       operationId: get_block_metadata_in_default
       parameters:
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -221,12 +228,13 @@ paths:
     post:
       tags:
       - blocks
-      summary: Reports uses of a block.
+      summary: Report that a block was used
+      description: Each reported use raises the block's temperature.
       operationId: heat_block_in_default
       parameters:
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -235,7 +243,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`; or with the admin token, and the node named'
+        description: 'A message signed by the node, with a payload such as `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
         content:
           application/json:
             schema:
@@ -247,7 +255,7 @@ paths:
         required: true
       responses:
         '204':
-          description: Stored
+          description: The update was stored
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -285,8 +293,8 @@ paths:
     get:
       tags:
       - health
-      summary: Liveness probe.
-      description: Succeeds as long as the process answers.
+      summary: Check whether the server is alive
+      description: This liveness probe succeeds as long as the process is able to respond.
       operationId: healthz
       responses:
         '200':
@@ -309,28 +317,33 @@ paths:
     get:
       tags:
       - blocks
-      summary: Opens a WebSocket to the directory.
+      summary: Open a WebSocket to the block directory
       description: |-
-        On it nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
-        `Authorization` as for a block.
+        Nodes use this connection to report their blocks and to subscribe to node and block events. The
+        messages are documented in `/asyncapi.yaml`.
+
+        A node can authenticate by signing the request, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`.
       operationId: open_messages_in_default
       parameters:
       - name: types
         in: query
-        description: The types of events to subscribe to, separated by commas. If absent, only answers are sent.
+        description: |-
+          A comma-separated list of event types to subscribe to. If omitted, the server sends only
+          responses and pings.
         required: false
         schema:
           type: string
         example: block:location,metadata:update
       - name: ticket
         in: query
-        description: A ticket, for clients that can't set headers.
+        description: A single-use ticket from `POST /v1/events/tickets`, for clients that cannot set headers.
         required: false
         schema:
           type: string
       responses:
         '101':
-          description: A WebSocket
+          description: The connection was upgraded to a WebSocket
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -362,15 +375,18 @@ paths:
     get:
       tags:
       - status
-      summary: Shows the metrics.
+      summary: Get Prometheus metrics
       description: |-
-        They cover joins, presences, introductions and their outcomes, STUN, TURN, the registry, HTTP and the process. They are in Prometheus'
-        text format, or in that of OpenMetrics if `Accept` prefers it. Without a token only from this machine. The token can also be the
-        password of Basic authentication, with any user name.
+        The metrics cover joins, sessions, introductions and their outcomes, STUN, TURN, the registry,
+        HTTP and the server process. They are returned in the Prometheus text format, or in the
+        OpenMetrics format if the `Accept` header prefers it.
+
+        Requests from the local machine do not require a token. Other clients can send the token either
+        as a bearer token or as the password in HTTP Basic authentication, with any user name.
       operationId: metrics
       responses:
         '200':
-          description: The metrics
+          description: The current metrics
           content:
             text/plain:
               schema:
@@ -420,12 +436,16 @@ paths:
     get:
       tags:
       - blocks
-      summary: Describes this server.
-      description: A server that runs inside a member describes that member. A node of the cluster `default` authenticates as for a block.
+      summary: Get information about this server
+      description: |-
+        If the server is embedded in a node, the response contains that node's ID and name.
+
+        A node in the `default` cluster can authenticate by signing the request, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`.
       operationId: get_node_info
       responses:
         '200':
-          description: The description
+          description: The server information
           content:
             application/json:
               schema:
@@ -473,13 +493,18 @@ paths:
     get:
       tags:
       - blocks
-      summary: Lists the nodes of a cluster, present or not.
-      description: A server that is not the cluster's home lists those that are connected to it. A node authenticates as for a block.
+      summary: List the online and offline nodes of a cluster
+      description: |-
+        If this server is not the cluster's home server, it lists only the nodes that are connected to
+        it.
+
+        A node can authenticate by signing the request, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`.
       operationId: list_peers_in_default
       parameters:
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -489,7 +514,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -552,12 +577,14 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows this server's status and the number of present nodes.
-      description: A node of the cluster `default` authenticates as for a block.
+      summary: Get the server status and the number of online nodes
+      description: |-
+        A node in the `default` cluster can authenticate by signing the request, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`.
       operationId: get_node_status
       responses:
         '200':
-          description: The status
+          description: The server status
           content:
             application/json:
               schema:
@@ -595,14 +622,17 @@ paths:
     post:
       tags:
       - blocks
-      summary: Announces a node.
+      summary: Announce that a node is online
       description: |-
-        This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
-        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/reference/protocol.md
-        describes. With the admin token no voucher is needed.
+        This operation is for nodes that have no control connection. The node is considered online for
+        the next 90 seconds, and is listed as a holder of its blocks during that time.
+
+        An unregistered node can join the cluster by including a `join` object in `data`. The object
+        contains the requested node name and a voucher, which is defined by the protocol specification
+        in the Meetpoint manual. No voucher is required if the request uses the admin token.
       operationId: announce_peer_in_default
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "node:announce", "data": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`'
+        description: 'A message signed by the node, with the payload `{"type": "node:announce", "data": {...}}`. With the admin token, send an unsigned `nodeId` and `data` instead. All fields of `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and `join`.'
         content:
           application/json:
             schema:
@@ -618,7 +648,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The node is present
+          description: The node is marked as online
           content:
             application/json:
               schema:
@@ -662,11 +692,13 @@ paths:
     post:
       tags:
       - blocks
-      summary: Ends the presence of a node that has announced itself.
-      description: The node is at once no longer listed as a holder of its blocks. A control connection stays open.
+      summary: Mark an announced node as offline
+      description: |-
+        The node immediately stops being listed as a holder of its blocks. If the node has a control
+        connection, that connection stays open.
       operationId: disconnect_peer_in_default
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "node:leave"}`; or with the admin token, and the node named'
+        description: 'A message signed by the node, with the payload `{"type": "node:leave"}`. With the admin token, send an unsigned `nodeId` instead.'
         content:
           application/json:
             schema:
@@ -676,7 +708,7 @@ paths:
         required: true
       responses:
         '204':
-          description: The node has left
+          description: The node's announcement was withdrawn
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -714,10 +746,11 @@ paths:
     get:
       tags:
       - health
-      summary: Readiness probe.
+      summary: Check whether the server is ready
       description: |-
-        Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space. A
-        replicated server must also have caught up with the leader.
+        This readiness probe checks that the server can commit a write to disk, query its broker,
+        respond to a STUN Binding request and relay a datagram, and that there is enough free disk
+        space. A replicated server must also have caught up with the leader.
       operationId: readyz
       responses:
         '200':
@@ -742,7 +775,7 @@ paths:
         '500':
           $ref: '#/components/responses/internal'
         '503':
-          description: Not ready; `checks` say what fails, and the detail names it
+          description: The server is not ready. `detail` gives the reason, and `checks` shows which checks failed
           content:
             application/problem+json:
               schema:
@@ -756,8 +789,10 @@ paths:
     post:
       tags:
       - blocks
-      summary: Lists the changes of metadata.
-      description: This is for a program that keeps a copy. A node signs the request as for `sync/request`.
+      summary: List changes to block metadata
+      description: |-
+        Use this operation to keep a local copy of the metadata up to date. A node can authenticate by
+        signing the request, as described for `POST /v1/clusters/{cluster}/sync/request`.
       operationId: sync_metadata_in_default
       requestBody:
         content:
@@ -769,7 +804,7 @@ paths:
         required: true
       responses:
         '200':
-          description: 'The changes: 1,000 blocks and about 1 MiB at most'
+          description: A page of changes, limited to 1,000 blocks and about 1 MiB
           content:
             application/json:
               schema:
@@ -830,13 +865,16 @@ paths:
     post:
       tags:
       - blocks
-      summary: Compares a node's blocks with the directory.
+      summary: Compare a node's blocks with the block directory
       description: |-
-        A node that was away then reports only the differences. `Authorization` is as for a block, with the payload `POST /v1/clusters/...
-        HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
+        A node that has been offline uses this operation so that it only has to report what changed.
+
+        The node authenticates with an `Authorization: Node TEXT` header, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`. Here the signed payload is
+        `POST /v1/clusters/... HASH`, where `HASH` is the hex-encoded SHA-256 hash of the request body.
       operationId: sync_blocks_in_default
       requestBody:
-        description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/reference/protocol.md has them. At most 256 KiB
+        description: The first and last hash of a range, followed by a sketch (a compact summary) of the node's blocks in that range. The protocol specification in the Meetpoint manual defines the encoding. The maximum size is 256 KiB.
         content:
           application/octet-stream:
             schema:
@@ -845,7 +883,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The differences, or how many there are
+          description: The differences, or their estimated number if there are too many
           content:
             application/json:
               schema:
@@ -883,8 +921,10 @@ paths:
     post:
       tags:
       - blocks
-      summary: Lists the blocks that were used.
-      description: This is for a program that keeps a copy of the temperatures. A node signs the request as for `sync/request`.
+      summary: List changes to block temperatures
+      description: |-
+        Use this operation to keep a local copy of the temperatures up to date. A node can authenticate
+        by signing the request, as described for `POST /v1/clusters/{cluster}/sync/request`.
       operationId: sync_temperatures_in_default
       requestBody:
         content:
@@ -896,7 +936,7 @@ paths:
         required: true
       responses:
         '200':
-          description: 'The blocks that were used: 1,000 at most'
+          description: A page of up to 1,000 recently used blocks
           content:
             application/json:
               schema:
@@ -946,11 +986,12 @@ paths:
     get:
       tags:
       - api-tokens
-      summary: Lists the admin and viewer tokens, without their values.
+      summary: List the admin and viewer tokens
+      description: Token values are not included in the response.
       operationId: list_api_tokens
       responses:
         '200':
-          description: The tokens
+          description: Information about both tokens
           content:
             application/json:
               schema:
@@ -987,15 +1028,16 @@ paths:
     post:
       tags:
       - api-tokens
-      summary: Replaces a token of the REST interface.
+      summary: Rotate the admin or viewer token
       description: |-
-        The present one stays valid for `overlap_s`, so that other programs can be given the new one; an older one does not. Streams that were
-        opened with a token end with it.
+        The current token remains valid for `overlap_s` seconds, which gives you time to update your
+        clients. A token left over from an earlier rotation is revoked immediately. When a token
+        expires, any streams that were opened with it are closed.
       operationId: replace_api_token
       parameters:
       - name: role
         in: path
-        description: '`admin` or `viewer`'
+        description: 'The token''s role: `admin` or `viewer`'
         required: true
         schema:
           type: string
@@ -1060,19 +1102,20 @@ paths:
     delete:
       tags:
       - api-tokens
-      summary: Revokes the previous token.
+      summary: Revoke the previous admin or viewer token
+      description: After a rotation, this revokes the old token without waiting for the overlap period to elapse.
       operationId: drop_replaced_api_token
       parameters:
       - name: role
         in: path
-        description: '`admin` or `viewer`'
+        description: 'The token''s role: `admin` or `viewer`'
         required: true
         schema:
           type: string
         example: viewer
       responses:
         '204':
-          description: Only the token in use is accepted
+          description: The previous token was revoked; only the current token is accepted
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -1106,13 +1149,15 @@ paths:
     get:
       tags:
       - audit
-      summary: Lists who did what, when and from where.
-      description: The entries form a hash chain, which `meetpoint audit verify` checks.
+      summary: List audit log entries
+      description: |-
+        Each entry records who performed an action, when, and from which address. The entries form a
+        hash chain, which you can verify with `meetpoint audit verify`.
       operationId: list_audit_entries
       parameters:
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -1123,8 +1168,9 @@ paths:
       - name: after
         in: query
         description: |-
-          `next` of the page before, or the number of an entry; leave it out for the first page. `SEQ:HASH` of an entry is refused if a
-          restoration has replaced that entry.
+          The `next` cursor from the previous page, or the sequence number of the entry to start
+          after. Omit it to get the first page. If you use the form `SEQ:HASH`, the request fails when
+          that entry has since been replaced by restoring a backup.
         required: false
         schema:
           type: string
@@ -1206,21 +1252,21 @@ paths:
           - backup.restore
       - name: since_unix_ms
         in: query
-        description: Only entries at or after this time.
+        description: Return only entries recorded at or after this time, in milliseconds since the Unix epoch.
         required: false
         schema:
           type: integer
           format: int64
       - name: until_unix_ms
         in: query
-        description: Only entries before this time.
+        description: Return only entries recorded before this time, in milliseconds since the Unix epoch.
         required: false
         schema:
           type: integer
           format: int64
       responses:
         '200':
-          description: A page of the log, the oldest entry first
+          description: A page of audit log entries, oldest first
           content:
             application/json:
               schema:
@@ -1264,20 +1310,23 @@ paths:
     post:
       tags:
       - backup
-      summary: Makes a backup.
+      summary: Create a backup
       description: |-
-        A backup is a SQLite file with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
-        can impersonate this server and its clusters. `Repr-Digest` is its SHA-256. The server goes on meanwhile; one backup is made at a
-        time.
+        The backup is a SQLite file that contains snapshots of the registry and the logs, along with the
+        keys and tokens from the data directory. Store it securely: anyone who obtains it can
+        impersonate this server and its clusters.
+
+        The server keeps serving requests during the backup. Only one backup can run at a time. The
+        `Repr-Digest` header contains the SHA-256 digest of the file.
       operationId: make_backup
       responses:
         '200':
-          description: The backup
+          description: The backup file
           headers:
             repr-digest:
               schema:
                 type: string
-              description: '`sha-256=:BASE64:` (RFC 9530)'
+              description: The SHA-256 digest of the file, as `sha-256=:BASE64:` (RFC 9530)
           content:
             application/vnd.sqlite3:
               schema:
@@ -1316,11 +1365,11 @@ paths:
     get:
       tags:
       - clusters
-      summary: Lists the clusters.
+      summary: List clusters
       operationId: list_clusters
       responses:
         '200':
-          description: The clusters
+          description: The clusters served by this server
           content:
             application/json:
               schema:
@@ -1360,10 +1409,11 @@ paths:
     post:
       tags:
       - clusters
-      summary: Adds a cluster.
+      summary: Add a cluster
       description: |-
-        A cluster is served now and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
-        cluster that is served already changes nothing.
+        The server starts serving the cluster immediately and remembers it across restarts. By default,
+        this server becomes the cluster's home server. To add a cluster with a different home server (a
+        foreign cluster), set `public_key`. Adding a cluster that already exists has no effect.
       operationId: add_cluster
       requestBody:
         content:
@@ -1376,7 +1426,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The cluster was served already
+          description: The cluster already exists
           content:
             application/json:
               schema:
@@ -1471,12 +1521,12 @@ paths:
     get:
       tags:
       - clusters
-      summary: Shows a cluster.
+      summary: Get a cluster
       operationId: get_cluster
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -1524,15 +1574,18 @@ paths:
     delete:
       tags:
       - clusters
-      summary: Removes a cluster.
+      summary: Remove a cluster
       description: |-
-        A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A cluster whose home is
-        this server must have no registered nodes; its tokens and secrets are removed with it.
+        If this server is the cluster's home server, the cluster must not have any registered nodes. Its
+        tokens and secrets are deleted along with it.
+
+        Removing a foreign cluster disconnects its members from this server. If the foreign cluster is
+        configured with a command-line flag, it is added again the next time the server starts.
       operationId: remove_cluster
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -1576,13 +1629,13 @@ paths:
     patch:
       tags:
       - clusters
-      summary: Changes a cluster.
-      description: Omitted fields stay as they are.
+      summary: Update a cluster
+      description: Omitted fields are left unchanged.
       operationId: change_cluster
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -1598,7 +1651,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The cluster as it is now
+          description: The updated cluster
           content:
             application/json:
               schema:
@@ -1651,20 +1704,25 @@ paths:
     get:
       tags:
       - blocks
-      summary: Lists the blocks with too few present holders.
-      description: The answer also shows the distribution of all blocks. An answer may be some seconds old. A node authenticates as for a single block.
+      summary: List under-replicated blocks
+      description: |-
+        Returns the blocks that are held by too few online nodes, along with replication statistics for
+        the whole cluster. Results are cached and may be several seconds old.
+
+        A node can authenticate by signing the request, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`.
       operationId: list_rare_blocks
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -1674,14 +1732,14 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
           pattern: ^[^\x00-\x1f\x7f-\x9f]{1,256}$
       responses:
         '200':
-          description: A page of rare blocks
+          description: A page of under-replicated blocks
           content:
             application/json:
               schema:
@@ -1738,19 +1796,21 @@ paths:
     post:
       tags:
       - blocks
-      summary: Applies a node's batch of block updates.
-      description: An invalid update is reported by its index, and the others are applied. A repeated batch is applied only once.
+      summary: Submit a batch of block updates
+      description: |-
+        Invalid updates are reported by index, and the remaining updates are still applied. The request
+        is idempotent: a batch that is sent again is applied only once.
       operationId: report_blocks
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       requestBody:
-        description: 'The payload is `{"cluster", "batchId", "timestamp", "updates": [{"type", "blockId", "data"}]}`, with at most 1,000 updates. `data` is `{"held": true}` for the type `LOCATION`, `{"amount": 1}` for `TEMPERATURE`, and what `metadata` of a block has for `METADATA`'
+        description: 'A batch signed by the node. The payload has the form `{"cluster", "batchId", "timestamp", "updates": [{"type", "blockId", "data"}]}` and may contain up to 1,000 updates. The `data` field depends on `type`: `{"held": true}` for `LOCATION`, `{"amount": 1}` for `TEMPERATURE`, and a block metadata object for `METADATA`.'
         content:
           application/json:
             schema:
@@ -1763,7 +1823,7 @@ paths:
         required: true
       responses:
         '200':
-          description: Stored
+          description: The batch was processed
           content:
             application/json:
               schema:
@@ -1772,7 +1832,7 @@ paths:
                 accepted: 1
                 rejected:
                 - index: 1
-                  reason: an amount is more than 0 and at most a billion, this one is 0
+                  reason: 'invalid amount 0: must be greater than 0 and at most 1 billion'
                 repeated: false
         '400':
           $ref: '#/components/responses/bad_json'
@@ -1813,23 +1873,28 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows a block with its present holders, nearest first.
+      summary: Get a block and the online nodes that hold it
       description: |-
-        A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body like that of a report, in base64url without padding, whose
-        payload is `GET /v1/clusters/...` as in the request. A node that asks often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which
-        is valid for all blocks for five minutes.
+        Holders are sorted nearest first.
+
+        Instead of using an API token, a node can authenticate with the header
+        `Authorization: Node TEXT`. `TEXT` is a `SignedBody` JSON object, encoded as unpadded base64url.
+        Its payload is the method and path of the request, such as `GET /v1/clusters/default/blocks/b1`.
+
+        To avoid signing every request, a node can sign `GET /v1/clusters/{cluster}/blocks/*` once. That
+        signature is valid for all blocks for five minutes.
       operationId: get_block
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -1892,19 +1957,19 @@ paths:
     post:
       tags:
       - blocks
-      summary: Reports that a node has a block, or no longer has it.
+      summary: Report whether a node holds a block
       operationId: locate_block
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -1913,7 +1978,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`; or with the admin token, and the node named'
+        description: 'A message signed by the node, with a payload such as `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
         content:
           application/json:
             schema:
@@ -1925,7 +1990,7 @@ paths:
         required: true
       responses:
         '204':
-          description: Stored
+          description: The update was stored
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -1963,20 +2028,20 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows a block's metadata.
+      summary: Get the metadata of a block
       description: Fields that no node has reported are `null`.
       operationId: get_block_metadata
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -2029,19 +2094,20 @@ paths:
     post:
       tags:
       - blocks
-      summary: Reports uses of a block.
+      summary: Report that a block was used
+      description: Each reported use raises the block's temperature.
       operationId: heat_block
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: block
         in: path
-        description: 'The block''s id, with `/` as `%2F`: 256 bytes of UTF-8 at most'
+        description: The block ID, up to 256 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -2050,7 +2116,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`; or with the admin token, and the node named'
+        description: 'A message signed by the node, with a payload such as `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
         content:
           application/json:
             schema:
@@ -2062,7 +2128,7 @@ paths:
         required: true
       responses:
         '204':
-          description: Stored
+          description: The update was stored
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -2100,13 +2166,16 @@ paths:
     post:
       tags:
       - join-tokens
-      summary: Invites one machine, and returns the lines to paste there.
-      description: The machine gets a join token of its own. To withdraw the invitation, revoke the join token with its id.
+      summary: Invite a machine
+      description: |-
+        Returns commands to run on the invited machine. An invitation can be used by one machine, which
+        then receives its own join token. To withdraw an invitation, revoke it as you would a join
+        token, using the invitation's ID.
       operationId: create_invitation
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -2128,7 +2197,7 @@ paths:
             Location:
               schema:
                 type: string
-              description: The invitation's path
+              description: The URL path of the new invitation
           content:
             application/json:
               schema:
@@ -2188,19 +2257,20 @@ paths:
     get:
       tags:
       - join-tokens
-      summary: Shows whether an invitation was used, and by which machine.
+      summary: Get an invitation
+      description: The response shows whether the invitation has been used, and by which machine.
       operationId: get_invitation
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The token's id
+        description: The token ID
         required: true
         schema:
           type: string
@@ -2251,19 +2321,22 @@ paths:
     get:
       tags:
       - access
-      summary: Lists the issuers of passes.
+      summary: List issuers
+      description: |-
+        An issuer is an application backend that signs passes (JWTs), which nodes use to join the
+        cluster.
       operationId: list_issuers
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       responses:
         '200':
-          description: The issuers
+          description: The cluster's issuers
           content:
             application/json:
               schema:
@@ -2305,20 +2378,22 @@ paths:
     put:
       tags:
       - access
-      summary: Adds or replaces an issuer of passes.
-      description: Nodes that have joined stay until their passes end. To rotate a key, give the old and the new one for that long.
+      summary: Create or replace an issuer
+      description: |-
+        Nodes that have already joined stay connected until their passes (JWTs) expire. To rotate a key,
+        configure both the old and the new key until all passes signed with the old key have expired.
       operationId: put_issuer
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: name
         in: path
-        description: The issuer's name
+        description: The issuer name
         required: true
         schema:
           type: string
@@ -2337,7 +2412,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The issuer
+          description: The created or replaced issuer
           content:
             application/json:
               schema:
@@ -2399,19 +2474,20 @@ paths:
     delete:
       tags:
       - access
-      summary: Removes an issuer, and disconnects its nodes.
+      summary: Remove an issuer
+      description: Nodes that joined with a pass (JWT) from this issuer are disconnected.
       operationId: remove_issuer
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: name
         in: path
-        description: The issuer's name
+        description: The issuer name
         required: true
         schema:
           type: string
@@ -2419,7 +2495,7 @@ paths:
         example: app
       responses:
         '204':
-          description: Removed
+          description: The issuer was removed
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -2457,19 +2533,19 @@ paths:
     get:
       tags:
       - join-tokens
-      summary: Lists a cluster's join tokens.
+      summary: List join tokens
       operationId: list_join_tokens
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -2479,7 +2555,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -2538,20 +2614,22 @@ paths:
     post:
       tags:
       - join-tokens
-      summary: Makes a join token.
-      description: Its secret is only in this answer.
+      summary: Create a join token
+      description: The token's secret is returned only once, in the response to this request.
       operationId: create_join_token
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: invitation
         in: query
-        description: The id of the join token with which a machine was invited. The new token is then that machine's own, and `label` is its name.
+        description: |-
+          The ID of the join token that was used to invite a machine. If set, the new token belongs to
+          that machine, and `label` is the machine's name.
         required: false
         schema:
           type: string
@@ -2575,7 +2653,7 @@ paths:
             Location:
               schema:
                 type: string
-              description: The token's path
+              description: The URL path of the new join token
           content:
             application/json:
               schema:
@@ -2644,19 +2722,20 @@ paths:
     get:
       tags:
       - join-tokens
-      summary: Shows a join token, without its secret.
+      summary: Get a join token
+      description: The token's secret is not included in the response.
       operationId: get_join_token
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The token's id
+        description: The token ID
         required: true
         schema:
           type: string
@@ -2714,20 +2793,22 @@ paths:
     delete:
       tags:
       - join-tokens
-      summary: Revokes a join token.
-      description: No new node can join with it. Nodes that have joined with it stay members and can come back.
+      summary: Revoke a join token
+      description: |-
+        New nodes can no longer join with the token. Nodes that have already joined with it remain
+        members and can still reconnect.
       operationId: revoke_join_token
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The token's id
+        description: The token ID
         required: true
         schema:
           type: string
@@ -2735,7 +2816,7 @@ paths:
         example: q3syxllr4vydoq5c
       responses:
         '204':
-          description: Revoked
+          description: The join token was revoked
         '400':
           $ref: '#/components/responses/bad_token_id'
         '401':
@@ -2766,22 +2847,23 @@ paths:
     delete:
       tags:
       - join-tokens
-      summary: Revokes a join token and removes its nodes.
+      summary: Revoke a join token and remove its nodes
       description: |-
-        These are all nodes that have joined with it. They are disconnected, and can't join again until their revocations are lifted. Nodes
-        without `join_token` are not among them.
+        All nodes that joined with the token are removed and disconnected. They cannot rejoin until
+        their revocations are lifted. Nodes with a `null` value in their `join_token` field are not
+        affected.
       operationId: remove_nodes_of_join_token
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The token's id
+        description: The token ID
         required: true
         schema:
           type: string
@@ -2789,7 +2871,7 @@ paths:
         example: q3syxllr4vydoq5c
       responses:
         '200':
-          description: Removed
+          description: The join token was revoked and its nodes were removed
           content:
             application/json:
               schema:
@@ -2826,19 +2908,19 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists the leases of a cluster.
+      summary: List leases
       operationId: list_leases
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -2848,7 +2930,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -2898,13 +2980,15 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Breaks a lease.
-      description: The lease is taken from its holder, which is notified, and given to the node that waits for it. The lease's stored state is kept.
+      summary: Break a lease
+      description: |-
+        The lease is forcibly released and its holder is notified. If another node is waiting for the
+        lease, that node acquires it. The lease's stored state is preserved.
       operationId: break_lease
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -2918,7 +3002,7 @@ paths:
         example: scheduler
       responses:
         '204':
-          description: Broken
+          description: The lease was released
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -2956,19 +3040,19 @@ paths:
     get:
       tags:
       - access
-      summary: Lists the users who are locked out.
+      summary: List locked-out users
       operationId: list_lockouts
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -2978,13 +3062,13 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
       responses:
         '200':
-          description: A page of lock-outs
+          description: A page of lockouts
           content:
             application/json:
               schema:
@@ -3025,20 +3109,22 @@ paths:
     put:
       tags:
       - access
-      summary: Locks a user out.
-      description: All nodes with this owner lose their connections at once, and can't join. The user's relay credentials end too.
+      summary: Lock out a user
+      description: |-
+        All nodes owned by this user are disconnected immediately and cannot rejoin. The user's relay
+        credentials are also revoked.
       operationId: put_lockout
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: owner
         in: path
-        description: 'The user, with `/` as `%2F`: 255 bytes of UTF-8 at most'
+        description: The user, up to 255 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -3048,7 +3134,7 @@ paths:
         example: user-42
       responses:
         '204':
-          description: Locked out
+          description: The user is locked out
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -3078,19 +3164,20 @@ paths:
     delete:
       tags:
       - access
-      summary: Lets a user in again.
+      summary: Unlock a user
+      description: The user's nodes can join the cluster again.
       operationId: remove_lockout
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: owner
         in: path
-        description: 'The user, with `/` as `%2F`: 255 bytes of UTF-8 at most'
+        description: The user, up to 255 bytes of UTF-8. Encode `/` as `%2F`.
         required: true
         schema:
           type: string
@@ -3100,7 +3187,7 @@ paths:
         example: user-42
       responses:
         '204':
-          description: Lifted
+          description: The user was unlocked
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -3138,15 +3225,15 @@ paths:
     post:
       tags:
       - join-tokens
-      summary: Registers a machine's own join token.
+      summary: Register a join token for a machine
       description: |-
-        The machine presents an invitation, or a join token that needs approval. No API token is needed: the request is signed. Repeating it
-        changes nothing.
+        The machine presents either an invitation or a join token that requires approval. The request is
+        signed, so no API token is required. This operation is idempotent.
       operationId: log_in
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -3166,7 +3253,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The outcome
+          description: The result of the login
           content:
             application/json:
               schema:
@@ -3214,19 +3301,19 @@ paths:
     get:
       tags:
       - logs
-      summary: Lists the logs of a cluster, with their groups.
+      summary: List the logs of a cluster and their consumer groups
       operationId: list_logs
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -3236,7 +3323,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -3306,19 +3393,19 @@ paths:
     get:
       tags:
       - logs
-      summary: Shows a log's length, settings, and the lag of each group.
+      summary: Get a log's size, settings and consumer group lag
       operationId: get_log
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3385,20 +3472,22 @@ paths:
     put:
       tags:
       - logs
-      summary: Creates a log, or replaces its settings.
-      description: Omitted settings get their defaults. Whether a log is compacted can't change.
+      summary: Create a log or replace its settings
+      description: |-
+        Omitted settings are reset to their defaults. The `compacted` setting cannot be changed after
+        the log is created.
       operationId: put_log
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3419,7 +3508,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The log as it is now
+          description: The created or updated log
           content:
             application/json:
               schema:
@@ -3485,19 +3574,19 @@ paths:
     delete:
       tags:
       - logs
-      summary: Deletes a log with its entries and groups.
+      summary: Delete a log, including its entries and consumer groups
       operationId: delete_log
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3505,7 +3594,7 @@ paths:
         example: orders
       responses:
         '204':
-          description: Deleted
+          description: The log was deleted
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -3538,20 +3627,23 @@ paths:
     get:
       tags:
       - logs
-      summary: Reads entries.
-      description: The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
+      summary: Read entries from a log
+      description: |-
+        Within the range that it covers, the page includes every entry that was acknowledged before the
+        request. If the server cannot confirm this, it sets `age_ms` to indicate that the page may be
+        stale.
       operationId: read_entries
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3559,7 +3651,7 @@ paths:
         example: orders
       - name: from
         in: query
-        description: 'The lowest number. Default: the oldest entry.'
+        description: The entry number to start reading from. Defaults to the oldest entry.
         required: false
         schema:
           type: integer
@@ -3568,7 +3660,7 @@ paths:
           minimum: 0
       - name: limit
         in: query
-        description: The most entries. A page also ends at half a MiB.
+        description: The maximum number of entries to return. A page is also limited to 512 KiB.
         required: false
         schema:
           type: integer
@@ -3578,7 +3670,7 @@ paths:
           minimum: 1
       - name: wait
         in: query
-        description: Waits up to five seconds if there is no such entry yet.
+        description: Whether to wait up to five seconds for a new entry if none is available yet.
         required: false
         schema:
           type: boolean
@@ -3634,22 +3726,23 @@ paths:
     post:
       tags:
       - logs
-      summary: Appends an entry.
+      summary: Append an entry to a log
       description: |-
-        The answer comes when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the request
-        can be repeated safely.
+        The server responds once a majority of the servers have written the entry to disk. If the log
+        does not exist, it is created with the default settings. Set `id` to make the request safe to
+        retry.
       operationId: append_entry
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3666,7 +3759,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The entry is stored
+          description: The entry was stored
           content:
             application/json:
               schema:
@@ -3720,20 +3813,22 @@ paths:
     delete:
       tags:
       - logs
-      summary: Removes the oldest entries.
-      description: If they are many, that goes on after the answer.
+      summary: Remove the oldest entries from a log
+      description: |-
+        If there are many entries to remove, removal continues in the background after the response is
+        sent.
       operationId: trim_log
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3741,7 +3836,7 @@ paths:
         example: orders
       - name: before
         in: query
-        description: The lowest number that stays.
+        description: Remove all entries with a number lower than this one.
         required: true
         schema:
           type: integer
@@ -3784,20 +3879,20 @@ paths:
     delete:
       tags:
       - logs
-      summary: Deletes a group.
-      description: Its readers get an error, and the next one that joins creates it anew.
+      summary: Delete a consumer group
+      description: Connected readers receive an error. The group is created again when the next reader joins it.
       operationId: delete_group
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3805,7 +3900,7 @@ paths:
         example: orders
       - name: group
         in: path
-        description: The group's name
+        description: The group name
         required: true
         schema:
           type: string
@@ -3813,7 +3908,7 @@ paths:
         example: billing
       responses:
         '204':
-          description: Deleted
+          description: The group was deleted
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -3844,20 +3939,20 @@ paths:
     get:
       tags:
       - logs
-      summary: Lists a group's dead letters.
+      summary: List the dead letters of a consumer group
       description: Use `/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters` instead.
       operationId: list_aside
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3865,7 +3960,7 @@ paths:
         example: orders
       - name: group
         in: path
-        description: The group's name
+        description: The group name
         required: true
         schema:
           type: string
@@ -3873,7 +3968,7 @@ paths:
         example: billing
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -3883,14 +3978,14 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
           pattern: ^[0-9]{1,19}$
       responses:
         '200':
-          description: A page of entries
+          description: A page of dead letters
           content:
             application/json:
               schema:
@@ -3931,20 +4026,20 @@ paths:
     delete:
       tags:
       - logs
-      summary: Counts dead letters as done.
+      summary: Dismiss dead letters
       description: Use `/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters` instead.
       operationId: dismiss_aside
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -3952,7 +4047,7 @@ paths:
         example: orders
       - name: group
         in: path
-        description: The group's name
+        description: The group name
         required: true
         schema:
           type: string
@@ -3960,7 +4055,9 @@ paths:
         example: billing
       - name: number
         in: query
-        description: 'The entry''s number. Default: all dead letters.'
+        description: |-
+          The entry number of a single dead letter. If omitted, the operation applies to all of the
+          group's dead letters.
         required: false
         schema:
           type: integer
@@ -3969,7 +4066,7 @@ paths:
           minimum: 0
       responses:
         '204':
-          description: The entries count as done
+          description: The entries were marked as processed
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -4003,20 +4100,20 @@ paths:
     post:
       tags:
       - logs
-      summary: Retries dead letters.
+      summary: Retry dead letters
       description: Use `/v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters/retry` instead.
       operationId: retry_aside
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -4024,7 +4121,7 @@ paths:
         example: orders
       - name: group
         in: path
-        description: The group's name
+        description: The group name
         required: true
         schema:
           type: string
@@ -4032,7 +4129,9 @@ paths:
         example: billing
       - name: number
         in: query
-        description: 'The entry''s number. Default: all dead letters.'
+        description: |-
+          The entry number of a single dead letter. If omitted, the operation applies to all of the
+          group's dead letters.
         required: false
         schema:
           type: integer
@@ -4041,7 +4140,7 @@ paths:
           minimum: 0
       responses:
         '204':
-          description: The entries wait for a reader
+          description: The entries were queued for redelivery
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -4075,19 +4174,20 @@ paths:
     get:
       tags:
       - logs
-      summary: Lists a group's dead letters.
+      summary: List the dead letters of a consumer group
+      description: A dead letter is an entry that the group failed to process too many times.
       operationId: list_dead_letters
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -4095,7 +4195,7 @@ paths:
         example: orders
       - name: group
         in: path
-        description: The group's name
+        description: The group name
         required: true
         schema:
           type: string
@@ -4103,7 +4203,7 @@ paths:
         example: billing
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -4113,14 +4213,14 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
           pattern: ^[0-9]{1,19}$
       responses:
         '200':
-          description: A page of entries
+          description: A page of dead letters
           content:
             application/json:
               schema:
@@ -4160,19 +4260,20 @@ paths:
     delete:
       tags:
       - logs
-      summary: Counts dead letters as done.
+      summary: Dismiss dead letters
+      description: The entries are marked as processed and are not delivered to the group again.
       operationId: dismiss_dead_letters
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -4180,7 +4281,7 @@ paths:
         example: orders
       - name: group
         in: path
-        description: The group's name
+        description: The group name
         required: true
         schema:
           type: string
@@ -4188,7 +4289,9 @@ paths:
         example: billing
       - name: number
         in: query
-        description: 'The entry''s number. Default: all dead letters.'
+        description: |-
+          The entry number of a single dead letter. If omitted, the operation applies to all of the
+          group's dead letters.
         required: false
         schema:
           type: integer
@@ -4197,7 +4300,7 @@ paths:
           minimum: 0
       responses:
         '204':
-          description: The entries count as done
+          description: The entries were marked as processed
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -4230,20 +4333,20 @@ paths:
     post:
       tags:
       - logs
-      summary: Retries dead letters.
-      description: The group's readers get them again.
+      summary: Retry dead letters
+      description: The entries are delivered to the group's readers again.
       operationId: retry_dead_letters
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -4251,7 +4354,7 @@ paths:
         example: orders
       - name: group
         in: path
-        description: The group's name
+        description: The group name
         required: true
         schema:
           type: string
@@ -4259,7 +4362,9 @@ paths:
         example: billing
       - name: number
         in: query
-        description: 'The entry''s number. Default: all dead letters.'
+        description: |-
+          The entry number of a single dead letter. If omitted, the operation applies to all of the
+          group's dead letters.
         required: false
         schema:
           type: integer
@@ -4268,7 +4373,7 @@ paths:
           minimum: 0
       responses:
         '204':
-          description: The entries wait for a reader
+          description: The entries were queued for redelivery
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -4301,22 +4406,23 @@ paths:
     get:
       tags:
       - logs
-      summary: Opens a WebSocket to a log.
+      summary: Open a WebSocket to a log
       description: |-
-        The client appends to the log, and reads it alone or in a group. A new log gets the default settings. `/asyncapi.yaml` describes the
-        messages.
+        The client can append entries, and can read the log either independently or as a member of a
+        consumer group. If the log does not exist, it is created with the default settings. The messages
+        are documented in `/asyncapi.yaml`.
       operationId: open_log_socket
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: log
         in: path
-        description: The log's name
+        description: The log name
         required: true
         schema:
           type: string
@@ -4324,7 +4430,9 @@ paths:
         example: orders
       - name: from
         in: query
-        description: Reads all entries from this number on, and then each new one. 0 is the oldest entry.
+        description: |-
+          Stream all entries starting at this number, followed by new entries as they are appended.
+          Use 0 to start at the oldest entry.
         required: false
         schema:
           type: integer
@@ -4333,7 +4441,7 @@ paths:
           minimum: 0
       - name: group
         in: query
-        description: Reads as one reader of this group, which is created if it is new.
+        description: Read as a member of this consumer group. The group is created if it does not exist.
         required: false
         schema:
           type: string
@@ -4341,7 +4449,9 @@ paths:
         example: billing
       - name: prefetch
         in: query
-        description: The most jobs of the group that this reader holds at a time.
+        description: |-
+          The maximum number of unacknowledged entries that this reader can hold when it reads in a
+          consumer group.
         required: false
         schema:
           type: integer
@@ -4351,7 +4461,7 @@ paths:
           minimum: 1
       responses:
         '101':
-          description: A WebSocket
+          description: The connection was upgraded to a WebSocket
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -4384,20 +4494,22 @@ paths:
     get:
       tags:
       - logs
-      summary: Lists how many messages are kept for which member.
-      description: A mailbox disappears when it is empty and has got nothing for a day.
+      summary: List mailboxes and their message counts
+      description: |-
+        A mailbox stores messages until the recipient node collects them. An empty mailbox is removed
+        after it has received no messages for a day.
       operationId: list_mailboxes
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -4407,7 +4519,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -4458,20 +4570,20 @@ paths:
     delete:
       tags:
       - logs
-      summary: Deletes all messages that are kept for a member.
-      description: Their senders are not told.
+      summary: Delete all stored messages for a node
+      description: The senders are not notified.
       operationId: delete_mailboxes
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: member
         in: path
-        description: The member's name
+        description: The member name
         required: true
         schema:
           type: string
@@ -4479,7 +4591,7 @@ paths:
         example: worker1
       responses:
         '204':
-          description: Nothing is kept for the member
+          description: The messages were deleted
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -4510,20 +4622,22 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists the nodes that run the cluster layer.
-      description: The answer shows how the others see each of them.
+      summary: List the members of the cluster layer
+      description: |-
+        Returns the nodes that run the cluster layer, along with the state that the other members report
+        for each of them.
       operationId: list_members
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -4533,7 +4647,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -4600,35 +4714,40 @@ paths:
     get:
       tags:
       - blocks
-      summary: Opens a WebSocket to the directory.
+      summary: Open a WebSocket to the block directory
       description: |-
-        On it nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
-        `Authorization` as for a block.
+        Nodes use this connection to report their blocks and to subscribe to node and block events. The
+        messages are documented in `/asyncapi.yaml`.
+
+        A node can authenticate by signing the request, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`.
       operationId: open_messages
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: types
         in: query
-        description: The types of events to subscribe to, separated by commas. If absent, only answers are sent.
+        description: |-
+          A comma-separated list of event types to subscribe to. If omitted, the server sends only
+          responses and pings.
         required: false
         schema:
           type: string
         example: block:location,metadata:update
       - name: ticket
         in: query
-        description: A ticket, for clients that can't set headers.
+        description: A single-use ticket from `POST /v1/events/tickets`, for clients that cannot set headers.
         required: false
         schema:
           type: string
       responses:
         '101':
-          description: A WebSocket
+          description: The connection was upgraded to a WebSocket
         '400':
           $ref: '#/components/responses/bad_query'
         '401':
@@ -4660,12 +4779,13 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists a cluster's nodes, present or not.
+      summary: List nodes
+      description: The list includes all registered nodes of the cluster, both online and offline.
       operationId: list_nodes
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -4673,14 +4793,15 @@ paths:
       - name: search
         in: query
         description: |-
-          Only nodes that have this text in their name, system, version or observed address, in upper or lower case, or as their id or that
-          of their join token.
+          Return only nodes that match this text. A node matches if its name, operating system,
+          version or observed address contains the text (case-insensitive), or if its ID or join token
+          ID equals the text.
         required: false
         schema:
           type: string
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -4690,7 +4811,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -4782,20 +4903,22 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Forgets nodes that have been absent for long.
-      description: 'This makes room for new ones. They are not locked out: like new nodes, they can join with a join token or a cluster secret.'
+      summary: Delete nodes that have been offline for a long time
+      description: |-
+        Use this to make room for new nodes. The deleted nodes are not revoked, so they can join again
+        with a join token or a cluster secret.
       operationId: forget_nodes
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: away_days
         in: query
-        description: Forget the nodes that have been absent for at least this many days.
+        description: Delete nodes that have been offline for at least this many days.
         required: true
         schema:
           type: integer
@@ -4805,7 +4928,7 @@ paths:
         example: '90'
       responses:
         '200':
-          description: Forgotten
+          description: The matching nodes were deleted
           content:
             application/json:
               schema:
@@ -4842,19 +4965,19 @@ paths:
     get:
       tags:
       - nodes
-      summary: Shows a node.
+      summary: Get a node
       operationId: get_node
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -4945,20 +5068,22 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Removes a node, disconnects it and tells all members.
-      description: The node can't join again until the revocation is lifted.
+      summary: Remove a node
+      description: |-
+        The node is revoked and disconnected, and all members of the cluster are notified. The node
+        cannot rejoin until its revocation is lifted.
       operationId: remove_node
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -4966,7 +5091,7 @@ paths:
         example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
       responses:
         '204':
-          description: Removed
+          description: The node was removed
         '400':
           $ref: '#/components/responses/bad_node_id'
         '401':
@@ -4996,20 +5121,22 @@ paths:
     patch:
       tags:
       - nodes
-      summary: Renames a node.
-      description: The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
+      summary: Rename a node
+      description: |-
+        The new name is tied to the node's key and overrides the name that the node is started with. If
+        the node is online, it rejoins under the new name without interrupting its peer connections.
       operationId: rename_node
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -5025,7 +5152,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The node
+          description: The renamed node
           content:
             application/json:
               schema:
@@ -5125,20 +5252,23 @@ paths:
     put:
       tags:
       - nodes
-      summary: Sets a node's owner and tags.
-      description: They apply at once, and to the later commands of an invited machine. Those of a node with a pass can't be set.
+      summary: Set a node's owner and tags
+      description: |-
+        The change takes effect immediately. For an invited machine, it also applies to any commands
+        that are run on that machine later. You cannot change the owner or tags of a node that joined
+        with a pass (JWT).
       operationId: set_node_attributes
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -5156,7 +5286,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The node
+          description: The updated node
           content:
             application/json:
               schema:
@@ -5245,22 +5375,22 @@ paths:
     post:
       tags:
       - nodes
-      summary: Replaces a machine by a newly invited one.
+      summary: Replace a machine with a newly invited one
       description: |-
-        The new machine has to have logged in under the node's name. The old one's keys and own join token are revoked, and the new one gets
-        its name and its grant to publish.
+        The new machine must already have logged in under this node's name. The old machine's keys and
+        join token are revoked, and the new machine takes over its name and its permission to publish.
       operationId: replace_node
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -5268,7 +5398,7 @@ paths:
         example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
       responses:
         '204':
-          description: Replaced
+          description: The machine was replaced
         '400':
           $ref: '#/components/responses/bad_node_id'
         '401':
@@ -5310,20 +5440,22 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Disconnects a node and revokes its resume token.
-      description: The node stays registered, and can come back with a join token or a cluster secret.
+      summary: Terminate a node's session
+      description: |-
+        The node is disconnected and its resume token is revoked. It remains registered and can
+        reconnect with a join token or a cluster secret.
       operationId: end_node_session
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -5331,7 +5463,7 @@ paths:
         example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
       responses:
         '204':
-          description: Ended
+          description: The session was terminated
         '400':
           $ref: '#/components/responses/bad_node_id'
         '401':
@@ -5362,20 +5494,22 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists the paths between connected nodes.
-      description: Each path is as its nodes last reported it. Pairs that have not been introduced since both connected are left out.
+      summary: List the paths between connected nodes
+      description: |-
+        Each entry reflects the most recent report from the two nodes. A pair is listed only if the
+        server has introduced the two nodes to each other during their current sessions.
       operationId: list_paths
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -5385,7 +5519,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -5433,34 +5567,36 @@ paths:
     get:
       tags:
       - nodes
-      summary: Explains why two nodes have a direct path, or why not.
-      description: The explanation uses their NATs' behavior and the results of their last introductions.
+      summary: Explain the path between two nodes
+      description: |-
+        Explains why two nodes can or cannot connect directly, based on the behavior of their NATs and
+        the results of their recent connection attempts.
       operationId: explain_path
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: a
         in: path
-        description: 'A node: its id or its name'
+        description: The ID or name of the first node
         required: true
         schema:
           type: string
         example: alice
       - name: b
         in: path
-        description: 'The other node: its id or its name'
+        description: The ID or name of the second node
         required: true
         schema:
           type: string
         example: bob
       responses:
         '200':
-          description: The explanation
+          description: An explanation of the path
           content:
             application/json:
               schema:
@@ -5498,7 +5634,7 @@ paths:
                   mapping: endpoint-independent
                   name: bob
                   present: true
-                text: 'alice: a port-restricted NAT; bob: a full-cone NAT; they met directly 90 s ago, after 84 ms'
+                text: alice is behind a port-restricted NAT; bob is behind a full-cone NAT; they established a direct path 90 s ago (in 84 ms)
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -5524,20 +5660,25 @@ paths:
     get:
       tags:
       - blocks
-      summary: Lists the nodes of a cluster, present or not.
-      description: A server that is not the cluster's home lists those that are connected to it. A node authenticates as for a block.
+      summary: List the online and offline nodes of a cluster
+      description: |-
+        If this server is not the cluster's home server, it lists only the nodes that are connected to
+        it.
+
+        A node can authenticate by signing the request, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`.
       operationId: list_peers
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -5547,7 +5688,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -5610,22 +5751,25 @@ paths:
     post:
       tags:
       - blocks
-      summary: Announces a node.
+      summary: Announce that a node is online
       description: |-
-        This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
-        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/reference/protocol.md
-        describes. With the admin token no voucher is needed.
+        This operation is for nodes that have no control connection. The node is considered online for
+        the next 90 seconds, and is listed as a holder of its blocks during that time.
+
+        An unregistered node can join the cluster by including a `join` object in `data`. The object
+        contains the requested node name and a voucher, which is defined by the protocol specification
+        in the Meetpoint manual. No voucher is required if the request uses the admin token.
       operationId: announce_peer
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "node:announce", "data": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`'
+        description: 'A message signed by the node, with the payload `{"type": "node:announce", "data": {...}}`. With the admin token, send an unsigned `nodeId` and `data` instead. All fields of `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and `join`.'
         content:
           application/json:
             schema:
@@ -5641,7 +5785,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The node is present
+          description: The node is marked as online
           content:
             application/json:
               schema:
@@ -5685,19 +5829,21 @@ paths:
     post:
       tags:
       - blocks
-      summary: Ends the presence of a node that has announced itself.
-      description: The node is at once no longer listed as a holder of its blocks. A control connection stays open.
+      summary: Mark an announced node as offline
+      description: |-
+        The node immediately stops being listed as a holder of its blocks. If the node has a control
+        connection, that connection stays open.
       operationId: disconnect_peer
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       requestBody:
-        description: 'Signed by a node, with the payload `{"type": "node:leave"}`; or with the admin token, and the node named'
+        description: 'A message signed by the node, with the payload `{"type": "node:leave"}`. With the admin token, send an unsigned `nodeId` instead.'
         content:
           application/json:
             schema:
@@ -5707,7 +5853,7 @@ paths:
         required: true
       responses:
         '204':
-          description: The node has left
+          description: The node's announcement was withdrawn
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -5745,20 +5891,20 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists the machines that wait for approval.
-      description: At most 256 wait for each join token.
+      summary: List machines waiting for approval
+      description: Up to 256 machines can be waiting per join token.
       operationId: list_pending
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -5768,14 +5914,14 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
           pattern: ^[a-z2-7]{51}[aq]$
       responses:
         '200':
-          description: A page of machines that wait
+          description: A page of machines waiting for approval
           content:
             application/json:
               schema:
@@ -5822,20 +5968,20 @@ paths:
     post:
       tags:
       - nodes
-      summary: Approves a machine that waits.
-      description: It joins when it next asks, which it does every five seconds.
+      summary: Approve a pending machine
+      description: A pending machine retries every five seconds, and joins on its next attempt.
       operationId: approve_pending
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -5843,7 +5989,7 @@ paths:
         example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
       responses:
         '204':
-          description: Approved
+          description: The machine was approved
         '400':
           $ref: '#/components/responses/bad_node_id'
         '401':
@@ -5874,20 +6020,22 @@ paths:
     post:
       tags:
       - nodes
-      summary: Denies a machine that waits.
-      description: Its key is refused until its revocation is lifted; with another key it can ask again while its join token is valid.
+      summary: Deny a pending machine
+      description: |-
+        The machine's key is revoked and cannot be used until the revocation is lifted. The machine can
+        still request approval with a different key for as long as its join token is valid.
       operationId: deny_pending
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -5895,7 +6043,7 @@ paths:
         example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
       responses:
         '204':
-          description: Denied
+          description: The machine was denied
         '400':
           $ref: '#/components/responses/bad_node_id'
         '401':
@@ -5926,13 +6074,13 @@ paths:
     get:
       tags:
       - publishing
-      summary: Lists the published offers.
-      description: Those of machines that are away are included.
+      summary: List published services
+      description: The list includes the services of offline nodes.
       operationId: list_publications
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -5989,27 +6137,27 @@ paths:
     delete:
       tags:
       - publishing
-      summary: Frees the address of a machine that is away.
-      description: Another machine can then have it.
+      summary: Release a public address held by an offline node
+      description: The address becomes available to other nodes.
       operationId: release_publication
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: address
         in: path
-        description: The host name, its label below the public domain, or the port
+        description: A full host name, a subdomain of the public domain (as a single label), or a port
         required: true
         schema:
           type: string
         example: photos
       responses:
         '204':
-          description: Freed
+          description: The address was released
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -6056,19 +6204,19 @@ paths:
     get:
       tags:
       - publishing
-      summary: Lists the machines and join tokens that may publish.
+      summary: List the nodes and join tokens that are allowed to publish
       operationId: list_publishers
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       responses:
         '200':
-          description: All who may publish
+          description: The list of publishers
           content:
             application/json:
               schema:
@@ -6108,22 +6256,25 @@ paths:
     put:
       tags:
       - publishing
-      summary: Lets a machine publish, or all machines of a join token.
+      summary: Allow a node or join token to publish services
       description: |-
-        This replaces an earlier grant; addresses that the new one does not cover are withdrawn at once. A machine's own grant replaces that
-        of its token.
+        A grant for a join token applies to all nodes that joined with that token. A grant for an
+        individual node takes precedence over the grant for its token.
+
+        This operation replaces any existing grant. Published addresses that the new grant does not
+        cover are withdrawn immediately.
       operationId: put_publisher
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: publisher
         in: path
-        description: The machine's name or id, or `token:` and a join token's id
+        description: A node name or ID, or `token:` followed by the ID of a join token
         required: true
         schema:
           type: string
@@ -6141,7 +6292,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The grant
+          description: The created or updated grant
           content:
             application/json:
               schema:
@@ -6199,27 +6350,27 @@ paths:
     delete:
       tags:
       - publishing
-      summary: Takes a grant back.
-      description: Its addresses are withdrawn, and their visitors are cut off.
+      summary: Revoke permission to publish
+      description: The addresses published under this grant are withdrawn, and their visitors are disconnected.
       operationId: remove_publisher
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: publisher
         in: path
-        description: The machine's name or id, or `token:` and a join token's id
+        description: A node name or ID, or `token:` followed by the ID of a join token
         required: true
         schema:
           type: string
         example: alice
       responses:
         '204':
-          description: Taken back
+          description: The grant was revoked
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -6261,20 +6412,22 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists the nodes that were refused and have not joined since.
-      description: The server keeps at most 1,024, since its start.
+      summary: List rejected nodes
+      description: |-
+        Returns the nodes that were rejected and have not joined since. The server keeps up to 1,024
+        entries, and the list is cleared when the server restarts.
       operationId: list_refusals
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -6284,14 +6437,14 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
           pattern: ^[a-z2-7]{51}[aq]$
       responses:
         '200':
-          description: A page of refused nodes
+          description: A page of rejected nodes
           content:
             application/json:
               schema:
@@ -6304,7 +6457,7 @@ paths:
                     code: bad_token
                     last_unix_ms: 1795321568536
                     reason: the join token has expired
-                    remedy: ask the operator for another one (`meetpoint tokens create`)
+                    remedy: ask the operator for a new one (`meetpoint tokens create`)
                     since_unix_ms: 1795321508536
                     source: 20.0.0.7
                 next: null
@@ -6335,19 +6488,20 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists the nodes that were removed and may not come back.
+      summary: List revoked nodes
+      description: Returns the nodes that were removed from the cluster and are not allowed to rejoin.
       operationId: list_revocations
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -6357,14 +6511,14 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
           pattern: ^[a-z2-7]{51}[aq]$
       responses:
         '200':
-          description: A page of removed nodes
+          description: A page of revoked nodes
           content:
             application/json:
               schema:
@@ -6406,8 +6560,11 @@ paths:
     post:
       tags:
       - nodes
-      summary: Takes revocations from the home of a foreign cluster.
-      description: 'The nodes are disconnected, and their membership certificates are refused. No token is needed: the cluster''s signature is checked.'
+      summary: Submit revocations for a foreign cluster
+      description: |-
+        The cluster's home server calls this endpoint. The revoked nodes are disconnected, and their
+        membership certificates are no longer accepted. No API token is required, because each
+        revocation is signed with the cluster's key.
       operationId: tell_revocations
       parameters:
       - name: cluster
@@ -6475,20 +6632,20 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Lets a removed node join again.
-      description: It needs a join token or a cluster secret like any other.
+      summary: Lift a node's revocation
+      description: The node can then rejoin. Like any new node, it needs a join token or a cluster secret.
       operationId: lift_revocation
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The node's id
+        description: The node ID
         required: true
         schema:
           type: string
@@ -6496,7 +6653,7 @@ paths:
         example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
       responses:
         '204':
-          description: Lifted
+          description: The revocation was lifted
         '400':
           $ref: '#/components/responses/bad_node_id'
         '401':
@@ -6536,19 +6693,19 @@ paths:
     get:
       tags:
       - access
-      summary: Shows a cluster's access rules.
+      summary: Get the access rules
       operationId: get_rules
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       responses:
         '200':
-          description: The rules
+          description: The cluster's access rules
           content:
             application/json:
               schema:
@@ -6595,20 +6752,23 @@ paths:
     put:
       tags:
       - access
-      summary: Replaces a cluster's access rules.
-      description: A document with a mistake or a failing test is refused, and the detail names the place. Connections that the new rules forbid end.
+      summary: Replace the access rules
+      description: |-
+        If the document is invalid or one of its tests fails, the request is rejected and the error's
+        `detail` points to the location of the problem. Existing connections that the new rules do not
+        allow are closed.
       operationId: put_rules
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: dry_run
         in: query
-        description: Only checks the document, and runs its tests.
+        description: Validate the document and run its tests without saving it.
         required: false
         schema:
           type: boolean
@@ -6636,7 +6796,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The rules
+          description: The new access rules
           content:
             application/json:
               schema:
@@ -6701,19 +6861,20 @@ paths:
     delete:
       tags:
       - access
-      summary: 'Removes the access rules: all nodes may do everything.'
+      summary: Remove the access rules
+      description: Without access rules, every node is allowed to perform every action.
       operationId: remove_rules
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       responses:
         '204':
-          description: Removed
+          description: The access rules were removed
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -6742,33 +6903,36 @@ paths:
     get:
       tags:
       - access
-      summary: Names the rules that let one node reach another.
+      summary: Explain which access rules match two nodes
+      description: |-
+        Returns the actions that the node `from` may perform on the node `to`, and the rules that allow
+        them.
       operationId: explain_rules
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: from
         in: query
-        description: The name or id of the node that connects.
+        description: The name or ID of the node that initiates the connection.
         required: true
         schema:
           type: string
         example: alice
       - name: to
         in: query
-        description: The name or id of its peer.
+        description: The name or ID of the node that it connects to.
         required: true
         schema:
           type: string
         example: bob
       responses:
         '200':
-          description: The rules that apply
+          description: The allowed actions and the matching rules
           content:
             application/json:
               schema:
@@ -6812,19 +6976,20 @@ paths:
     get:
       tags:
       - cluster-secrets
-      summary: Lists the cluster secrets in use, without their values.
+      summary: List cluster secrets
+      description: Secret values are not included in the response.
       operationId: list_cluster_secrets
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       responses:
         '200':
-          description: The cluster secrets
+          description: The active cluster secrets
           content:
             application/json:
               schema:
@@ -6859,13 +7024,15 @@ paths:
     post:
       tags:
       - cluster-secrets
-      summary: Adds a cluster secret; nodes can join with any of them.
-      description: 'To replace one, add another, give it to the nodes, and drop the old one: no node is disconnected.'
+      summary: Add a cluster secret
+      description: |-
+        Nodes can join with any of the cluster's secrets. To rotate a secret without disconnecting any
+        nodes, add a new secret, distribute it to the nodes, and then delete the old one.
       operationId: add_cluster_secret
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -6939,27 +7106,27 @@ paths:
     delete:
       tags:
       - cluster-secrets
-      summary: Drops a cluster secret.
-      description: Nodes that have joined with it stay members and can come back.
+      summary: Delete a cluster secret
+      description: Nodes that have already joined with the secret remain members and can still reconnect.
       operationId: drop_cluster_secret
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       - name: id
         in: path
-        description: The secret's id
+        description: The secret's ID
         required: true
         schema:
           type: string
         example: hdtrfxtb456mki2m
       responses:
         '204':
-          description: Dropped
+          description: The secret was deleted
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -6997,19 +7164,19 @@ paths:
     get:
       tags:
       - seeds
-      summary: Lists a cluster's seeds.
+      summary: List the seeds of a cluster
       operationId: list_seeds
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       responses:
         '200':
-          description: The seeds
+          description: The cluster's seeds
           content:
             application/json:
               schema:
@@ -7062,15 +7229,15 @@ paths:
     post:
       tags:
       - seeds
-      summary: A server registers itself as a seed.
+      summary: Register the calling server as a seed
       description: |-
-        It needs no admin token: it signs with its seed key and with a join token. The cluster does not depend on it until the operator
-        approves it.
+        No admin token is required, because the request is signed with the server's seed key and a join
+        token. The cluster does not rely on the new seed until an operator approves it.
       operationId: register_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7093,7 +7260,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The seed was registered already; this is its current state
+          description: The seed was already registered. The response contains its current state
           content:
             application/json:
               schema:
@@ -7118,7 +7285,7 @@ paths:
                 status: up
                 verified_unix_ms: 1795321538536
         '201':
-          description: Registered
+          description: The seed was registered
           content:
             application/json:
               schema:
@@ -7211,13 +7378,16 @@ paths:
     post:
       tags:
       - seeds
-      summary: Invites a public machine to be a seed.
-      description: The seed gives the cluster STUN, a relay and a way in, and holds none of this server's secrets. It counts from its first link on.
+      summary: Invite a public machine to become a seed
+      description: |-
+        The seed provides the cluster with STUN, a relay and a public entry point. It does not receive
+        any of this server's secrets. The seed becomes active when it first establishes a connection
+        with this server.
       operationId: invite_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7294,12 +7464,12 @@ paths:
     get:
       tags:
       - seeds
-      summary: Shows a seed.
+      summary: Get a seed
       operationId: get_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7365,13 +7535,15 @@ paths:
     put:
       tags:
       - seeds
-      summary: Adds a seed or replaces one.
-      description: A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
+      summary: Add or replace a seed
+      description: |-
+        When a `DYNAMIC` cluster gets its first approved public seed, its effective network type changes
+        to `PUBLIC`.
       operationId: put_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7385,7 +7557,7 @@ paths:
         example: seed1
       - name: dry_run
         in: query
-        description: Only answer what would happen, and change nothing.
+        description: Report what would happen without changing anything.
         required: false
         schema:
           type: boolean
@@ -7401,7 +7573,7 @@ paths:
         required: true
       responses:
         '200':
-          description: Replaced, or a dry run
+          description: The seed was replaced, or the request was a dry run
           content:
             application/json:
               schema:
@@ -7414,8 +7586,8 @@ paths:
                   rejected: []
                   relay: true
                   summary:
-                  - The cluster becomes effectively PUBLIC.
-                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  - The cluster's effective network type changes to PUBLIC.
+                  - 2 nodes will be upgraded to public connectivity if the seed's STUN port is reachable over UDP.
                   upgraded: 2
                 seed:
                   allocations: 212
@@ -7438,7 +7610,7 @@ paths:
                   verified_unix_ms: 1795321538536
                 warning: null
         '201':
-          description: Added
+          description: The seed was added
           content:
             application/json:
               schema:
@@ -7451,8 +7623,8 @@ paths:
                   rejected: []
                   relay: true
                   summary:
-                  - The cluster becomes effectively PUBLIC.
-                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  - The cluster's effective network type changes to PUBLIC.
+                  - 2 nodes will be upgraded to public connectivity if the seed's STUN port is reachable over UDP.
                   upgraded: 2
                 seed:
                   allocations: 212
@@ -7526,13 +7698,15 @@ paths:
     delete:
       tags:
       - seeds
-      summary: Deletes a seed.
-      description: A DYNAMIC cluster becomes PRIVATE with its last public one.
+      summary: Delete a seed
+      description: |-
+        If you delete the last public seed of a `DYNAMIC` cluster, its effective network type changes to
+        `PRIVATE`.
       operationId: delete_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7546,14 +7720,14 @@ paths:
         example: seed1
       - name: dry_run
         in: query
-        description: Only answer what would happen, and change nothing.
+        description: Report what would happen without changing anything.
         required: false
         schema:
           type: boolean
         example: false
       responses:
         '200':
-          description: Deleted, or a dry run
+          description: The seed was deleted, or the request was a dry run
           content:
             application/json:
               schema:
@@ -7566,8 +7740,8 @@ paths:
                   rejected: []
                   relay: true
                   summary:
-                  - The cluster becomes effectively PUBLIC.
-                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  - The cluster's effective network type changes to PUBLIC.
+                  - 2 nodes will be upgraded to public connectivity if the seed's STUN port is reachable over UDP.
                   upgraded: 2
                 seed:
                   allocations: 212
@@ -7625,12 +7799,12 @@ paths:
     patch:
       tags:
       - seeds
-      summary: Approves a seed, or takes the approval back.
+      summary: Approve a seed or withdraw its approval
       operationId: change_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7644,7 +7818,7 @@ paths:
         example: seed1
       - name: dry_run
         in: query
-        description: Only answer what would happen, and change nothing.
+        description: Report what would happen without changing anything.
         required: false
         schema:
           type: boolean
@@ -7659,7 +7833,7 @@ paths:
         required: true
       responses:
         '200':
-          description: Changed, or a dry run
+          description: The seed was updated, or the request was a dry run
           content:
             application/json:
               schema:
@@ -7672,8 +7846,8 @@ paths:
                   rejected: []
                   relay: true
                   summary:
-                  - The cluster becomes effectively PUBLIC.
-                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  - The cluster's effective network type changes to PUBLIC.
+                  - 2 nodes will be upgraded to public connectivity if the seed's STUN port is reachable over UDP.
                   upgraded: 2
                 seed:
                   allocations: 212
@@ -7742,13 +7916,16 @@ paths:
     put:
       tags:
       - seeds
-      summary: Drains a seed.
-      description: 'Nodes move to other relays, and new `iceServers` name others. No allocation is ended: the seed''s `allocations` show when it is empty.'
+      summary: Drain a seed
+      description: |-
+        Nodes move to other relays, and new `iceServers` lists point to other relays. Existing
+        allocations are not deleted. The drain is complete when the seed's `allocations` count reaches
+        zero.
       operationId: drain_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7762,7 +7939,7 @@ paths:
         example: seed1
       responses:
         '200':
-          description: The seed
+          description: The updated seed
           content:
             application/json:
               schema:
@@ -7822,12 +7999,12 @@ paths:
     delete:
       tags:
       - seeds
-      summary: Ends the draining of a seed.
+      summary: Stop draining a seed
       operationId: undrain_seed
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7841,7 +8018,7 @@ paths:
         example: seed1
       responses:
         '200':
-          description: The seed
+          description: The updated seed
           content:
             application/json:
               schema:
@@ -7893,13 +8070,15 @@ paths:
     post:
       tags:
       - blocks
-      summary: Lists the changes of metadata.
-      description: This is for a program that keeps a copy. A node signs the request as for `sync/request`.
+      summary: List changes to block metadata
+      description: |-
+        Use this operation to keep a local copy of the metadata up to date. A node can authenticate by
+        signing the request, as described for `POST /v1/clusters/{cluster}/sync/request`.
       operationId: sync_metadata
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -7914,7 +8093,7 @@ paths:
         required: true
       responses:
         '200':
-          description: 'The changes: 1,000 blocks and about 1 MiB at most'
+          description: A page of changes, limited to 1,000 blocks and about 1 MiB
           content:
             application/json:
               schema:
@@ -7975,21 +8154,24 @@ paths:
     post:
       tags:
       - blocks
-      summary: Compares a node's blocks with the directory.
+      summary: Compare a node's blocks with the block directory
       description: |-
-        A node that was away then reports only the differences. `Authorization` is as for a block, with the payload `POST /v1/clusters/...
-        HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
+        A node that has been offline uses this operation so that it only has to report what changed.
+
+        The node authenticates with an `Authorization: Node TEXT` header, as described for
+        `GET /v1/clusters/{cluster}/blocks/{block}`. Here the signed payload is
+        `POST /v1/clusters/... HASH`, where `HASH` is the hex-encoded SHA-256 hash of the request body.
       operationId: sync_blocks
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
         example: default
       requestBody:
-        description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/reference/protocol.md has them. At most 256 KiB
+        description: The first and last hash of a range, followed by a sketch (a compact summary) of the node's blocks in that range. The protocol specification in the Meetpoint manual defines the encoding. The maximum size is 256 KiB.
         content:
           application/octet-stream:
             schema:
@@ -7998,7 +8180,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The differences, or how many there are
+          description: The differences, or their estimated number if there are too many
           content:
             application/json:
               schema:
@@ -8036,13 +8218,15 @@ paths:
     post:
       tags:
       - blocks
-      summary: Lists the blocks that were used.
-      description: This is for a program that keeps a copy of the temperatures. A node signs the request as for `sync/request`.
+      summary: List changes to block temperatures
+      description: |-
+        Use this operation to keep a local copy of the temperatures up to date. A node can authenticate
+        by signing the request, as described for `POST /v1/clusters/{cluster}/sync/request`.
       operationId: sync_temperatures
       parameters:
       - name: cluster
         in: path
-        description: The cluster's name
+        description: The cluster name
         required: true
         schema:
           type: string
@@ -8057,7 +8241,7 @@ paths:
         required: true
       responses:
         '200':
-          description: 'The blocks that were used: 1,000 at most'
+          description: A page of up to 1,000 recently used blocks
           content:
             application/json:
               schema:
@@ -8107,12 +8291,14 @@ paths:
     post:
       tags:
       - control
-      summary: Opens a control channel without a WebSocket.
-      description: The node has to join on it within 10 seconds.
+      summary: Open a long-polling control channel
+      description: |-
+        Use this when a WebSocket is not available. The node must join over the new channel within
+        10 seconds.
       operationId: open_channel
       responses:
         '200':
-          description: The channel's token, or the refusal
+          description: The channel token, or a rejection
           content:
             application/json:
               schema:
@@ -8143,13 +8329,15 @@ paths:
     post:
       tags:
       - control
-      summary: Waits for messages on a control channel.
-      description: The request can be repeated; an earlier one that still waits is answered at once.
+      summary: Wait for messages on a control channel
+      description: |-
+        This request is safe to retry. If an earlier request on the same channel is still waiting, it
+        returns immediately.
       operationId: receive_on_channel
       parameters:
       - name: meetpoint-channel
         in: header
-        description: The channel's token
+        description: The channel token
         required: true
         schema:
           type: string
@@ -8165,7 +8353,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The messages that the node has not acknowledged, if any
+          description: Any unacknowledged messages
           content:
             application/json:
               schema:
@@ -8199,13 +8387,13 @@ paths:
     post:
       tags:
       - control
-      summary: Sends messages on a control channel.
-      description: The request can be repeated.
+      summary: Send messages on a control channel
+      description: This request is safe to retry, because the server ignores duplicate messages.
       operationId: send_on_channel
       parameters:
       - name: meetpoint-channel
         in: header
-        description: The channel's token
+        description: The channel token
         required: true
         schema:
           type: string
@@ -8223,7 +8411,7 @@ paths:
         required: true
       responses:
         '204':
-          description: The server has the messages
+          description: The messages were accepted
         '400':
           $ref: '#/components/responses/bad_json-or-bad_request'
         '404':
@@ -8248,10 +8436,11 @@ paths:
     post:
       tags:
       - status
-      summary: Ends the server gracefully.
+      summary: Drain and shut down the server
       description: |-
-        The server reports not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
-        have left, or at the deadline.
+        The server starts failing its readiness probe, rejects new joins and allocations, and instructs
+        its nodes to move to another server. It exits when all nodes have left or when the timeout
+        expires.
       operationId: drain
       requestBody:
         content:
@@ -8263,7 +8452,7 @@ paths:
         required: true
       responses:
         '202':
-          description: The drain has begun, or was running already
+          description: The drain has started, or was already in progress
           content:
             application/json:
               schema:
@@ -8302,35 +8491,46 @@ paths:
     get:
       tags:
       - events
-      summary: Streams events.
+      summary: Stream events
       description: |-
-        The answer is an event stream or, if the request asks to upgrade, a WebSocket. `/asyncapi.yaml` describes the events. Resume with
-        `after` or Last-Event-ID; a `system:gap` tells of events that are no longer kept.
+        Events are delivered as server-sent events, or over a WebSocket if the client requests an
+        upgrade. The event types are documented in `/asyncapi.yaml`.
+
+        To resume a stream, use the `after` parameter or the `Last-Event-ID` header. If some of the
+        missed events are no longer available, the server sends a `system:gap` event.
       operationId: watch_events
       parameters:
       - name: types
         in: query
-        description: Only events of these types, separated by commas. Events of the stream itself (`system:`) always come.
+        description: |-
+          A comma-separated list of event types to receive. Stream control events (`system:*`) are
+          always sent.
         required: false
         schema:
           type: string
         example: node:announce,node:leave
       - name: cluster
         in: query
-        description: Only events of this cluster. A token that is bound to a cluster gets no others.
+        description: |-
+          Receive only events from this cluster. A token that is restricted to one cluster never
+          receives events from other clusters.
         required: false
         schema:
           type: string
         example: default
       - name: after
         in: query
-        description: 'Resume after this event: its `id` or its `seq`; 0 is before the first one. If absent, the stream begins with new events.'
+        description: |-
+          The `id` or `seq` of the event to resume after. Use 0 to start from the first event. If
+          omitted, only new events are sent.
         required: false
         schema:
           type: string
       - name: last
         in: query
-        description: Begin with the newest stored events, at most this many of those asked for. Ignored if the request says after which event it resumes.
+        description: |-
+          Start by replaying up to this many of the most recent events that match the filters. Ignored
+          when resuming with `after` or `Last-Event-ID`.
         required: false
         schema:
           type: integer
@@ -8339,7 +8539,7 @@ paths:
         example: 10
       - name: for_s
         in: query
-        description: End the stream after this many seconds. If absent, the stream does not end.
+        description: Close the stream after this many seconds. If omitted, the stream stays open indefinitely.
         required: false
         schema:
           type: integer
@@ -8349,13 +8549,15 @@ paths:
         example: 5
       - name: ticket
         in: query
-        description: A ticket, for a WebSocket.
+        description: |-
+          A ticket from `POST /v1/events/tickets`. It authenticates a WebSocket connection in place of
+          an API token.
         required: false
         schema:
           type: string
       - name: Last-Event-ID
         in: header
-        description: The `id` of the last event that was received
+        description: The `id` of the last event that the client received
         required: false
         schema:
           type:
@@ -8363,9 +8565,9 @@ paths:
           - 'null'
       responses:
         '101':
-          description: A WebSocket
+          description: The connection was upgraded to a WebSocket
         '200':
-          description: The events, without end
+          description: A continuous stream of server-sent events
           content:
             text/event-stream:
               schema:
@@ -8422,12 +8624,14 @@ paths:
     post:
       tags:
       - events
-      summary: Makes a ticket that opens one WebSocket.
-      description: This is for clients that can't set headers. Never put a token into a URL.
+      summary: Create a single-use WebSocket ticket
+      description: |-
+        Clients that cannot set the `Authorization` header, such as browsers, can authenticate a
+        WebSocket connection by putting a ticket in the URL. Never put an API token in a URL.
       operationId: create_event_ticket
       responses:
         '201':
-          description: The ticket
+          description: The new ticket
           content:
             application/json:
               schema:
@@ -8458,24 +8662,26 @@ paths:
     get:
       tags:
       - status
-      summary: Shows key figures of the last hour or day.
-      description: The leader keeps them in memory, so they begin anew after a restart or a failover.
+      summary: Get key metrics for the last hour or day
+      description: The leader keeps the history in memory, so it is reset after a restart or a failover.
       operationId: get_history
       parameters:
       - name: range
         in: query
-        description: The last `hour` in steps of a minute, which is the default, or the last `day` in steps of ten minutes.
+        description: |-
+          The time range: `hour` (the default) for the last hour in one-minute intervals, or `day` for
+          the last day in ten-minute intervals.
         required: false
         schema:
           type: string
-          description: The time that a history covers.
+          description: The time range of the metrics history.
           enum:
           - hour
           - day
         example: hour
       responses:
         '200':
-          description: The figures
+          description: A time series of key metrics
           content:
             application/json:
               schema:
@@ -8512,8 +8718,8 @@ paths:
     get:
       tags:
       - status
-      summary: Lists the notification channels and the latest deliveries.
-      description: A failed delivery has its reason.
+      summary: List notification channels and recent deliveries
+      description: Failed deliveries include an error message.
       operationId: list_notifications
       responses:
         '200':
@@ -8558,12 +8764,12 @@ paths:
     post:
       tags:
       - status
-      summary: Sends a test notification on each channel.
-      description: The server tries once, and waits up to 25 seconds for the receivers.
+      summary: Send a test notification over every channel
+      description: The server makes one attempt per channel and waits up to 25 seconds for the results.
       operationId: test_notifications
       responses:
         '200':
-          description: The outcome on each channel
+          description: The result for each channel
           content:
             application/json:
               schema:
@@ -8571,7 +8777,7 @@ paths:
               example:
                 items:
                 - channel: slack
-                  error: 'the receiver answered 404 Not Found; check the URL: no_service'
+                  error: 'the receiver returned HTTP 404 Not Found (check the URL): no_service'
                   receiver: https://hooks.slack.com
         '401':
           $ref: '#/components/responses/unauthorized'
@@ -8597,8 +8803,11 @@ paths:
     post:
       tags:
       - relay
-      summary: Makes time-limited credentials for STUN and TURN.
-      description: 'The bearer may also be a pass with `"relay": true` and without `node`. The credentials then expire with it at the latest.'
+      summary: Create time-limited STUN and TURN credentials
+      description: |-
+        Instead of an API token, you can authenticate with a pass (JWT) that has the claim
+        `"relay": true` and no `node` claim. In that case, the credentials expire no later than the
+        pass.
       operationId: create_relay_credentials
       requestBody:
         content:
@@ -8611,7 +8820,7 @@ paths:
         required: true
       responses:
         '200':
-          description: The credentials
+          description: The new credentials
           content:
             application/json:
               schema:
@@ -8660,12 +8869,12 @@ paths:
     get:
       tags:
       - relay
-      summary: Lists the daily quotas.
+      summary: List daily relay quotas
       operationId: list_relay_quotas
       parameters:
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -8675,7 +8884,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -8718,13 +8927,17 @@ paths:
     put:
       tags:
       - relay
-      summary: Sets a user's daily quota.
-      description: The quota of `*` is the default for each user. A user who reaches the quota loses all allocations, and gets none until midnight in UTC.
+      summary: Set a user's daily relay quota
+      description: |-
+        Use `*` as the user to set the default quota for all users. When a user reaches their quota, all
+        of their allocations are deleted, and they cannot create new ones until midnight UTC.
       operationId: put_relay_quota
       parameters:
       - name: user
         in: path
-        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        description: |-
+          The user's name, percent-encoded. For credentials obtained with a pass (JWT), the user is
+          `CLUSTER/OWNER`.
         required: true
         schema:
           type: string
@@ -8741,7 +8954,7 @@ paths:
         required: true
       responses:
         '204':
-          description: Set
+          description: The quota was set
         '400':
           $ref: '#/components/responses/bad_json'
         '401':
@@ -8775,12 +8988,14 @@ paths:
     delete:
       tags:
       - relay
-      summary: Removes a user's daily quota.
+      summary: Remove a user's daily relay quota
       operationId: remove_relay_quota
       parameters:
       - name: user
         in: path
-        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        description: |-
+          The user's name, percent-encoded. For credentials obtained with a pass (JWT), the user is
+          `CLUSTER/OWNER`.
         required: true
         schema:
           type: string
@@ -8789,7 +9004,7 @@ paths:
         example: alice
       responses:
         '204':
-          description: The default applies, if there is one
+          description: The quota was removed. The default quota now applies, if one is set
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -8818,13 +9033,17 @@ paths:
     put:
       tags:
       - relay
-      summary: Revokes a user's time-limited credentials.
-      description: Their allocations end on all servers. Credentials that the server makes afterwards are valid.
+      summary: Revoke a user's time-limited relay credentials
+      description: |-
+        Allocations created with these credentials are deleted on all servers. Credentials that the
+        server issues after the revocation are not affected.
       operationId: revoke_relay_credentials
       parameters:
       - name: user
         in: path
-        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        description: |-
+          The user's name, percent-encoded. For credentials obtained with a pass (JWT), the user is
+          `CLUSTER/OWNER`.
         required: true
         schema:
           type: string
@@ -8833,7 +9052,7 @@ paths:
         example: alice
       responses:
         '204':
-          description: Revoked
+          description: The credentials were revoked
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -8861,12 +9080,15 @@ paths:
     delete:
       tags:
       - relay
-      summary: Accepts a user's revoked credentials again.
+      summary: Restore a user's revoked relay credentials
+      description: This lifts the revocation, so the credentials are accepted again until they expire.
       operationId: restore_relay_credentials
       parameters:
       - name: user
         in: path
-        description: The user, percent-encoded. That of a pass is `CLUSTER/OWNER`.
+        description: |-
+          The user's name, percent-encoded. For credentials obtained with a pass (JWT), the user is
+          `CLUSTER/OWNER`.
         required: true
         schema:
           type: string
@@ -8875,7 +9097,7 @@ paths:
         example: alice
       responses:
         '204':
-          description: No credentials of the user are revoked
+          description: The user's credentials are no longer revoked
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -8904,11 +9126,12 @@ paths:
     get:
       tags:
       - relay
-      summary: Lists the accepted secrets, without their values.
+      summary: List TURN credential secrets
+      description: Secret values are not included in the response.
       operationId: list_relay_secrets
       responses:
         '200':
-          description: The secrets
+          description: The accepted secrets
           content:
             application/json:
               schema:
@@ -8943,8 +9166,11 @@ paths:
     post:
       tags:
       - relay
-      summary: Adds a secret, with which credentials are made from now on.
-      description: The previous ones are accepted until the last credential made with them has expired, and are then dropped. No allocation ends.
+      summary: Add a TURN credential secret
+      description: |-
+        From now on, the server issues credentials using the new secret. Each previous secret remains
+        valid until the last credential derived from it expires, and is then deleted. Existing
+        allocations are not affected.
       operationId: add_relay_secret
       requestBody:
         content:
@@ -9015,22 +9241,22 @@ paths:
     delete:
       tags:
       - relay
-      summary: Drops a secret at once.
+      summary: Delete a TURN credential secret
       description: |-
-        Credentials made with it become invalid, and allocations made with them end. Those of the other secrets are not
-        affected.
+        Credentials derived from the secret become invalid immediately, and allocations created with
+        them are deleted. Credentials derived from other secrets are not affected.
       operationId: drop_relay_secret
       parameters:
       - name: id
         in: path
-        description: The secret's id
+        description: The secret's ID
         required: true
         schema:
           type: string
         example: '1'
       responses:
         '204':
-          description: Dropped
+          description: The secret was deleted
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -9075,13 +9301,15 @@ paths:
     get:
       tags:
       - relay
-      summary: Lists the allocations of all servers and seeds.
-      description: A page that ends within a seed may have fewer than `limit` entries.
+      summary: List relay allocations
+      description: |-
+        Returns the TURN allocations on all servers and seeds. A page that stops partway through a
+        seed's allocations may contain fewer than `limit` entries.
       operationId: list_relay_sessions
       parameters:
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -9091,7 +9319,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -9152,20 +9380,20 @@ paths:
     delete:
       tags:
       - relay
-      summary: Deletes an allocation.
-      description: Its client can make another one as long as its credentials are valid.
+      summary: Delete a relay allocation
+      description: The client can create a new allocation as long as its credentials are valid.
       operationId: end_relay_session
       parameters:
       - name: id
         in: path
-        description: The allocation's id
+        description: The allocation's ID
         required: true
         schema:
           type: string
         example: '3'
       responses:
         '204':
-          description: Ended
+          description: The allocation was deleted
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -9212,25 +9440,27 @@ paths:
     get:
       tags:
       - relay
-      summary: Lists the relayed bytes by day and user.
-      description: They are updated every 5 seconds, and kept for 100 days. The traffic of nodes is not included.
+      summary: List relay usage by day and user
+      description: |-
+        Usage records are updated every 5 seconds and retained for 100 days. Traffic from Meetpoint
+        nodes is not included.
       operationId: list_relay_usage
       parameters:
       - name: period
         in: query
-        description: 'Only the days that begin with this: `2026-11` or `2026-11-22`.'
+        description: Return only days that start with this date prefix, such as `2026-11` or `2026-11-22`.
         required: false
         schema:
           type: string
       - name: user
         in: query
-        description: Only this user.
+        description: Return only records for this user.
         required: false
         schema:
           type: string
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -9240,13 +9470,13 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
       responses:
         '200':
-          description: A page of days and users
+          description: A page of usage records
           content:
             application/json:
               schema:
@@ -9285,25 +9515,25 @@ paths:
     get:
       tags:
       - relay
-      summary: Exports the relayed bytes as CSV.
-      description: An apostrophe precedes text that a spreadsheet could run as a formula.
+      summary: Export relay usage as CSV
+      description: Values that a spreadsheet could interpret as formulas are prefixed with an apostrophe.
       operationId: export_relay_usage
       parameters:
       - name: period
         in: query
-        description: 'Only the days that begin with this: `2026-11` or `2026-11-22`.'
+        description: Return only days that start with this date prefix, such as `2026-11` or `2026-11-22`.
         required: false
         schema:
           type: string
       - name: user
         in: query
-        description: Only this user.
+        description: Return only records for this user.
         required: false
         schema:
           type: string
       responses:
         '200':
-          description: All selected days and users
+          description: All matching usage records
           content:
             text/csv:
               schema:
@@ -9336,12 +9566,12 @@ paths:
     get:
       tags:
       - relay
-      summary: Lists the static users.
+      summary: List static relay users
       operationId: list_relay_users
       parameters:
       - name: limit
         in: query
-        description: The maximum number of entries.
+        description: The maximum number of entries to return.
         required: false
         schema:
           type: integer
@@ -9351,7 +9581,7 @@ paths:
           minimum: 1
       - name: after
         in: query
-        description: '`next` of the page before; leave it out for the first page.'
+        description: The `next` cursor from the previous page. Omit it to get the first page.
         required: false
         schema:
           type: string
@@ -9395,13 +9625,15 @@ paths:
     put:
       tags:
       - relay
-      summary: Adds a static user, or sets the password of one.
-      description: Its credentials are valid until it is removed. Only keys derived from the password are stored, which are as good as the password.
+      summary: Create a static relay user or change its password
+      description: |-
+        The credentials remain valid until the user is removed. The server stores only keys derived from
+        the password, but these keys are sufficient to authenticate as the user.
       operationId: put_relay_user
       parameters:
       - name: name
         in: path
-        description: 1 to 63 letters, digits and `.`, `_`, `-`, `+`, `@`; neither `.` nor `..`
+        description: 'The user''s name: 1 to 63 letters, digits or the characters `._-+@`. Must not be `.` or `..`'
         required: true
         schema:
           type: string
@@ -9417,7 +9649,7 @@ paths:
         required: true
       responses:
         '200':
-          description: A known user with a new password
+          description: The password of an existing user was changed
           content:
             application/json:
               schema:
@@ -9429,7 +9661,7 @@ paths:
                   created_unix_ms: 1794934148047
                   name: alice
         '201':
-          description: A new user
+          description: The user was created
           content:
             application/json:
               schema:
@@ -9484,8 +9716,8 @@ paths:
     delete:
       tags:
       - relay
-      summary: Removes a static user.
-      description: The user's allocations end.
+      summary: Remove a static relay user
+      description: All of the user's allocations are deleted.
       operationId: remove_relay_user
       parameters:
       - name: name
@@ -9497,7 +9729,7 @@ paths:
         example: alice
       responses:
         '204':
-          description: Removed
+          description: The user was removed
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -9533,14 +9765,15 @@ paths:
     post:
       tags:
       - status
-      summary: Reloads the configuration.
+      summary: Reload the configuration
       description: |-
-        The server reads the configuration file, the certificate and the token files again, as at SIGHUP. If anything is invalid, nothing
-        changes. No allocation and no connection ends.
+        The server rereads its configuration file, TLS certificate and token files, just as it does on
+        `SIGHUP`. If any of them is invalid, no changes are applied. Existing allocations and
+        connections are not interrupted.
       operationId: reload
       responses:
         '200':
-          description: The applied changes, and those that need a restart
+          description: The changes that were applied, and the changes that require a restart
           content:
             application/json:
               schema:
@@ -9575,7 +9808,7 @@ paths:
         '507':
           $ref: '#/components/responses/disk_full'
         default:
-          description: 'Refused, and nothing was changed: the detail names file, key, value and what is allowed'
+          description: The reload failed and nothing was changed. `detail` identifies the file, the setting, its value and the allowed values
           content:
             application/problem+json:
               schema:
@@ -9588,11 +9821,12 @@ paths:
     get:
       tags:
       - api-tokens
-      summary: Lists the scoped tokens, without their values.
+      summary: List scoped API tokens
+      description: Token values are not included in the response.
       operationId: list_scoped_tokens
       responses:
         '200':
-          description: The tokens
+          description: The scoped API tokens
           content:
             application/json:
               schema:
@@ -9628,8 +9862,8 @@ paths:
     post:
       tags:
       - api-tokens
-      summary: Creates a scoped token.
-      description: Its value is only in this answer.
+      summary: Create a scoped API token
+      description: The token's value is returned only once, in the response to this request.
       operationId: create_scoped_token
       requestBody:
         content:
@@ -9709,8 +9943,10 @@ paths:
     delete:
       tags:
       - api-tokens
-      summary: Revokes a scoped token.
-      description: Its open connections end. The tokens and credentials that it has created stay valid.
+      summary: Revoke a scoped API token
+      description: |-
+        Open connections that use the token are closed. Tokens and credentials that were created with it
+        remain valid.
       operationId: revoke_scoped_token
       parameters:
       - name: name
@@ -9722,7 +9958,7 @@ paths:
         example: backend
       responses:
         '204':
-          description: Revoked
+          description: The token was revoked
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -9756,13 +9992,15 @@ paths:
     get:
       tags:
       - seeds
-      summary: Proves that this server answers at an address.
-      description: The proof is a signature with its seed key, which `/v1/status` shows.
+      summary: Prove that this server is the seed at an address
+      description: |-
+        The server signs the nonce and the address with its seed key. The public key is also available
+        from `/v1/status`.
       operationId: prove_seed
       parameters:
       - name: nonce
         in: query
-        description: 32 random bytes in lower-case base32.
+        description: A nonce of 32 random bytes, encoded as lowercase base32.
         required: true
         schema:
           type: string
@@ -9771,14 +10009,14 @@ paths:
         example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
       - name: at
         in: query
-        description: The address asked, as `IP:PORT`.
+        description: The address that this request was sent to, as `IP:PORT`.
         required: true
         schema:
           type: string
         example: 20.0.0.1:8080
       responses:
         '200':
-          description: The proof
+          description: The signed proof
           content:
             application/json:
               schema:
@@ -9808,7 +10046,7 @@ paths:
         '503':
           $ref: '#/components/responses/overloaded'
         default:
-          description: Refused, with 421 if the server does not know the address as its own
+          description: The request was rejected. The status is 421 if the server does not recognize the address as its own
           content:
             application/problem+json:
               schema:
@@ -9817,11 +10055,11 @@ paths:
     get:
       tags:
       - server
-      summary: Lists the servers that have this registry.
+      summary: List replicated servers
       operationId: list_servers
       responses:
         '200':
-          description: The servers
+          description: The servers that replicate this registry
           content:
             application/json:
               schema:
@@ -9858,15 +10096,18 @@ paths:
     delete:
       tags:
       - server
-      summary: Removes a server for good, for example one that is broken.
+      summary: Permanently remove a replicated server
       description: |-
-        The server exits. It can rejoin with an empty data directory: move the old one aside, and keep it
-        until the server has caught up.
+        Use this for a server that has failed, for example. If the removed server is still running, it
+        exits.
+
+        A removed server can rejoin with an empty data directory. Move the old directory aside, and keep
+        it until the server has caught up.
       operationId: remove_server
       parameters:
       - name: server
         in: path
-        description: The server's name or its address
+        description: The server's name or address
         required: true
         schema:
           type: string
@@ -9909,13 +10150,15 @@ paths:
     post:
       tags:
       - server
-      summary: Restarts a server.
-      description: It shuts down in order, so that its supervisor (systemd, Docker, Kubernetes) starts it again.
+      summary: Restart a replicated server
+      description: |-
+        The server shuts down gracefully and relies on its supervisor (such as systemd, Docker or
+        Kubernetes) to start it again.
       operationId: restart_server
       parameters:
       - name: server
         in: path
-        description: The server's name or its address
+        description: The server's name or address
         required: true
         schema:
           type: string
@@ -9949,11 +10192,11 @@ paths:
     get:
       tags:
       - server
-      summary: Lists all servers and seeds with their state and load.
+      summary: List all servers and seeds with their state and load
       operationId: list_sites
       responses:
         '200':
-          description: The servers and seeds
+          description: All servers and seeds
           content:
             application/json:
               schema:
@@ -9998,11 +10241,11 @@ paths:
     get:
       tags:
       - status
-      summary: Shows the server's state and warnings.
+      summary: Get the server's status and warnings
       operationId: status
       responses:
         '200':
-          description: The state
+          description: The server's status
           content:
             application/json:
               schema:
@@ -10026,7 +10269,7 @@ paths:
                 version: 0.1.0
                 warnings:
                 - code: open_join
-                  message: nodes join without a token, because of --open-join
+                  message: --open-join is enabled, so anyone who can reach this server can join without a token
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -10041,7 +10284,7 @@ components:
   schemas:
     AcceptedView:
       type: object
-      description: The result of a batch of updates.
+      description: The result of applying a batch of updates.
       required:
       - repeated
       - accepted
@@ -10058,10 +10301,10 @@ components:
           description: The rejected updates.
         repeated:
           type: boolean
-          description: The batch was known already, and nothing has changed.
+          description: Whether the batch was a duplicate. A duplicate batch has no effect.
     AccessExplanation:
       type: object
-      description: What the rules allow one node at another.
+      description: The actions that the access rules allow one node to perform on a peer.
       required:
       - has_rules
       - allowed
@@ -10072,7 +10315,7 @@ components:
           type: array
           items:
             type: string
-          description: The patterns of the allowed actions. Empty if the node can't reach the other.
+          description: The allowed actions, as patterns. Empty if the node is not allowed to connect to the peer.
         has_rules:
           type: boolean
           description: Whether the cluster has access rules.
@@ -10080,15 +10323,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/MatchingRule'
-          description: The rules that allow them.
+          description: The rules that allow these actions.
         shared_rooms:
           type: array
           items:
             type: string
-          description: The rooms that both nodes are in.
+          description: The rooms that both nodes have joined.
     AccessRule:
       type: object
-      description: Allows some nodes some actions.
+      description: A rule that allows a set of nodes to perform a set of actions.
       required:
       - from
       - allow
@@ -10098,33 +10341,40 @@ components:
           items:
             type: string
           description: |-
-            At peers: `connect`, `protocol:NAME`, `offer:NAME`, `cluster:NAME`. At the server: `log-read:NAME`, `log-append:NAME`,
-            `log-manage:NAME`, `lease:NAME`, `room:NAME`, `blocks`. A final `*` stands for any rest.
+            The allowed actions. A trailing `*` matches any suffix.
+
+            * Actions on peers: `connect`, `protocol:NAME`, `offer:NAME` and `cluster:NAME`.
+            * Actions on the server: `log-read:NAME`, `log-append:NAME`, `log-manage:NAME`,
+              `lease:NAME`, `room:NAME` and `blocks`.
           maxItems: 64
           minItems: 1
         from:
           type: array
           items:
             type: string
-          description: 'The callers: `*`, `tag:NAME`, `owner:USER` or `name:NAME`.'
+          description: |-
+            Selectors for the nodes that may perform the actions: `*`, `tag:NAME`, `owner:USER` or
+            `name:NAME`.
           maxItems: 64
           minItems: 1
         name:
           type:
           - string
           - 'null'
-          description: Names the rule in explanations.
+          description: A name that identifies the rule when access decisions are explained.
         to:
           type:
           - array
           - 'null'
           items:
             type: string
-          description: 'Their peers: as `from`, or `same-owner` or `same-room`. A rule without `to` allows actions at the server.'
+          description: |-
+            Selectors for the target peers. Accepts the same values as `from`, plus `same-owner` and
+            `same-room`. Omit this field to allow actions on the server instead of on peers.
       additionalProperties: false
     AccessRules:
       type: object
-      description: A cluster's access rules. Whatever no rule allows is denied.
+      description: The access rules of a cluster. Any action that is not allowed by a rule is denied.
       required:
       - rules
       properties:
@@ -10132,18 +10382,18 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/AccessRule'
-          description: The rules, whose order has no meaning.
+          description: The rules. Their order does not matter.
           maxItems: 2000
         tests:
           type: array
           items:
             $ref: '#/components/schemas/AccessTest'
-          description: The document is refused unless all of these hold.
+          description: Assertions about the rules. The document is rejected if any of them fails.
           maxItems: 2000
       additionalProperties: false
     AccessTest:
       type: object
-      description: States what an imagined node may and may not do.
+      description: A test that asserts which actions a hypothetical node is allowed or denied.
       required:
       - from
       properties:
@@ -10156,19 +10406,19 @@ components:
           type: array
           items:
             type: string
-          description: 'Actions that must be denied. `*`: all of them.'
+          description: Actions that must be denied. Use `*` to assert that all actions are denied.
         from:
           $ref: '#/components/schemas/AccessTestNode'
-          description: The caller.
+          description: The node that performs the actions.
         to:
           oneOf:
           - $ref: '#/components/schemas/AccessTestNode'
-            description: Its peer, for actions at a peer.
+            description: The target peer. Omit this field to test actions on the server.
           - type: 'null'
       additionalProperties: false
     AccessTestNode:
       type: object
-      description: A node of a test.
+      description: A hypothetical node in an access rule test.
       properties:
         name:
           type:
@@ -10179,17 +10429,17 @@ components:
           type:
           - string
           - 'null'
-          description: Its owner.
+          description: The node's owner.
         rooms:
           type: array
           items:
             type: string
-          description: The rooms that it is in.
+          description: The rooms that the node has joined.
         tags:
           type: array
           items:
             type: string
-          description: Its tags.
+          description: The node's tags.
       additionalProperties: false
     AnnouncedView:
       type: object
@@ -10201,11 +10451,13 @@ components:
           type: integer
           format: int64
           description: |-
-            The time until which the node counts as present, in milliseconds since 1970. Announce it again before then; every 30 seconds is
-            enough.
+            When the announcement expires and the node is considered offline, in milliseconds since the
+            Unix epoch. Repeat the announcement before then. An interval of 30 seconds is sufficient.
     ApiScope:
       type: string
-      description: A group of operations that a token may use. `admin` includes all others.
+      description: |-
+        A set of operations that an API token is allowed to perform. The `admin` scope includes all
+        other scopes.
       enum:
       - read
       - relay-credentials
@@ -10216,14 +10468,16 @@ components:
       - admin
     ApiTokenList:
       type: object
-      description: The tokens of the REST interface.
+      description: The built-in API tokens.
       required:
       - items
       - caller
       properties:
         caller:
           type: string
-          description: 'The role of the token that this request has: `admin` if it allows everything, else `viewer`.'
+          description: |-
+            The role of the token used for this request: `admin` if it has full access, and `viewer`
+            otherwise.
           example: admin
         items:
           type: array
@@ -10232,7 +10486,7 @@ components:
           description: The admin token and the viewer token.
     ApiTokenView:
       type: object
-      description: A token of the REST interface, without its value.
+      description: Information about the admin token or the viewer token. The token's value is not included.
       required:
       - role
       - source
@@ -10242,18 +10496,25 @@ components:
           - integer
           - 'null'
           format: int64
-          description: Until when the previous token is valid, if it is.
+          description: |-
+            When the previous token expires, in milliseconds since the Unix epoch. `null` if no previous
+            token is still valid.
         role:
           type: string
-          description: '`admin` or `viewer`.'
+          description: 'The token''s role: `admin` or `viewer`.'
           example: admin
         source:
           type: string
-          description: '`data` (a file of the data directory; can be replaced here), `file` (one that a flag names) or `flag`.'
+          description: |-
+            Where the token is configured:
+
+            * `data`: in a file in the data directory. Such a token can be rotated through the API.
+            * `file`: in a file specified by a command-line flag.
+            * `flag`: directly as the value of a command-line flag.
           example: data
     AppendedView:
       type: object
-      description: An entry that a majority of the servers has on disk.
+      description: Confirms that a majority of the servers have written an entry to disk.
       required:
       - number
       - repeated
@@ -10261,14 +10522,14 @@ components:
         number:
           type: integer
           format: int64
-          description: The entry's number.
+          description: The number assigned to the entry.
           minimum: 0
         repeated:
           type: boolean
-          description: An earlier append with the same id has stored the entry.
+          description: Whether the entry was already stored by an earlier append with the same ID.
     AuditPage:
       type: object
-      description: A page of the audit log.
+      description: A page of audit log entries.
       required:
       - items
       - last
@@ -10278,8 +10539,9 @@ components:
           - string
           - 'null'
           description: |-
-            Number and hash of the last entry that `--audit-retention` has dropped; the hash of the next one covers it. Absent
-            if the log is complete.
+            The sequence number and hash of the last entry deleted by `--audit-retention`, as
+            `SEQ:HASH`. The hash chain of the remaining entries starts from this hash. `null` if no
+            entries have been deleted.
           example: 4711:5a0e…
         items:
           type: array
@@ -10289,17 +10551,19 @@ components:
         last:
           type: integer
           format: int64
-          description: The number of the newest entry, whatever the filter. The newest N entries come after `last` minus N.
+          description: |-
+            The sequence number of the newest entry, ignoring any filters. To fetch the newest N
+            entries, set `after` to this value minus N.
           example: 4800
           minimum: 0
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     AuditView:
       type: object
-      description: An entry of the audit log.
+      description: An audit log entry.
       required:
       - seq
       - at_unix_ms
@@ -10311,42 +10575,44 @@ components:
       properties:
         action:
           type: string
-          description: The action.
+          description: The action that was performed.
           example: join_token.create
         actor:
           type: string
-          description: 'The initiator: `admin`, `server`, `token:` with a scoped token''s name, `node:` with the node''s id, or `seed:` with the seed''s key.'
+          description: |-
+            Who performed the action: `admin`, `server`, `token:NAME` for a scoped API token, `node:ID`
+            for a node, or `seed:KEY` for a seed.
           example: admin
         at_unix_ms:
           type: integer
           format: int64
-          description: The time of the action.
+          description: When the action was performed, in milliseconds since the Unix epoch.
         detail:
           type: object
-          description: Details.
+          description: Additional information, which depends on the action.
         hash:
           type: string
-          description: SHA-256 over this entry and the hash of the one before, in hexadecimal.
+          description: The hex-encoded SHA-256 hash of this entry and the previous entry's hash.
           maxLength: 64
           minLength: 64
         seq:
           type: integer
           format: int64
-          description: The entry's number. The first one is 1; there are no gaps.
+          description: The entry's sequence number. Sequence numbers start at 1 and have no gaps.
           minimum: 1
         source:
           type:
           - string
           - 'null'
-          description: The address that the request came from. Null if the server did it by itself.
+          description: The source address of the request. `null` if the server initiated the action.
           example: 20.0.0.7
         target:
           type: string
-          description: The object of the action.
+          description: The resource that the action was performed on.
           example: default/aaaaaaaaaaaaaaaa
     BlockHeatView:
       type: object
-      description: A block's temperature at its last use.
+      description: The temperature of a block at the time it was last used.
       required:
       - blockId
       - temperature
@@ -10355,19 +10621,19 @@ components:
         at:
           type: integer
           format: int64
-          description: The time of the last use, in milliseconds since 1970.
+          description: When the block was last used, in milliseconds since the Unix epoch.
           minimum: 0
         blockId:
           type: string
-          description: The block's id.
+          description: The block ID.
           example: films/1
         temperature:
           type: number
           format: double
-          description: The temperature at the time `at`.
+          description: The temperature at the time given by `at`.
     BlockView:
       type: object
-      description: A block with its holders, temperature and metadata.
+      description: A block, with the nodes that hold it, its temperature and its metadata.
       required:
       - blockId
       - holders
@@ -10375,25 +10641,27 @@ components:
       properties:
         blockId:
           type: string
-          description: The block's id, as the application chose it.
+          description: The block ID, chosen by the application.
           example: films/1
         holders:
           type: array
           items:
             $ref: '#/components/schemas/HolderView'
-          description: The present nodes that have the block, nearest first.
+          description: The online nodes that hold the block, nearest first.
         metadata:
           oneOf:
           - $ref: '#/components/schemas/MetadataView'
-            description: The metadata that nodes have reported.
+            description: The block's metadata, or `null` if no node has reported any.
           - type: 'null'
         temperature:
           type: number
           format: double
-          description: The number of recent uses. A use loses half of its weight per hour.
+          description: |-
+            How heavily the block has been used recently. This is a count of uses that decays with a
+            half-life of one hour.
     ChannelKind:
       type: string
-      description: The kind of a channel, which also names it.
+      description: The type of a notification channel. A server has at most one channel of each type.
       enum:
       - webhook
       - ntfy
@@ -10403,25 +10671,27 @@ components:
       - command
     ChannelTest:
       type: object
-      description: The outcome of a test on one channel.
+      description: The result of sending a test notification over one channel.
       required:
       - channel
       - receiver
       properties:
         channel:
           $ref: '#/components/schemas/ChannelKind'
-          description: The kind of channel.
+          description: The channel type.
         error:
           type:
           - string
           - 'null'
-          description: Why the attempt has failed; null if the receiver has confirmed it.
+          description: The error message, or `null` if the notification was delivered.
         receiver:
           type: string
-          description: The origin of the URL, the recipients of the e-mails, or the program.
+          description: |-
+            Where notifications are sent. Depending on the channel, this is the origin of the URL, the
+            email recipients, or the path of the executable.
     ChannelTestList:
       type: object
-      description: The outcome of a test.
+      description: The results of sending a test notification.
       required:
       - items
       properties:
@@ -10429,23 +10699,25 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ChannelTest'
-          description: One for each configured channel.
+          description: One result for each configured channel.
     ChannelView:
       type: object
-      description: A channel of notifications.
+      description: A notification channel.
       required:
       - channel
       - receiver
       properties:
         channel:
           $ref: '#/components/schemas/ChannelKind'
-          description: The kind of channel.
+          description: The channel type.
         receiver:
           type: string
-          description: The origin of the URL, the recipients of the e-mails, or the program.
+          description: |-
+            Where notifications are sent. Depending on the channel, this is the origin of the URL, the
+            email recipients, or the path of the executable.
     Check:
       type: object
-      description: A check and its result.
+      description: The result of a single readiness check.
       required:
       - name
       - ok
@@ -10455,42 +10727,44 @@ components:
           type:
           - string
           - 'null'
-          description: Advice, if the check failed.
+          description: A suggested fix. Included only if the check failed.
         ms:
           type: integer
           format: int64
-          description: The check's duration in milliseconds.
+          description: How long the check took, in milliseconds.
           example: 3
           minimum: 0
         name:
           type: string
-          description: 'The part: `registry`, `broker`, `stun`, `disk`, and `relay` if the server relays.'
+          description: |-
+            The component that was checked: `registry`, `broker`, `stun`, `disk` or `relay`. The relay
+            is checked only if it is enabled.
           example: registry
         ok:
           type: boolean
           description: Whether the check passed.
     ClusterChange:
       type: object
-      description: Changes to a cluster.
+      description: The cluster settings to update.
       properties:
         admit_relayed:
           type:
           - boolean
           - 'null'
-          description: Admit nodes that can only be relayed.
+          description: Whether to admit nodes that are reachable only through a relay.
         max_nodes:
           type:
           - integer
           - 'null'
           format: int32
-          description: The maximum number of registered nodes. Lowering it removes no node.
+          description: The maximum number of registered nodes. Lowering the limit does not remove existing nodes.
           example: 1000
           maximum: 1000000
           minimum: 1
       additionalProperties: false
     ClusterList:
       type: object
-      description: All clusters of the server.
+      description: The clusters served by this server.
       required:
       - items
       properties:
@@ -10498,10 +10772,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ClusterView'
-          description: The clusters, ordered by name.
+          description: The clusters, sorted by name.
     ClusterSecretList:
       type: object
-      description: The cluster secrets in use.
+      description: The active secrets of a cluster.
       required:
       - items
       properties:
@@ -10509,10 +10783,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ClusterSecretView'
-          description: The newest first. There are at most eight.
+          description: Up to eight secrets, newest first.
     ClusterSecretView:
       type: object
-      description: A cluster secret, without its value.
+      description: Information about a cluster secret. The secret's value is not included.
       required:
       - id
       - created_unix_ms
@@ -10520,13 +10794,15 @@ components:
         created_unix_ms:
           type: integer
           format: int64
-          description: When the secret was added.
+          description: When the secret was added, in milliseconds since the Unix epoch.
         id:
           type: string
-          description: Identifies the secret without revealing it. Nodes and the cluster's other servers use the same id.
+          description: |-
+            The secret's public ID, which does not reveal its value. Nodes and the cluster's other
+            servers use the same ID for this secret.
     ClusterStatus:
       type: object
-      description: A cluster's state.
+      description: The status of a cluster.
       required:
       - name
       - foreign
@@ -10537,29 +10813,29 @@ components:
       properties:
         admit_relayed:
           type: boolean
-          description: Whether the cluster admits nodes that can only be relayed.
+          description: Whether the cluster admits nodes that are reachable only through a relay.
         effective:
           type: string
           description: The cluster's effective network type.
           example: PUBLIC
         foreign:
           type: boolean
-          description: Whether the cluster's home is another server.
+          description: Whether this is a foreign cluster, that is, one with a different home server.
         name:
           type: string
           description: The cluster's name.
           example: default
         nodes_present:
           type: integer
-          description: Nodes that are present.
+          description: The number of online nodes.
           minimum: 0
         type:
           type: string
-          description: The type that the cluster was created with. A foreign cluster shows `DYNAMIC`.
+          description: The network type that the cluster was created with. Always `DYNAMIC` for a foreign cluster.
           example: DYNAMIC
     ClusterView:
       type: object
-      description: A cluster.
+      description: A cluster served by this server.
       required:
       - name
       - foreign
@@ -10574,20 +10850,23 @@ components:
       properties:
         admit_relayed:
           type: boolean
-          description: Whether nodes that can only be relayed are admitted.
+          description: Whether the cluster admits nodes that are reachable only through a relay.
         created_unix_ms:
           type: integer
           format: int64
-          description: When the cluster was created.
+          description: When the cluster was created, in milliseconds since the Unix epoch.
         effective:
           type: string
-          description: 'The effective network type: `PUBLIC` or `PRIVATE`. A foreign cluster has the type of this server''s own cluster.'
+          description: |-
+            The effective network type: `PUBLIC` or `PRIVATE`. For a foreign cluster, this is the
+            effective network type of this server's own cluster.
           example: PUBLIC
         foreign:
           type: boolean
           description: |-
-            Whether the cluster's home is another server. Its members are then admitted by their membership certificates, and are not
-            stored.
+            Whether this is a foreign cluster, that is, one with a different home server. Members of a
+            foreign cluster authenticate with their membership certificates and are not stored in this
+            server's registry.
         max_nodes:
           type:
           - integer
@@ -10602,24 +10881,28 @@ components:
         nodes:
           type: integer
           format: int64
-          description: The number of registered nodes, present or not. 0 for a foreign cluster.
+          description: The number of registered nodes, both online and offline. Always 0 for a foreign cluster.
         nodes_present:
           type: integer
-          description: The number of present nodes.
+          description: The number of online nodes.
           minimum: 0
         open_join:
           type: boolean
           description: Whether nodes can join without a token.
         public_key:
           type: string
-          description: The cluster's public key, which another server needs to admit its members (`--foreign-cluster`).
+          description: |-
+            The cluster's public key. Other servers need it to admit the cluster's members (see
+            `--foreign-cluster`).
         type:
           type: string
-          description: 'The type that the cluster was created with: `PRIVATE`, `PUBLIC` or `DYNAMIC`. A foreign cluster shows `DYNAMIC`.'
+          description: |-
+            The network type that the cluster was created with: `PRIVATE`, `PUBLIC` or `DYNAMIC`. Always
+            `DYNAMIC` for a foreign cluster.
           example: DYNAMIC
     CreatedApiToken:
       type: object
-      description: A token that has just been made.
+      description: A newly generated admin or viewer token.
       required:
       - role
       - value
@@ -10629,31 +10912,35 @@ components:
           - integer
           - 'null'
           format: int64
-          description: Until when the previous token is valid, if it is.
+          description: |-
+            When the previous token expires, in milliseconds since the Unix epoch. `null` if it is no
+            longer valid.
         role:
           type: string
-          description: '`admin` or `viewer`.'
+          description: 'The token''s role: `admin` or `viewer`.'
           example: admin
         value:
           type: string
-          description: The token. It is also in the server's data directory.
+          description: The new token. The server also stores it in its data directory.
     CreatedClusterSecret:
       type: object
-      description: A cluster secret that was just added.
+      description: A newly added cluster secret.
       required:
       - secret
       properties:
         secret:
           $ref: '#/components/schemas/ClusterSecretView'
-          description: The secret's id and creation time.
+          description: The secret's ID and creation time.
         value:
           type:
           - string
           - 'null'
-          description: The secret itself, if this request has made it. It is shown here, once, and kept nowhere.
+          description: |-
+            The generated secret, or `null` if you imported one. The server does not store this value,
+            so it cannot be retrieved later.
     CreatedInvitation:
       type: object
-      description: An invitation that was just made. Its lines are shown here only.
+      description: A newly created invitation. The secret and the commands cannot be retrieved later.
       required:
       - invitation
       - secret
@@ -10664,53 +10951,53 @@ components:
       properties:
         install:
           $ref: '#/components/schemas/LineView'
-          description: Installs the program on Linux or macOS, and logs in.
+          description: The command that installs Meetpoint on Linux or macOS and then logs in.
         install_powershell:
           $ref: '#/components/schemas/LineView'
-          description: Installs the program on Windows, and logs in.
+          description: The command that installs Meetpoint on Windows and then logs in.
         invitation:
           $ref: '#/components/schemas/InvitationView'
-          description: The invitation's public half.
+          description: Information about the invitation.
         login:
           $ref: '#/components/schemas/LineView'
-          description: For a machine that has the program.
+          description: The command that logs in on a machine where Meetpoint is already installed.
         secret:
           type: string
-          description: The invitation itself, for `meetpoint login --invitation`.
+          description: The invitation's secret, for use with `meetpoint login --invitation`.
         url:
           type: string
-          description: The server's URL in the lines.
+          description: The server URL that the commands use.
     CreatedScopedToken:
       type: object
-      description: A scoped token that has just been created.
+      description: A newly created scoped API token.
       required:
       - token
       - value
       properties:
         token:
           $ref: '#/components/schemas/ScopedTokenView'
-          description: The token as it is listed.
+          description: Information about the token.
         value:
           type: string
-          description: The bearer token. It is shown only here, and is not stored.
+          description: The bearer token. The server does not store it, so it cannot be retrieved later.
     CreatedSecret:
       type: object
-      description: A new secret.
+      description: A newly added TURN credential secret.
       required:
       - secret
       - value
       properties:
         secret:
           $ref: '#/components/schemas/SecretView'
-          description: The secret's id and state.
+          description: Information about the secret.
         value:
           type: string
           description: |-
-            The secret's value, for programs that make credentials themselves. It is also in the file `credential-secret` of the server's
-            data directory.
+            The secret's value, for applications that generate credentials themselves. It is also stored
+            in the `credential-secret` file in the server's data directory.
     CreatedSeedInvitation:
       type: object
-      description: A seed's invitation. It is shown here only.
+      description: A newly created seed invitation. It cannot be retrieved later.
       required:
       - id
       - invitation
@@ -10719,43 +11006,53 @@ components:
       properties:
         docker:
           type: string
-          description: The line for a machine that has the Docker image.
+          description: The command that starts the seed on a machine that has the Meetpoint Docker image.
         expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the invitation expires.
+          description: When the invitation expires, in milliseconds since the Unix epoch.
         id:
           type: string
-          description: The invitation's id as a join token. Revoking that token, or deleting the seed, withdraws the invitation.
+          description: |-
+            The invitation's join token ID. To withdraw the invitation, revoke this token or delete the
+            seed.
         install:
           type:
           - string
           - 'null'
-          description: The line that installs the program from this server and starts the seed as a service; `null` if this server is not public.
+          description: |-
+            The command that installs Meetpoint from this server and starts the seed as a service.
+            `null` if this server is not publicly reachable.
         invitation:
           type: string
-          description: The argument of `meetpoint seed`. It enrols one machine.
+          description: |-
+            The invitation, to be used as the argument of `meetpoint seed`. It can enroll only one
+            machine.
         needs_address:
           type: boolean
-          description: Neither side knows an address of the other, so the seed has to be registered with its address too.
+          description: |-
+            Whether you still need to register the seed's address. This is `true` if neither the server
+            nor the seed knows how to reach the other.
     CreatedToken:
       type: object
-      description: A join token that was just made.
+      description: A newly created join token.
       required:
       - token
       - secret
       properties:
         secret:
           type: string
-          description: The token itself. Shown here only; it is not stored.
+          description: |-
+            The secret that nodes use to join. The server does not store it, so it cannot be retrieved
+            later.
         token:
           $ref: '#/components/schemas/TokenView'
-          description: The token's public half.
+          description: Information about the token.
     Credentials:
       type: object
-      description: Credentials for STUN and TURN.
+      description: Time-limited credentials for STUN and TURN.
       required:
       - username
       - password
@@ -10765,18 +11062,22 @@ components:
         expires_unix_ms:
           type: integer
           format: int64
-          description: When the credentials expire.
+          description: When the credentials expire, in milliseconds since the Unix epoch.
         iceServers:
           type: array
           items:
             $ref: '#/components/schemas/IceServer'
-          description: The two best relays among servers and seeds, each with its credentials, for `new RTCPeerConnection({iceServers})`.
+          description: |-
+            Up to two of the best relays among all servers and seeds, each with its own credentials. You
+            can use this value directly in `new RTCPeerConnection({iceServers})`.
         password:
           type: string
-          description: The password for the servers' relays. It is shown only here, and is not stored.
+          description: |-
+            The TURN password for relays hosted by servers. For seeds, use the credentials in
+            `iceServers`. The password is not stored, so it cannot be retrieved later.
         username:
           type: string
-          description: Expiry and user, for the TURN client.
+          description: The TURN username, which consists of the expiry time and the user.
           example: 1800000000:alice
     DeadLetterPage:
       type: object
@@ -10788,15 +11089,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/DeadLetterView'
-          description: Ordered by number.
+          description: The dead letters, sorted by entry number.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. `null` if no further one can follow.
+          description: The cursor to use as `after` to fetch the next page, or `null` if there are no more results.
     DeadLetterView:
       type: object
-      description: An entry on which a group has failed too often.
+      description: 'A dead letter: an entry that a consumer group failed to process too many times.'
       required:
       - number
       - failures
@@ -10805,19 +11106,19 @@ components:
         failures:
           type: integer
           format: int32
-          description: How often the group has failed on it.
+          description: The number of failed attempts to process the entry.
           minimum: 0
         number:
           type: integer
           format: int64
-          description: The entry's number.
+          description: The entry number.
           minimum: 0
         reason:
           type: string
-          description: The reason of the last failure, as the reader gave it.
+          description: The reason that the reader reported for the most recent failure.
     DeliveryState:
       type: string
-      description: The state of a delivery.
+      description: The state of a notification delivery.
       enum:
       - waiting
       - sending
@@ -10826,7 +11127,7 @@ components:
       - failed
     DeliveryView:
       type: object
-      description: One notification on one channel.
+      description: The delivery of one notification over one channel.
       required:
       - id
       - type
@@ -10839,38 +11140,42 @@ components:
         attempts:
           type: integer
           format: int32
-          description: The attempts that have ended.
+          description: The number of completed delivery attempts.
           minimum: 0
         channel:
           $ref: '#/components/schemas/ChannelKind'
-          description: The kind of channel.
+          description: The channel type.
         created_unix_ms:
           type: integer
           format: int64
-          description: When the notification was made.
+          description: When the notification was created, in milliseconds since the Unix epoch.
         due_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the next attempt is due, if the delivery waits. Earlier deliveries of the channel go first.
+          description: |-
+            When the next attempt is due, in milliseconds since the Unix epoch. It is `null` unless the
+            state is `waiting`. Earlier deliveries on the same channel are sent first.
         error:
           type:
           - string
           - 'null'
-          description: Why the last attempt has failed.
+          description: The error from the most recent attempt, if it failed.
         id:
           type: string
-          description: The notification's id, which is the same on all channels.
+          description: The notification ID, which is the same for all channels.
         state:
           $ref: '#/components/schemas/DeliveryState'
-          description: '`unconfirmed` means that the receiver may have got it, so it is not sent again.'
+          description: |-
+            The delivery state. `unconfirmed` means that the notification was sent but not acknowledged.
+            It may have arrived, so it is not sent again.
         title:
           type: string
-          description: The notification's title.
+          description: The notification title.
         type:
           type: string
-          description: The notification's type, such as `node.offline`.
+          description: The notification type, such as `node.offline`.
     Depth:
       type: object
       description: The number of NATs between a node and the internet.
@@ -10881,25 +11186,30 @@ components:
         at_most:
           type: integer
           format: int32
-          description: The upper bound.
+          description: An upper bound on the number of NATs.
           maximum: 255
           minimum: 1
         proven:
           type: boolean
-          description: Proven by a router that answers from the public address; otherwise concluded from the routers with private addresses.
+          description: |-
+            Whether the bound was confirmed by a router that responded from the node's public address.
+            If `false`, the bound was inferred from the number of routers with private addresses along
+            the route.
     DrainView:
       type: object
-      description: The deadline of a drain.
+      description: The deadline of a drain in progress.
       required:
       - until_unix_ms
       properties:
         until_unix_ms:
           type: integer
           format: int64
-          description: When the server ends at the latest. It ends sooner if all nodes have left.
+          description: |-
+            The latest time at which the server will exit, in milliseconds since the Unix epoch. It
+            exits earlier if all nodes have left.
     EntryPage:
       type: object
-      description: Consecutive entries of a log.
+      description: A page of consecutive log entries.
       required:
       - items
       - next
@@ -10910,26 +11220,30 @@ components:
           - integer
           - 'null'
           format: int64
-          description: As `age_ms` of the log.
+          description: |-
+            How stale this page may be: the number of milliseconds since this server last received a
+            change. It is `null` if a majority of the servers confirmed that the page is up to date.
           minimum: 0
         items:
           type: array
           items:
             $ref: '#/components/schemas/EntryView'
-          description: Ordered by number. Empty at the end of the log.
+          description: The entries, sorted by entry number. The list is empty at the end of the log.
         missed_below:
           type: integer
           format: int64
-          description: A missing entry with a lower number was removed by retention. Others were replaced by a newer entry of their key.
+          description: |-
+            Explains gaps in the entry numbers. Missing entries below this number were removed by
+            retention. Any other missing entries were replaced by a newer entry with the same key.
           minimum: 0
         next:
           type: integer
           format: int64
-          description: Give it as `from` for the next page.
+          description: The value to use as `from` to fetch the next page.
           minimum: 0
     EntryView:
       type: object
-      description: An entry of a log. It has `text` if its payload is UTF-8, and `base64` otherwise.
+      description: A log entry. The payload is returned in `text` if it is valid UTF-8, and in `base64` otherwise.
       required:
       - number
       - at_unix_ms
@@ -10937,31 +11251,31 @@ components:
         at_unix_ms:
           type: integer
           format: int64
-          description: When it was appended, in milliseconds since 1970.
+          description: When the entry was appended, in milliseconds since the Unix epoch.
           minimum: 0
         base64:
           type:
           - string
           - 'null'
-          description: The payload, as base64.
+          description: The payload, encoded as base64.
         key:
           type:
           - string
           - 'null'
-          description: The key that it was appended with.
+          description: The key of the entry, if it has one.
         number:
           type: integer
           format: int64
-          description: The entry's place in its log, from 1.
+          description: The position of the entry in the log, starting at 1.
           minimum: 0
         text:
           type:
           - string
           - 'null'
-          description: The payload, as UTF-8.
+          description: The payload as UTF-8 text.
     GroupView:
       type: object
-      description: A group of readers, of which one gets each entry.
+      description: A consumer group. Each entry is delivered to only one of the readers in the group.
       required:
       - name
       - behind
@@ -10976,56 +11290,66 @@ components:
         aside:
           type: integer
           format: int64
-          description: 'The dead letters: entries on which the group has failed too often.'
+          description: |-
+            The number of dead letters, which are entries that the group failed to process too many
+            times.
           minimum: 0
         behind:
           type: integer
           format: int64
-          description: The entries that are neither done nor dead letters.
+          description: |-
+            The group's lag: the number of entries that it has not processed yet, excluding dead
+            letters.
           minimum: 0
         held:
           type: integer
           format: int32
-          description: The entries that readers are working on.
+          description: The number of entries that readers are currently processing.
           minimum: 0
         held_longest_ms:
           type: integer
           format: int64
-          description: For how long the oldest of those has been held.
+          description: |-
+            The longest time that any of the entries currently being processed has been held by a
+            reader, in milliseconds.
           minimum: 0
         max_failures:
           type: integer
           format: int32
-          description: After so many failures an entry becomes a dead letter.
+          description: The number of failed attempts after which an entry becomes a dead letter.
           minimum: 0
         missed:
           type: integer
           format: int64
-          description: The entries that retention has removed before the group had finished with them.
+          description: The number of entries that were removed by retention before the group processed them.
           minimum: 0
         name:
           type: string
-          description: The group's name.
+          description: The group name.
         readers:
           type: integer
           format: int32
-          description: The connected readers.
+          description: The number of connected readers.
           minimum: 0
         retry_delay_ms:
           type: integer
           format: int64
-          description: The delay after an entry's first failure. It doubles with each further one.
+          description: |-
+            The delay before the first retry of a failed entry, in milliseconds. The delay doubles after
+            each further failure.
           minimum: 0
         timeout_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: 'An entry that a reader holds for longer has failed. `null`: no limit.'
+          description: |-
+            How long a reader may hold an entry before the attempt counts as failed, in milliseconds. It
+            is `null` if there is no limit.
           minimum: 0
     Health:
       type: object
-      description: The answer of the liveness probe.
+      description: The response of the liveness probe.
       required:
       - status
       properties:
@@ -11035,7 +11359,7 @@ components:
           example: ok
     HistoryPoint:
       type: object
-      description: The mean values of one step, over all clusters.
+      description: The average values for one interval, across all clusters.
       required:
       - unix_ms
       - nodes
@@ -11047,26 +11371,28 @@ components:
           - number
           - 'null'
           format: double
-          description: The direct pairs among those with a path, from 0 to 1; `null` without such pairs. At most 5,000 pairs of a cluster are counted.
+          description: |-
+            The fraction of connected node pairs that use a direct path, from 0 to 1. `null` if no pairs
+            are connected. At most 5,000 pairs per cluster are sampled.
         joins_per_minute:
           type: number
           format: double
-          description: The rate of successful joins.
+          description: The number of successful joins per minute.
         nodes:
           type: number
           format: double
-          description: The nodes that were present.
+          description: The number of online nodes.
         relayed_bytes_per_second:
           type: number
           format: double
-          description: The traffic of all servers and seeds.
+          description: The combined relay throughput of all servers and seeds, in bytes per second.
         unix_ms:
           type: integer
           format: int64
-          description: The time of the step's last sample.
+          description: The time of the last sample in the interval, in milliseconds since the Unix epoch.
     HistoryView:
       type: object
-      description: The key figures over time.
+      description: A time series of key metrics.
       required:
       - items
       properties:
@@ -11074,10 +11400,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/HistoryPoint'
-          description: One point for each step, the oldest first.
+          description: One data point per interval, oldest first.
     HolderView:
       type: object
-      description: A node that has a block.
+      description: A node that holds a block.
       required:
       - nodeId
       - name
@@ -11089,31 +11415,33 @@ components:
           type: array
           items:
             type: string
-          description: The addresses that the node announces, as `host:port`.
+          description: The addresses announced by the node, in `host:port` format.
         connected:
           type: boolean
-          description: Whether the node has a control connection, so that nodes with the SDK can connect to it.
+          description: |-
+            Whether the node has an open control connection. If it does, other nodes can connect to it
+            using the SDK.
         name:
           type: string
-          description: The node's name.
+          description: The node name.
           example: alice
         nodeId:
           type: string
-          description: The node's id.
+          description: The node ID.
         region:
           type:
           - string
           - 'null'
-          description: The region that the node announces.
+          description: The region announced by the node.
           example: eu-west
         since:
           type: integer
           format: int64
-          description: The time since which the node has the block.
+          description: When the node started holding the block, in milliseconds since the Unix epoch.
           minimum: 0
     HoldingView:
       type: object
-      description: A node with its number of blocks, its region and its metrics.
+      description: The block count, region and metrics of a node.
       required:
       - nodeId
       - name
@@ -11122,29 +11450,29 @@ components:
         blocks:
           type: integer
           format: int64
-          description: The number of blocks that the node has.
+          description: The number of blocks that the node holds.
           minimum: 0
         metrics:
           oneOf:
           - $ref: '#/components/schemas/MetricsView'
-            description: The counters that the node reports, since its start.
+            description: The metrics reported by the node, counted since it started.
           - type: 'null'
         name:
           type: string
-          description: The node's name.
+          description: The node name.
           example: alice
         nodeId:
           type: string
-          description: The node's id.
+          description: The node ID.
         region:
           type:
           - string
           - 'null'
-          description: The region that the node announces.
+          description: The region announced by the node.
           example: eu-west
     IceServer:
       type: object
-      description: An `RTCIceServer`.
+      description: A WebRTC `RTCIceServer` entry.
       required:
       - urls
       - username
@@ -11152,18 +11480,18 @@ components:
       properties:
         credential:
           type: string
-          description: The password.
+          description: The TURN password.
         urls:
           type: array
           items:
             type: string
-          description: The addresses for STUN, and for TURN over UDP, TCP and TLS.
+          description: The URLs for STUN and for TURN over UDP, TCP and TLS.
         username:
           type: string
-          description: The username.
+          description: The TURN username.
     InvitationView:
       type: object
-      description: An invitation, without its secret.
+      description: Information about an invitation. The secret is not included.
       required:
       - id
       - state
@@ -11172,47 +11500,47 @@ components:
         created_unix_ms:
           type: integer
           format: int64
-          description: When the invitation was made.
+          description: When the invitation was created, in milliseconds since the Unix epoch.
         expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the invitation expires.
+          description: When the invitation expires, in milliseconds since the Unix epoch.
         id:
           type: string
-          description: The invitation's id, which is also its id as a join token.
+          description: The invitation's ID. An invitation is a kind of join token, so this is also a join token ID.
         join_token:
           type:
           - string
           - 'null'
-          description: The id of that machine's own join token.
+          description: The ID of the join token that was registered for the machine when it used the invitation.
         machine:
           type:
           - string
           - 'null'
-          description: The name of the machine that has used it.
+          description: The name of the machine that used the invitation, if any.
         state:
           type: string
-          description: '`open`, `used`, `withdrawn` or `expired`.'
+          description: 'The invitation''s state: `open`, `used`, `withdrawn` or `expired`.'
           example: open
     IssuerKeyView:
       type: object
-      description: A public key of an issuer.
+      description: One of an issuer's public keys.
       required:
       - algorithm
       properties:
         algorithm:
           type: string
-          description: '`EdDSA`, `ES256` or `RS256`.'
+          description: 'The signature algorithm: `EdDSA`, `ES256` or `RS256`.'
         kid:
           type:
           - string
           - 'null'
-          description: The key's id in its JWK Set.
+          description: The key's ID in the JWK Set.
     IssuerList:
       type: object
-      description: A cluster's issuers.
+      description: The issuers of a cluster.
       required:
       - items
       properties:
@@ -11220,10 +11548,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/IssuerView'
-          description: At most 16, ordered by name.
+          description: The issuers, sorted by name. A cluster can have up to 16.
     IssuerView:
       type: object
-      description: A backend whose passes admit nodes.
+      description: An application backend that signs passes (JWTs), which nodes use to join the cluster.
       required:
       - name
       - issuer
@@ -11232,25 +11560,25 @@ components:
       properties:
         audience:
           type: string
-          description: The claim `aud` of its passes.
+          description: The expected value of the `aud` claim.
         issuer:
           type: string
-          description: The claim `iss` of its passes.
+          description: The expected value of the `iss` claim.
         jwks_error:
           type:
           - string
           - 'null'
-          description: Why the last request to that address has failed.
+          description: The error from the most recent request to `jwks_url`, if that request failed.
         jwks_url:
           type:
           - string
           - 'null'
-          description: The address from which the keys are fetched.
+          description: The URL of the issuer's JWK Set, if one is configured.
         keys:
           type: array
           items:
             $ref: '#/components/schemas/IssuerKeyView'
-          description: The keys that were given, or last fetched.
+          description: The configured keys, or the keys most recently fetched from `jwks_url`.
         name:
           type: string
           description: The issuer's name.
@@ -11264,14 +11592,14 @@ components:
       properties:
         id:
           type: string
-          description: The node's public key, in base32.
+          description: The node's ID, which is its public key in base32.
         name:
           type: string
-          description: The node's name when it took the lease.
+          description: The node's name at the time it acquired the lease.
         ttl_ms:
           type: integer
           format: int64
-          description: The lease ends this long after its last renewal.
+          description: How long the lease remains valid after each renewal, in milliseconds.
           minimum: 0
     LeasePage:
       type: object
@@ -11283,15 +11611,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/LeaseView'
-          description: Ordered by name.
+          description: The leases, sorted by name.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     LeaseView:
       type: object
-      description: A name that at most one node holds at a time.
+      description: A named lease, which can be held by at most one node at a time.
       required:
       - name
       - token
@@ -11300,7 +11628,9 @@ components:
         holder:
           oneOf:
           - $ref: '#/components/schemas/LeaseHolderView'
-            description: The node that holds the lease. `null` if the lease is free and is kept only for its stored state.
+            description: |-
+              The node that holds the lease. `null` if the lease is free and is retained only because it
+              has stored state.
           - type: 'null'
         name:
           type: string
@@ -11309,21 +11639,21 @@ components:
         state_bytes:
           type: integer
           format: int64
-          description: The size of the state that the holders have stored, in bytes.
+          description: The size of the state stored with the lease, in bytes.
         token:
           type: integer
           format: int64
-          description: The fencing token of the last grant. It grows with each grant.
+          description: The fencing token from the last time the lease was granted. It increases with every grant.
           minimum: 0
     LineView:
       type: object
-      description: A command line that contains an invitation.
+      description: A command to run on the invited machine. It contains the invitation's secret.
       required:
       - line
       properties:
         line:
           type: string
-          description: The text.
+          description: The command line.
         qr:
           type:
           - array
@@ -11331,11 +11661,12 @@ components:
           items:
             type: string
           description: |-
-            The text as a QR code without its quiet zone: a string for each row, in which `1` is a dark module and `0` a light one. `null` if
-            the text is too long for a code.
+            The command line encoded as a QR code, without the quiet zone. Each string is one row, where
+            `1` is a dark module and `0` is a light module. `null` if the command is too long for a QR
+            code.
     LockoutPage:
       type: object
-      description: A page of lock-outs.
+      description: A page of lockouts.
       required:
       - items
       properties:
@@ -11343,26 +11674,26 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/LockoutView'
-          description: Ordered by owner.
+          description: The lockouts, sorted by owner.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     LockoutView:
       type: object
-      description: A user who is locked out.
+      description: A user who is locked out of the cluster.
       required:
       - owner
       - since_unix_ms
       properties:
         owner:
           type: string
-          description: The owner of nodes, and the subject of passes.
+          description: The user. This matches the `owner` of nodes and the subject of passes (JWTs).
         since_unix_ms:
           type: integer
           format: int64
-          description: Since when the user is locked out.
+          description: When the user was locked out, in milliseconds since the Unix epoch.
     LogPage:
       type: object
       description: A page of logs.
@@ -11373,25 +11704,25 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/LogView'
-          description: Ordered by name.
+          description: The logs, sorted by name.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. `null` on the last one.
+          description: The cursor to use as `after` to fetch the next page, or `null` on the last page.
     LogSettings:
       type: object
-      description: The settings of a log. By default it keeps all entries.
+      description: The settings of a log. By default, a log retains all entries.
       properties:
         compacted:
           type: boolean
-          description: Only the newest entry of each key is kept.
+          description: Whether to keep only the newest entry for each key.
         id_window_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: 'How long the id of an entry is remembered. Default: a day.'
+          description: How long entry IDs are remembered for deduplication, in milliseconds. Defaults to one day.
           maximum: 3155760000000
           minimum: 1
         max_age_ms:
@@ -11399,7 +11730,9 @@ components:
           - integer
           - 'null'
           format: int64
-          description: Older entries are removed, also if a group has not finished with them.
+          description: |-
+            The maximum age of an entry in milliseconds. Older entries are removed, even if a consumer
+            group has not processed them yet.
           maximum: 3155760000000
           minimum: 1
         max_bytes:
@@ -11407,19 +11740,25 @@ components:
           - integer
           - 'null'
           format: int64
-          description: Beyond this size the oldest entries are removed. Each entry counts its payload, its key and 32 bytes.
+          description: |-
+            The maximum size of the log in bytes. When it is exceeded, the oldest entries are removed.
+            The size of an entry is the length of its payload and key, plus 32 bytes.
           maximum: 9007199254740991
           minimum: 32
         refuse_when_full:
           type: boolean
-          description: At `max_bytes` appends are refused, and nothing is removed for them.
+          description: |-
+            Whether to reject appends when the log reaches `max_bytes`, instead of removing the oldest
+            entries.
         until_read:
           type: boolean
-          description: An entry is removed when all groups have finished with it. Without groups all entries stay.
+          description: |-
+            Whether to remove an entry once all consumer groups have processed it. This has no effect if
+            the log has no groups.
       additionalProperties: false
     LogView:
       type: object
-      description: 'A log: entries that all readers get in the same order.'
+      description: 'A log: a sequence of entries that all readers receive in the same order.'
       required:
       - name
       - created_unix_ms
@@ -11434,50 +11773,56 @@ components:
           - integer
           - 'null'
           format: int64
-          description: '`null` if a majority of the servers has confirmed this state. Otherwise the time for which this server has heard of no change.'
+          description: |-
+            How stale this information may be: the number of milliseconds since this server last
+            received a change. It is `null` if a majority of the servers confirmed that the information
+            is up to date.
           minimum: 0
         bytes:
           type: integer
           format: int64
-          description: Their size, as it counts towards limits.
+          description: The total size of the entries in bytes, as counted against storage limits.
           minimum: 0
         created_unix_ms:
           type: integer
           format: int64
-          description: When the log was created, in milliseconds since 1970.
+          description: When the log was created, in milliseconds since the Unix epoch.
           minimum: 0
         entries:
           type: integer
           format: int64
-          description: The entries that the log still has.
+          description: The number of entries currently in the log.
           minimum: 0
         first:
           type:
           - integer
           - 'null'
           format: int64
-          description: The lowest number that the log still has. `null` if it is empty.
+          description: The number of the oldest retained entry, or `null` if the log is empty.
           minimum: 0
         groups:
           type: array
           items:
             $ref: '#/components/schemas/GroupView'
-          description: The groups, by name.
+          description: The consumer groups, sorted by name.
         last:
           type: integer
           format: int64
-          description: The highest number that was given; 0 before the first entry.
+          description: The most recently assigned entry number, or 0 if nothing has been appended yet.
           minimum: 0
         name:
           type: string
-          description: The log's name.
+          description: The log name.
         settings:
           $ref: '#/components/schemas/LogSettings'
     LoginBody:
       type: object
       description: |-
-        A machine's request for a join token of its own. Both signatures are Ed25519 in base32, over the lines `meetpoint/v1/login`, `machine`,
-        `token`, `own_token` and `own_key`, without a final line feed.
+        A machine's request to register its own join token.
+
+        Both signatures are base32-encoded Ed25519 signatures. The signed message consists of the string
+        `meetpoint/v1/login` followed by the values of `machine`, `token`, `own_token` and `own_key`,
+        separated by line feeds, with no trailing line feed.
       required:
       - machine
       - token
@@ -11488,35 +11833,35 @@ components:
       properties:
         machine:
           type: string
-          description: The machine's name, which becomes the label of its token.
+          description: The machine's name. It is used as the label of the new join token.
           example: laptop
         own_key:
           type: string
-          description: That token's public key.
+          description: The public key of the new join token.
         own_signature:
           type: string
-          description: By that key.
+          description: The signature created with the key of the new join token.
         own_token:
           type: string
-          description: The id of the token that the machine has made for itself.
+          description: The ID of the new join token, which the machine generates itself.
         signature:
           type: string
-          description: By the key of that token.
+          description: The signature created with the key of `token`.
         token:
           type: string
-          description: The id of the invitation, or of the join token that needs approval.
+          description: The ID of an invitation, or of a join token that requires approval.
       additionalProperties: false
     LoginView:
       type: object
-      description: The answer to a login.
+      description: The result of a login.
       required:
       - granted
       properties:
         granted:
           type: boolean
           description: |-
-            Whether the machine's own token is registered. If not, the token that it has shown is not one that is exchanged, and the machine
-            tries to join with that.
+            Whether the machine's new join token was registered. If `false`, the presented token cannot
+            be exchanged for a new one, and the machine should try to join with it directly.
     MailboxPage:
       type: object
       description: A page of mailboxes.
@@ -11527,15 +11872,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/MailboxView'
-          description: Ordered by member and name.
+          description: The mailboxes, sorted by recipient and then by message name.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. `null` if no further one can follow.
+          description: The cursor to use as `after` to fetch the next page, or `null` if there are no more results.
     MailboxView:
       type: object
-      description: The messages of one name that are kept for one member.
+      description: A mailbox, which stores the undelivered messages that have the same recipient and message name.
       required:
       - member
       - name
@@ -11546,34 +11891,34 @@ components:
         bytes:
           type: integer
           format: int64
-          description: Their size, as it counts towards limits.
+          description: The total size of the waiting messages in bytes, as counted against storage limits.
           minimum: 0
         expired:
           type: integer
           format: int64
-          description: The messages that have expired.
+          description: The number of messages that expired before they were delivered.
           minimum: 0
         member:
           type: string
-          description: The member's name.
+          description: The name of the recipient node.
         messages:
           type: integer
           format: int64
-          description: The messages that wait.
+          description: The number of messages waiting for delivery.
           minimum: 0
         name:
           type: string
-          description: The messages' name.
+          description: The message name.
         oldest_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the oldest of them was sent, in milliseconds since 1970.
+          description: When the oldest waiting message was sent, in milliseconds since the Unix epoch.
           minimum: 0
     MatchingRule:
       type: object
-      description: A rule that applies to two nodes.
+      description: An access rule that matches the two nodes.
       required:
       - index
       - allow
@@ -11582,10 +11927,10 @@ components:
           type: array
           items:
             type: string
-          description: The patterns of the actions that it allows.
+          description: The actions that the rule allows, as patterns.
         index:
           type: integer
-          description: The rule's place in the document, from 0.
+          description: The zero-based index of the rule in the document.
           minimum: 0
         name:
           type:
@@ -11602,15 +11947,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/MemberView'
-          description: Ordered by id.
+          description: The members, sorted by ID.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     MemberView:
       type: object
-      description: A node that runs the cluster layer, as the other members see it.
+      description: A node that runs the cluster layer, as seen by the other members.
       required:
       - id
       - state
@@ -11622,13 +11967,15 @@ components:
       properties:
         id:
           type: string
-          description: The node's public key, in base32.
+          description: The node's ID, which is its public key in base32.
         link_score:
           type:
           - integer
           - 'null'
           format: int32
-          description: The quality of the member's connections to other members, from 0 to 100. `null` if none was measured.
+          description: |-
+            The quality of the member's connections to other members, from 0 to 100. `null` if no
+            connection has been measured.
           minimum: 0
         name:
           type:
@@ -11642,7 +11989,7 @@ components:
           minimum: 0
         reporters:
           type: integer
-          description: The number of other members that report anything.
+          description: The total number of other members that report a state for this member.
           minimum: 0
         services:
           type: array
@@ -11652,30 +11999,35 @@ components:
         sessions:
           type: integer
           format: int64
-          description: Sessions that the member owns.
+          description: The number of cluster layer sessions that the member owns.
           minimum: 0
         sessions_moved:
           type: integer
           format: int64
-          description: Sessions that the member has taken over from other members since it was started.
+          description: The number of sessions that the member has taken over from other members since it started.
           minimum: 0
         side:
           type:
           - integer
           - 'null'
           description: |-
-            The member's side of a partition; the largest side is 1. Members of one side see each other. `null` if there is no partition, or
-            if the node itself does not report.
+            Which side of a network partition the member is on. Members on the same side can reach each
+            other, and the largest side is number 1. `null` if there is no partition or if this member
+            does not send reports.
           minimum: 0
         state:
           type: string
           description: |-
-            The state that most of the other members report: `alive`; `suspect`: it does not answer; `parted`: it is on the other side of a
-            partition; `dead`: it has not answered for too long.
+            The member's state, as reported by most of the other members:
+
+            * `alive`: the member is responding.
+            * `suspect`: the member is not responding.
+            * `parted`: the member is on the other side of a network partition.
+            * `dead`: the member has been unresponsive for too long.
           example: alive
     MessagePoll:
       type: object
-      description: A request for the server's messages.
+      description: A long-polling request for messages from the server.
       required:
       - received
       - wait_ms
@@ -11683,33 +12035,39 @@ components:
         received:
           type: integer
           format: int64
-          description: How many messages the node has received so far. The server forgets these.
+          description: |-
+            The number of messages that the node has received so far. This acknowledges them, and the
+            server discards its copies.
           minimum: 0
         wait_ms:
           type: integer
           format: int32
-          description: How long the server waits if it has no further message; 20,000 at most count.
+          description: How long to wait for a message if none is pending, in milliseconds. Capped at 20,000.
           minimum: 0
     MetadataSyncBody:
       type: object
-      description: 'The state of a program''s copy of the metadata: a version up to which it is complete, or digests of ranges.'
+      description: |-
+        The state of the client's local copy of the block metadata. Send either a cursor, to fetch newer
+        changes, or digests of hash ranges, to find differences.
       properties:
         after:
           type:
           - string
           - 'null'
-          description: '`next` of the last answer. Leave it out if you have nothing yet.'
+          description: The `next` cursor from the previous response. Omit it on the first request.
           pattern: ^[0-9a-f]{16}$
         ranges:
           type: array
           items:
             $ref: '#/components/schemas/RangeView'
-          description: The ranges to compare, after an answer with `stale`. At most 1,000, and none inside another one.
+          description: |-
+            The hash ranges to compare after a response in which `stale` was true. You can send up to
+            1,000 ranges, and they must not overlap.
           maxItems: 1000
       additionalProperties: false
     MetadataSyncView:
       type: object
-      description: The changes of the metadata.
+      description: A page of metadata changes.
       required:
       - items
       - next
@@ -11722,31 +12080,36 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/VersionedMetadataView'
-          description: Metadata that is new, has changed or is forgotten.
+          description: The metadata that was added, changed or deleted.
         more:
           type: boolean
-          description: Whether more changes are available now.
+          description: Whether more changes can be fetched immediately.
         next:
           type: string
-          description: Give it as `after` the next time.
+          description: The cursor to use as `after` in the next request.
         split:
           type: array
           items:
             type: string
-          description: Differing ranges with too many blocks. Ask for the 16 subranges of each.
+          description: |-
+            Ranges that differ but contain too many blocks to return. Split each one into its 16
+            subranges and compare those.
         stale:
           type: boolean
           description: |-
-            Whether the changes after `after` are no longer known. If so, compare ranges, beginning with the range of all hashes, and then
-            continue with this `next`.
+            Whether the `after` cursor is too old, so that the server no longer has the changes that
+            follow it. If so, resynchronize by comparing ranges, starting with the full hash range, and
+            then continue from the `next` cursor in this response.
         whole:
           type: array
           items:
             type: string
-          description: Differing ranges whose blocks are all in `items`. Delete any other block that you have in them.
+          description: |-
+            Ranges that differ and are returned in full in `items`. Delete any other blocks in these
+            ranges from your copy.
     MetadataView:
       type: object
-      description: The metadata that nodes have reported for a block. Times are milliseconds since 1970.
+      description: Block metadata, as reported by nodes. Timestamps are in milliseconds since the Unix epoch.
       required:
       - fields
       properties:
@@ -11754,7 +12117,7 @@ components:
           type:
           - string
           - 'null'
-          description: '`sha256:` and the hash of the block''s content, in hexadecimal.'
+          description: The hex-encoded SHA-256 hash of the block's content, prefixed with `sha256:`.
         created:
           type:
           - integer
@@ -11767,33 +12130,33 @@ components:
           - integer
           - 'null'
           format: int64
-          description: When the directory forgets the block.
+          description: When the block expires and is removed from the block directory.
           minimum: 0
         fields:
           type: object
-          description: Fields that the application defines.
+          description: Custom fields defined by the application.
         owner:
           type:
           - string
           - 'null'
-          description: The block's owner, as the application names it.
+          description: The owner of the block, as defined by the application.
         redundancy:
           type:
           - integer
           - 'null'
           format: int32
-          description: The required number of holders.
+          description: The target number of nodes that should hold the block.
           minimum: 0
         size:
           type:
           - integer
           - 'null'
           format: int64
-          description: The block's length in bytes.
+          description: The size of the block in bytes.
           minimum: 0
     MetricsView:
       type: object
-      description: A node's counters since its start.
+      description: Metrics reported by a node, counted since it started.
       required:
       - uptimeMs
       - peers
@@ -11805,36 +12168,36 @@ components:
         bytesIn:
           type: integer
           format: int64
-          description: Bytes of blocks that the node has received.
+          description: The amount of block data received, in bytes.
           minimum: 0
         bytesOut:
           type: integer
           format: int64
-          description: Bytes of blocks that the node has sent.
+          description: The amount of block data sent, in bytes.
           minimum: 0
         operationsDone:
           type: integer
           format: int64
-          description: Storage operations that the node has done.
+          description: The number of completed storage operations.
           minimum: 0
         operationsFailed:
           type: integer
           format: int64
-          description: Storage operations that have failed.
+          description: The number of failed storage operations.
           minimum: 0
         peers:
           type: integer
           format: int64
-          description: Nodes to which the node is connected.
+          description: The number of peers that the node is connected to.
           minimum: 0
         uptimeMs:
           type: integer
           format: int64
-          description: The time since the node's start.
+          description: The node's uptime in milliseconds.
           minimum: 0
     MissingRelayView:
       type: object
-      description: A relay that has not listed its allocations.
+      description: A relay that could not be queried for its allocations.
       required:
       - relay
       - reason
@@ -11843,30 +12206,32 @@ components:
           type:
           - string
           - 'null'
-          description: The seed's cluster; null for a server.
+          description: The cluster that the seed belongs to. `null` if the relay is a server.
         reason:
           type: string
-          description: '`silent`: it does not answer. `outdated`: it needs an upgrade.'
+          description: |-
+            `silent` if the relay did not respond, or `outdated` if it runs an older build and must be
+            upgraded.
           example: silent
         relay:
           type: string
-          description: The server's or seed's id in `GET /v1/sites`.
+          description: The ID of the server or seed, as listed by `GET /v1/sites`.
     NamedMessage:
       type: object
-      description: A message in the name of a node. Needs the admin token.
+      description: A message sent on behalf of a node. Requires the admin token.
       required:
       - nodeId
       properties:
         data:
           type: object
-          description: The `data` that the node itself would have in its payload.
+          description: The message data, in the same format as the `data` field of a signed payload.
         nodeId:
           type: string
-          description: The node's id.
+          description: The ID of the node that the message applies to.
       additionalProperties: false
     NewCluster:
       type: object
-      description: A cluster to serve.
+      description: A request to add a cluster.
       required:
       - name
       properties:
@@ -11878,28 +12243,32 @@ components:
           type:
           - string
           - 'null'
-          description: '`public_key` of the cluster at its home, if that is another server.'
+          description: |-
+            To add a foreign cluster, set this to the cluster's `public_key` as reported by its home
+            server.
         type:
           type:
           - string
           - 'null'
-          description: '`PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). The type can''t be changed later.'
+          description: |-
+            The network type: `PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). It cannot be changed
+            later.
       additionalProperties: false
     NewClusterSecret:
       type: object
-      description: A cluster secret to add.
+      description: A request to add a cluster secret.
       properties:
         secret:
           type:
           - string
           - 'null'
-          description: A secret that was created elsewhere, `mps1...`. If absent, the server creates one.
+          description: An existing secret to import, starting with `mps1`. If omitted, the server generates one.
           maxLength: 60
           minLength: 60
       additionalProperties: false
     NewCredentials:
       type: object
-      description: A request for credentials.
+      description: A request for time-limited relay credentials.
       required:
       - user
       properties:
@@ -11910,13 +12279,13 @@ components:
           - type: string
             format: ipv6
           - type: 'null'
-          description: 'The client''s public address, so that it gets the relays nearest to the nodes of its network. With a pass it is ignored: the caller''s address counts.'
+          description: The client's public IP address. The server uses it to select the relays that are closest to nodes on the same network. If the request is authenticated with a pass (JWT), this field is ignored and the request's source address is used instead.
         lifetime_s:
           type:
           - integer
           - 'null'
           format: int64
-          description: The credentials' lifetime in seconds; half a day if absent.
+          description: The lifetime of the credentials in seconds. Defaults to 43,200 (12 hours).
           example: 43200
           maximum: 604800
           minimum: 1
@@ -11924,13 +12293,18 @@ components:
           type:
           - string
           - 'null'
-          description: The region whose relays come first in `iceServers`. One without an open relay is ignored.
+          description: |-
+            The preferred region. Relays in this region are listed first in `iceServers`. Ignored if the
+            region has no relay in the `open` state.
           example: eu
         user:
           type: string
           description: |-
-            The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`. With a pass it is ignored and may be
-            left out: the user is `CLUSTER/OWNER`.
+            The user to issue the credentials for. Quotas are tracked per user. Must be 1 to 128 visible
+            ASCII characters and must not start with `node:`.
+
+            If the request is authenticated with a pass (JWT), this field is optional and ignored, and
+            the user is `CLUSTER/OWNER`.
           example: alice
           maxLength: 128
           minLength: 1
@@ -11938,65 +12312,73 @@ components:
       additionalProperties: false
     NewDrain:
       type: object
-      description: A request to drain.
+      description: A request to drain the server.
       properties:
         timeout_s:
           type:
           - integer
           - 'null'
           format: int64
-          description: Seconds to wait for nodes to leave; `--drain-timeout` if absent.
+          description: How long to wait for nodes to leave, in seconds. Defaults to the value of `--drain-timeout`.
           example: 30
           maximum: 86400
           minimum: 1
       additionalProperties: false
     NewEntry:
       type: object
-      description: An entry to append. Its payload of up to 1 MiB is either `text` or `base64`.
+      description: |-
+        An entry to append. Provide the payload in either `text` or `base64`. The maximum payload size
+        is 1 MiB.
       properties:
         base64:
           type:
           - string
           - 'null'
-          description: The payload, as base64 with padding (RFC 4648, section 4).
+          description: The payload, encoded as padded base64 (RFC 4648, section 4).
         expected:
           type:
           - integer
           - 'null'
           format: int64
-          description: The append is refused unless the entry gets this number.
+          description: |-
+            The entry number that you expect to be assigned. If the entry would get a different number,
+            the append is rejected.
           maximum: 9007199254740991
           minimum: 0
         id:
           type:
           - string
           - 'null'
-          description: Up to 255 bytes. A further append with this id stores nothing, and gets the first one's number.
+          description: |-
+            An optional idempotency key of up to 255 bytes. Appending again with the same ID stores
+            nothing and returns the number of the original entry.
           maxLength: 255
           minLength: 1
         key:
           type:
           - string
           - 'null'
-          description: What the entry is about, in up to 255 bytes. In a compacted log it replaces the earlier entry of this key.
+          description: |-
+            An optional key of up to 255 bytes. In a compacted log, the entry replaces any earlier entry
+            with the same key.
           maxLength: 255
           minLength: 1
         text:
           type:
           - string
           - 'null'
-          description: The payload, as UTF-8.
+          description: The payload as UTF-8 text.
       additionalProperties: false
     NewInvitation:
       type: object
-      description: A new invitation.
+      description: A request to invite a machine.
       properties:
         expires_in_s:
           type:
           - integer
           - 'null'
           format: int64
-          description: The invitation's lifetime in seconds; ten minutes if absent.
+          description: The invitation's lifetime in seconds. Defaults to 600 (ten minutes).
           example: 600
           maximum: 86400
           minimum: 1
@@ -12004,82 +12386,96 @@ components:
           type: array
           items:
             type: string
-          description: Services that the machine offers once the program is installed, each `NAME=ADDRESS` as for `meetpoint up --offer`.
+          description: |-
+            The services that the machine should offer once Meetpoint is installed. Each has the form
+            `NAME=ADDRESS`, as in `meetpoint up --offer`.
           maxItems: 16
         owner:
           type:
           - string
           - 'null'
-          description: 'The owner of the machine: at most 255 ASCII characters, or 63 of any kind.'
+          description: |-
+            The owner to assign to the machine. At most 255 characters if all of them are ASCII, and at
+            most 63 otherwise.
           example: user-42
           pattern: ^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$
         tags:
           type: array
           items:
             $ref: '#/components/schemas/Tag'
-          description: The tags of the machine.
+          description: The tags to assign to the machine.
           maxItems: 16
         url:
           type:
           - string
           - 'null'
           description: |-
-            The URL at which the other machine reaches the server: `https://HOST[:PORT]`. If absent: that of a seed that is this server, else
-            the request's host, else an address of the server's machine; never a loopback address.
+            The URL that the invited machine should use to reach the server, as `https://HOST[:PORT]`.
+
+            If omitted, the server uses the first non-loopback address among the following: a seed that
+            points to this server, the request's `Host` header, and the server's own IP addresses.
           example: https://203.0.113.10:8080
       additionalProperties: false
     NewIssuer:
       type: object
-      description: An issuer, with exactly one of `public_key`, `jwks` and `jwks_url`. Keys are Ed25519, P-256 or RSA, and at most 16.
+      description: |-
+        The configuration of an issuer.
+
+        Set exactly one of `public_key`, `jwks` and `jwks_url`. An issuer can have up to 16 keys, which
+        must be Ed25519, P-256 or RSA keys.
       properties:
         audience:
           type:
           - string
           - 'null'
-          description: The claim `aud` of its passes; `meetpoint:CLUSTER` if absent.
+          description: The expected value of the `aud` claim. Defaults to `meetpoint:CLUSTER`.
           maxLength: 255
           minLength: 1
         issuer:
           type:
           - string
           - 'null'
-          description: The claim `iss` of its passes; the issuer's name if absent.
+          description: The expected value of the `iss` claim. Defaults to the issuer's name.
           maxLength: 255
           minLength: 1
         jwks:
           type:
           - object
           - 'null'
-          description: A JWK Set (RFC 7517).
+          description: The public keys as a JWK Set (RFC 7517).
         jwks_url:
           type:
           - string
           - 'null'
-          description: The `https` URL of a JWK Set. The server fetches it when a pass has an unknown key, and from then on every five minutes.
+          description: |-
+            The HTTPS URL of a JWK Set. The server first fetches it when it receives a pass signed with
+            an unknown key, and then refreshes it every five minutes.
         public_key:
           type:
           - string
           - 'null'
-          description: One or more public keys in PEM.
+          description: One or more PEM-encoded public keys.
       additionalProperties: false
     NewPublisher:
       type: object
-      description: The addresses that a machine may publish, and its limits.
+      description: 'A publishing grant: the addresses that a node may publish, and the limits that apply to it.'
       properties:
         addresses:
           type: array
           items:
             type: string
           description: |-
-            Labels below the public domain, full names and ports. The first label may have one `*`. `OFFER-MACHINE` is always allowed. If absent
-            or empty: any free label below the public domain, and any free public port.
+            The allowed addresses. Each is a subdomain of the public domain (given as a single label), a
+            full host name, or a port. The first label may contain one `*` wildcard. The default
+            subdomain, `OFFER-MACHINE`, is always allowed. If the list is omitted or empty, the node may
+            use any available subdomain or public port.
           maxItems: 24
         max_addresses:
           type:
           - integer
           - 'null'
           format: int64
-          description: 'The addresses that each machine may have. Default: 10.'
+          description: The maximum number of addresses per node. Defaults to 10.
           maximum: 64
           minimum: 1
         max_connections:
@@ -12087,26 +12483,28 @@ components:
           - integer
           - 'null'
           format: int64
-          description: 'The requests and connections that the visitors of each machine may have open at a time. Default: 4096.'
+          description: |-
+            The maximum number of concurrent visitor requests and connections per node. Defaults to
+            4096.
           maximum: 16384
           minimum: 1
       additionalProperties: false
     NewRelayQuota:
       type: object
-      description: A new daily quota.
+      description: A request to set a daily relay quota.
       required:
       - bytes_per_day
       properties:
         bytes_per_day:
           type: integer
           format: int64
-          description: Payload bytes of both directions, for each day in UTC.
+          description: The maximum number of payload bytes per UTC day, counting both directions.
           maximum: 1000000000000000
           minimum: 1
       additionalProperties: false
     NewScopedToken:
       type: object
-      description: A new scoped token.
+      description: A request to create a scoped API token.
       required:
       - name
       - scopes
@@ -12115,32 +12513,34 @@ components:
           type:
           - string
           - 'null'
-          description: Binds the token to this cluster. If absent, it is valid for all clusters and for the server itself.
+          description: |-
+            The cluster to restrict the token to. If omitted, the token is valid for all clusters and
+            for server-wide operations.
           example: default
         expires_in_s:
           type:
           - integer
           - 'null'
           format: int64
-          description: The token's lifetime in seconds; unlimited if absent.
+          description: The token's lifetime in seconds. If omitted, the token never expires.
           example: 86400
           maximum: 315360000
           minimum: 1
         name:
           type: string
-          description: The token's name in lists and in the audit log.
+          description: A name that identifies the token in listings and in the audit log.
           example: backend
           pattern: ^[a-z0-9][a-z0-9._-]{0,31}$
         scopes:
           type: array
           items:
             $ref: '#/components/schemas/ApiScope'
-          description: What the token may do.
+          description: The permissions to grant to the token.
           minItems: 1
       additionalProperties: false
     NewSecret:
       type: object
-      description: A new secret for time-limited credentials.
+      description: A request to add a secret for time-limited TURN credentials.
       properties:
         overlap_s:
           type:
@@ -12148,9 +12548,9 @@ components:
           - 'null'
           format: int64
           description: |-
-            Seconds for which the previous secret is accepted at least, for credentials that other programs have
-            made with it; half a day if absent. Credentials that this server has made are accepted until they expire
-            in any case.
+            The minimum time that the previous secret remains valid, in seconds. This covers credentials
+            that your own applications derived from it. Defaults to 43,200 (12 hours). Credentials
+            issued by this server always remain valid until they expire.
           example: 43200
           maximum: 604800
           minimum: 0
@@ -12158,14 +12558,16 @@ components:
           type:
           - string
           - 'null'
-          description: 16 to 128 visible ASCII characters that can't be guessed. If absent, the server makes one.
+          description: |-
+            A hard-to-guess secret of 16 to 128 visible ASCII characters. If omitted, the server
+            generates one.
           maxLength: 128
           minLength: 16
           pattern: ^[!-~]*$
       additionalProperties: false
     NewSeedInvitation:
       type: object
-      description: A seed to invite.
+      description: A request to invite a machine to become a seed.
       required:
       - name
       properties:
@@ -12174,7 +12576,9 @@ components:
           - integer
           - 'null'
           format: int32
-          description: The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+          description: |-
+            The number of allocations at which the seed's relay is considered full. Omit the field to
+            keep the current value, or send 0 to clear it.
           example: 5000
           minimum: 0
         host:
@@ -12182,17 +12586,22 @@ components:
           - string
           - 'null'
           description: |-
-            The machine's public IP address or DNS name, which this server dials. If absent, the seed dials this server. If this server
-            is not public either, register the seed's address once it is known.
+            The machine's public IP address or DNS name. If set, this server connects to the seed. If
+            omitted, the seed connects to this server.
+
+            If you omit it and this server is not publicly reachable, you must register the seed's
+            address later, once you know it.
           example: seed.example.org
         name:
           type: string
-          description: The seed's name. A seed that has it already is replaced when the invitation is used.
+          description: |-
+            The seed's name. If a seed with this name already exists, it is replaced when the invitation
+            is used.
           example: cloud
         port:
           type: integer
           format: int32
-          description: The TCP port at that host; 8080 if absent.
+          description: The TCP port on `host`. Defaults to 8080.
           example: 8080
           maximum: 65535
           minimum: 1
@@ -12200,31 +12609,35 @@ components:
           type:
           - string
           - 'null'
-          description: The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+          description: |-
+            The region of the seed's relay. Omit the field to keep the current region, or send an empty
+            string to clear it.
           example: eu
           pattern: ^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$
       additionalProperties: false
     NewTokenBody:
       type: object
-      description: A new join token.
+      description: A request to create a join token.
       properties:
         approval:
           type:
           - boolean
           - 'null'
-          description: A new machine with this token waits until the operator approves it. Only for the scope `node`.
+          description: |-
+            Whether an operator must approve each new machine that uses this token. Allowed only with
+            the `node` scope.
         expires_in_s:
           type:
           - integer
           - 'null'
           format: int64
-          description: The token's lifetime in seconds; unlimited if absent.
+          description: The token's lifetime in seconds. If omitted, the token never expires.
           example: 86400
           maximum: 315360000
           minimum: 1
         label:
           type: string
-          description: A label for people. At most 100 printable characters.
+          description: A human-readable label of up to 100 printable characters.
           example: laptops
           maxLength: 100
           pattern: ^[^\u0000-\u001f\u007f-\u009f]*$
@@ -12233,7 +12646,9 @@ components:
           - integer
           - 'null'
           format: int32
-          description: The number of nodes that can join with the token; unlimited if absent. A node that comes back is not counted again.
+          description: |-
+            The maximum number of nodes that can join with the token. Unlimited if omitted. A node that
+            reconnects does not count as another use.
           example: 10
           maximum: 1000000
           minimum: 1
@@ -12241,7 +12656,9 @@ components:
           type:
           - string
           - 'null'
-          description: The names that the token allows, in which `*` stands for any characters; all names if absent.
+          description: |-
+            A pattern that restricts the names that can be used with this token. `*` matches any
+            sequence of characters. If omitted, all names are allowed.
           example: web-*
           maxLength: 63
           minLength: 1
@@ -12250,7 +12667,9 @@ components:
           type:
           - string
           - 'null'
-          description: 'The owner of new nodes: at most 255 ASCII characters, or 63 of any kind.'
+          description: |-
+            The owner to assign to nodes that join with the token. At most 255 characters if all of them
+            are ASCII, and at most 63 otherwise.
           example: user-42
           pattern: ^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$
         scope:
@@ -12264,36 +12683,36 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/Tag'
-          description: The tags of new nodes.
+          description: The tags to assign to nodes that join with the token.
           maxItems: 16
       additionalProperties: false
     NodeAttributes:
       type: object
-      description: A node's owner and tags. What is absent is removed.
+      description: The owner and tags to assign to a node. Omitted fields are cleared.
       properties:
         owner:
           type:
           - string
           - 'null'
-          description: 'The owner of the node: at most 255 ASCII characters, or 63 of any kind.'
+          description: The node's owner. At most 255 characters if all of them are ASCII, and at most 63 otherwise.
           example: user-42
           pattern: ^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$
         tags:
           type: array
           items:
             $ref: '#/components/schemas/Tag'
-          description: The tags of the node.
+          description: The node's tags.
           maxItems: 16
       additionalProperties: false
     NodeChange:
       type: object
-      description: Changes to a node.
+      description: A request to rename a node.
       required:
       - name
       properties:
         name:
           type: string
-          description: The new name.
+          description: The node's new name.
           example: work
           maxLength: 63
           minLength: 1
@@ -12301,7 +12720,7 @@ components:
       additionalProperties: false
     NodeInfo:
       type: object
-      description: A node, as it describes itself.
+      description: Information about the server and the node that it runs in.
       required:
       - nodeId
       - version
@@ -12313,53 +12732,59 @@ components:
           type: array
           items:
             type: string
-          description: 'The services that the server offers: `blocks`, `registry`, `relay`, `stun`.'
+          description: |-
+            The services that the server provides. Possible values are `blocks`, `registry`, `relay` and
+            `stun`.
         name:
           type:
           - string
           - 'null'
-          description: The member's name. `null` for a standalone server.
+          description: The name of the node in which the server is embedded, or `null` for a standalone server.
           example: alice
         nodeId:
           type: string
-          description: The id of the member in which the server runs, else the server's `seed_key`.
+          description: |-
+            The ID of the node in which the server is embedded. For a standalone server, this is the
+            server's `seed_key`.
         ports:
           $ref: '#/components/schemas/Ports'
-          description: The ports on which the server listens.
+          description: The ports that the server listens on.
         uptimeMs:
           type: integer
           format: int64
-          description: The time since the server's start.
+          description: The server's uptime in milliseconds.
           minimum: 0
         version:
           type: string
-          description: The software version.
+          description: The Meetpoint version.
           example: 0.1.0
     NodeMessage:
       oneOf:
       - $ref: '#/components/schemas/SignedBody'
       - $ref: '#/components/schemas/NamedMessage'
-      description: A message of a node, which signs it, or of an operator, who names the node.
+      description: A message that is either signed by a node or sent by an operator on a node's behalf.
     NodeMessages:
       type: object
-      description: Messages of the node.
+      description: A batch of control messages from the node to the server.
       required:
       - first
       - messages
       properties:
         close:
           type: boolean
-          description: Closes the channel after these messages.
+          description: Whether to close the channel after these messages.
         first:
           type: integer
           format: int64
-          description: The number of the first message. A node's messages count from 0; those that the server has already are skipped.
+          description: |-
+            The sequence number of the first message in this batch. Numbering starts at 0. The server
+            ignores messages that it has already received.
           minimum: 0
         messages:
           type: array
           items:
             type: string
-          description: The text of each message.
+          description: The serialized control messages, in order.
     NodePage:
       type: object
       description: A page of nodes.
@@ -12370,15 +12795,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/NodeView'
-          description: Ordered by id.
+          description: The nodes, sorted by ID.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     NodeStatus:
       type: object
-      description: A node's status.
+      description: The current status of the server.
       required:
       - nodeId
       - status
@@ -12388,23 +12813,23 @@ components:
       properties:
         activeNodes:
           type: integer
-          description: Nodes of the cluster `default` that are present here.
+          description: The number of nodes in the `default` cluster that are online on this server.
           minimum: 0
         nodeId:
           type: string
-          description: The node's id, as in `/node/info`.
+          description: The same node ID that `GET /node/info` returns.
         now:
           type: integer
           format: int64
-          description: The server's clock, in milliseconds since 1970.
+          description: The current server time, in milliseconds since the Unix epoch.
         status:
           type: string
-          description: '`running`, or `draining` if the server is about to shut down.'
+          description: Either `running`, or `draining` if the server is preparing to shut down.
           example: running
         uptimeMs:
           type: integer
           format: int64
-          description: The time since the server's start.
+          description: The server's uptime in milliseconds.
           minimum: 0
     NodeView:
       type: object
@@ -12426,146 +12851,161 @@ components:
           - integer
           - 'null'
           format: int64
-          description: The time of the node's last announcement, if it is present by announcing itself, without a connection.
+          description: |-
+            When the node last announced itself, in milliseconds since the Unix epoch. Set only for a
+            node that stays online by sending announcements instead of keeping a control connection
+            open.
         capabilities:
           type: array
           items:
             type: string
-          description: The capabilities that the node declares.
+          description: The capabilities declared by the node.
         class:
           type:
           - string
           - 'null'
-          description: The node's class at its last classification.
+          description: The node's network class, as of the last time it was classified.
           example: Private
         datacenter:
           type:
           - string
           - 'null'
-          description: The datacenter that the node declares.
+          description: The datacenter declared by the node.
           example: fra1
         declared:
           type:
           - string
           - 'null'
-          description: 'The network type that the node declares: `PUBLIC` or `PRIVATE`.'
+          description: 'The network type declared by the node: `PUBLIC` or `PRIVATE`.'
         ephemeral:
           type: boolean
-          description: Whether the registry forgets the node when it leaves.
+          description: Whether the node is deleted from the registry when it leaves.
         evidence:
           type:
           - string
           - 'null'
-          description: 'The evidence for the class: `declared`, `observed` or `proven`.'
+          description: 'How the network class was determined: `declared`, `observed` or `proven`.'
         first_seen_unix_ms:
           type: integer
           format: int64
-          description: When the node first joined.
+          description: When the node first joined, in milliseconds since the Unix epoch.
         id:
           type: string
-          description: The node's public key, in base32.
+          description: The node's ID, which is its public key in base32.
         issuer:
           type:
           - string
           - 'null'
-          description: The name of the issuer by whose pass the node has joined.
+          description: The name of the issuer that signed the node's pass (JWT), if the node joined with one.
         join_token:
           type:
           - string
           - 'null'
           description: |-
-            The id of the join token with which the node joined. `null` if it joined by another right, or has not shown a token since the
-            server began to record that.
+            The ID of the join token that the node joined with. `null` if the node used another kind of
+            credential, or if it last presented a token before the server started recording this field.
         last_seen_unix_ms:
           type: integer
           format: int64
-          description: When the node last joined or left. While it is present, this is renewed within two hours.
+          description: |-
+            When the node last joined or left, in milliseconds since the Unix epoch. While the node is
+            online, this is updated at least every two hours.
         metadata:
           type: object
-          description: Further key-value pairs that the node declares.
+          description: Additional key-value pairs declared by the node.
           additionalProperties:
             type: string
           propertyNames:
             type: string
         name:
           type: string
-          description: The name, which is unique in the cluster.
+          description: The node's name, which is unique within the cluster.
           example: alice
         observed:
           type:
           - string
           - 'null'
-          description: The node's observed address at that time.
+          description: The node's address as seen by the server, as of the last time the node was classified.
           example: 20.0.0.7:40001
         owner:
           type:
           - string
           - 'null'
-          description: The user to whom the node belongs, by its pass, its join token or the operator.
+          description: |-
+            The user who owns the node. The owner comes from the node's pass (JWT) or join token, or is
+            set by an operator.
         pass_expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When that pass ends.
+          description: When the node's pass (JWT) expires, in milliseconds since the Unix epoch.
           minimum: 0
         presence:
           oneOf:
           - $ref: '#/components/schemas/Presence'
-            description: The node's presence, if it is connected.
+            description: The node's current session. `null` if the node is not connected.
           - type: 'null'
         public_address:
           type:
           - string
           - 'null'
-          description: The node's public address, if it is connected and one is known.
+          description: The node's public address. `null` if the node is not connected or the address is unknown.
           example: 20.0.0.7:40001
         rack:
           type:
           - string
           - 'null'
-          description: The rack that the node declares.
+          description: The rack declared by the node.
         reachability:
           type:
           - string
           - 'null'
           description: |-
-            How peers outside the node's private network reach it now: `private_only`, `hole_punching`, `relay_only` or `public`. `null` if
-            the node is not connected, or not classified yet.
+            How peers outside the node's private network can currently reach it: `private_only`,
+            `hole_punching`, `relay_only` or `public`. `null` if the node is not connected or has not
+            been classified yet.
           example: hole_punching
         refused:
           oneOf:
           - $ref: '#/components/schemas/Refusal'
-            description: The last refusal, if the node was refused and is not present.
+            description: |-
+              The most recent rejection, if the node is offline and the server has rejected its attempt to
+              join.
           - type: 'null'
         renamable:
           type: boolean
-          description: Whether the operator can rename the node.
+          description: Whether an operator can rename the node.
         session_expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
           description: |-
-            When the node's resume token expires, which only servers of earlier releases ask for. `null` if the operator has ended the
-            node's session, so that it needs a join token or a cluster secret to come back.
+            When the node's resume token expires, in milliseconds since the Unix epoch. Only servers
+            running older builds require a resume token.
+
+            `null` if an operator has terminated the node's session. The node then needs a join token or
+            a cluster secret to reconnect.
         system:
           type:
           - string
           - 'null'
-          description: The operating system, if the node reports it.
+          description: The node's operating system, if reported.
           example: linux
         tags:
           type: array
           items:
             type: string
-          description: The node's tags, from the same source.
+          description: |-
+            The node's tags. They come from the node's pass (JWT) or join token, or are set by an
+            operator.
         version:
           type: string
           description: The node's software version.
     NotificationsView:
       type: object
-      description: The channels, and their deliveries.
+      description: The notification channels and their recent deliveries.
       required:
       - channels
       - deliveries
@@ -12579,10 +13019,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/DeliveryView'
-          description: The deliveries that wait, and the last 100 that have ended. Newest first.
+          description: All pending deliveries and the 100 most recently finished ones, newest first.
     OfferView:
       type: object
-      description: Something that other nodes can use at a node.
+      description: A service that a node offers to other nodes.
       required:
       - name
       - used_by
@@ -12595,24 +13035,28 @@ components:
           type: array
           items:
             type: string
-          description: 'The names of the nodes that use the offer now: at most 128 over all offers of a node.'
+          description: |-
+            The names of the nodes that are currently using the offer. At most 128 names are listed
+            across all of a node's offers.
     OpenedChannel:
       type: object
-      description: A new channel, or the reason why the server takes no node now.
+      description: 'The result of opening a control channel: either a token or a rejection.'
       properties:
         channel:
           type:
           - string
           - 'null'
-          description: The secret token for the header `meetpoint-channel`; `null` if the node is refused.
+          description: |-
+            The secret token to send in the `meetpoint-channel` header, or `null` if the node was
+            rejected.
         rejected:
           type:
           - string
           - 'null'
-          description: The text of the message `rejected`, if the node is refused.
+          description: The serialized `rejected` message, if the node was rejected.
     PairIntroduction:
       type: object
-      description: An introduction.
+      description: 'An introduction: one attempt, coordinated by the server, to connect two nodes.'
       required:
       - ago_ms
       - outcome
@@ -12621,27 +13065,31 @@ components:
         ago_ms:
           type: integer
           format: int64
-          description: How long ago the introduction began.
+          description: The time since the introduction started, in milliseconds.
           minimum: 0
         elapsed_ms:
           type:
           - integer
           - 'null'
           format: int32
-          description: The time from the introduction to the first verified packet, if a direct path was found.
+          description: |-
+            The time from the introduction to the first verified packet, in milliseconds. `null` unless
+            a direct path was found.
           minimum: 0
         outcome:
           type: string
-          description: '`pending`, `direct`, `relayed`, or `failed`: neither node has reported a path.'
+          description: |-
+            The outcome: `pending`, `direct`, `relayed` or `failed`. `failed` means that neither node
+            reported a working path.
           example: direct
         sides:
           type: array
           items:
             $ref: '#/components/schemas/PairSide'
-          description: Both sides; the one that asked comes first.
+          description: The two nodes that took part, starting with the initiator.
     PairNode:
       type: object
-      description: One of the two nodes.
+      description: One of the two nodes in a path explanation.
       required:
       - id
       - name
@@ -12651,21 +13099,21 @@ components:
           type:
           - string
           - 'null'
-          description: The node's class.
+          description: The node's network class.
           example: Private
         filtering:
           type:
           - string
           - 'null'
-          description: The filtering behavior of the node's NAT, as the node has measured it.
+          description: The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
         id:
           type: string
-          description: The node's public key, in base32.
+          description: The node's ID, which is its public key in base32.
         mapping:
           type:
           - string
           - 'null'
-          description: The mapping behavior of the node's NAT, as the node has measured it.
+          description: The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
         name:
           type: string
           description: The node's name.
@@ -12676,11 +13124,13 @@ components:
         refused:
           oneOf:
           - $ref: '#/components/schemas/Refusal'
-            description: The last refusal, if the node was refused and is not present.
+            description: |-
+              The most recent rejection, if the node is offline and the server has rejected its attempt to
+              join.
           - type: 'null'
     PairSide:
       type: object
-      description: A side of an introduction, as it was then.
+      description: The state of one node at the time of an introduction.
       required:
       - id
       - offered
@@ -12689,33 +13139,35 @@ components:
           type:
           - string
           - 'null'
-          description: The node's class.
+          description: The node's network class.
         filtering:
           type:
           - string
           - 'null'
-          description: The filtering behavior of the node's NAT, as the node has measured it.
+          description: The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
         id:
           type: string
-          description: The node's id.
+          description: The node's ID.
         mapping:
           type:
           - string
           - 'null'
-          description: The mapping behavior of the node's NAT, as the node has measured it.
+          description: The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
         offered:
           type: array
           items:
             type: string
-          description: 'The types of the node''s candidates: `host`, `srflx`, `mapped`, `relay`.'
+          description: |-
+            The types of candidate addresses that the node offered: `host`, `srflx`, `mapped` or
+            `relay`.
         said:
           type:
           - string
           - 'null'
-          description: 'The result that the node reported: `direct`, `relayed` or `failed`.'
+          description: 'The result reported by the node: `direct`, `relayed` or `failed`.'
     PairView:
       type: object
-      description: An explanation of the path between two nodes.
+      description: An explanation of the network path between two nodes.
       required:
       - text
       - nodes
@@ -12725,16 +13177,16 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PairIntroduction'
-          description: The pair's introductions in the last hour, newest first, at most four.
+          description: Up to four introductions between the two nodes from the last hour, newest first.
         nodes:
           type: array
           items:
             $ref: '#/components/schemas/PairNode'
-          description: The two nodes, in the order of the request's path.
+          description: The two nodes, in the same order as in the request URL.
         text:
           type: string
-          description: The explanation in a sentence.
-          example: 'alice: a port-restricted NAT; bob: a full-cone NAT; they met directly 90 s ago, after 84 ms'
+          description: A human-readable explanation.
+          example: alice is behind a port-restricted NAT; bob is behind a full-cone NAT; they established a direct path 90 s ago (in 84 ms)
     PathPage:
       type: object
       description: A page of paths.
@@ -12745,15 +13197,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PathView'
-          description: Ordered by both ids.
+          description: The paths, sorted by `a` and then by `b`.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     PathView:
       type: object
-      description: The path between two connected nodes, as they last reported it.
+      description: The most recently reported network path between two connected nodes.
       required:
       - a
       - b
@@ -12762,31 +13214,33 @@ components:
       properties:
         a:
           type: string
-          description: The lower of the two ids.
+          description: The lower of the two node IDs.
         b:
           type: string
-          description: The other id.
+          description: The higher of the two node IDs.
         elapsed_ms:
           type:
           - integer
           - 'null'
           format: int32
-          description: The time from the introduction to the first verified packet, if a direct path was found.
+          description: |-
+            The time from the introduction to the first verified packet, in milliseconds. `null` unless
+            a direct path was found.
           minimum: 0
         path:
           type: string
-          description: '`direct`, `relay`, or `none` if their last introduction led to no path.'
+          description: 'The type of path: `direct`, `relay`, or `none` if the most recent connection attempt failed.'
           example: direct
         rtt_ms:
           type:
           - number
           - 'null'
           format: double
-          description: The path's round trip when it was reported.
+          description: The path's round-trip time when it was reported, in milliseconds.
         said_unix_ms:
           type: integer
           format: int64
-          description: When the path was reported.
+          description: When the path was reported, in milliseconds since the Unix epoch.
     PeerPage:
       type: object
       description: A page of nodes.
@@ -12797,12 +13251,12 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PeerView'
-          description: Ordered by id.
+          description: The nodes, sorted by ID.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: The cursor to use as `after` to fetch the next page, or `null` on the last page.
     PeerView:
       type: object
       description: A registered node.
@@ -12821,52 +13275,54 @@ components:
           type: array
           items:
             type: string
-          description: The addresses that the node announces, as `host:port`.
+          description: The addresses announced by the node, in `host:port` format.
         blocks:
           type: integer
           format: int64
-          description: The number of the node's blocks in the directory.
+          description: The number of blocks that the block directory lists for the node.
           minimum: 0
         capabilities:
           type: array
           items:
             type: string
-          description: The capabilities that the node announces.
+          description: The capabilities announced by the node.
         connected:
           type: boolean
-          description: Whether the node has a control connection, so that nodes with the SDK can connect to it.
+          description: |-
+            Whether the node has an open control connection. If it does, other nodes can connect to it
+            using the SDK.
         lastSeen:
           type: integer
           format: int64
-          description: When the node was last heard from, in milliseconds since 1970.
+          description: When the node was last seen, in milliseconds since the Unix epoch.
         metrics:
           oneOf:
           - $ref: '#/components/schemas/MetricsView'
-            description: The counters that the node reports.
+            description: The metrics reported by the node.
           - type: 'null'
         name:
           type: string
-          description: The node's name.
+          description: The node name.
           example: alice
         nodeId:
           type: string
-          description: The node's id.
+          description: The node ID.
         region:
           type:
           - string
           - 'null'
-          description: The region that the node announces.
+          description: The region announced by the node.
           example: eu-west
         status:
           type: string
-          description: '`present` or `absent`.'
+          description: Either `present` (online) or `absent` (offline).
           example: present
         version:
           type: string
           description: The node's software version.
     PendingPage:
       type: object
-      description: A page of machines that wait for approval.
+      description: A page of machines that are waiting for approval.
       required:
       - items
       properties:
@@ -12874,15 +13330,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PendingView'
-          description: Ordered by id.
+          description: The machines, sorted by ID.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     PendingView:
       type: object
-      description: A machine that waits for approval.
+      description: A machine that is waiting for approval.
       required:
       - id
       - name
@@ -12895,35 +13351,42 @@ components:
       properties:
         id:
           type: string
-          description: A public key that the machine has proven, in base32. The machine prints the first eight characters.
+          description: |-
+            The machine's public key in base32. The machine has proven that it owns this key, and it
+            displays the first eight characters while it waits.
         join_token:
           type: string
-          description: The id of the join token that the machine has shown.
+          description: The ID of the join token that the machine presented.
         last_unix_ms:
           type: integer
           format: int64
-          description: When the machine last asked, to the minute. It leaves the list five minutes later.
+          description: |-
+            When the machine last retried its request, in milliseconds since the Unix epoch. Accurate to
+            one minute. A machine is removed from the list five minutes after its last request.
         login:
           type: boolean
-          description: Whether `meetpoint login` waits, which gets a join token of its own for any number of nodes. Otherwise one node waits.
+          description: |-
+            Whether the request comes from `meetpoint login`. If `true`, approval gives the machine its
+            own join token, which is valid for any number of nodes. If `false`, approval admits a single
+            node.
         name:
           type: string
-          description: The name that the machine gives itself.
+          description: The name requested by the machine.
           example: laptop
         since_unix_ms:
           type: integer
           format: int64
-          description: Since when the machine waits.
+          description: When the machine first requested approval, in milliseconds since the Unix epoch.
         source:
           type: string
           description: The machine's source address.
           example: 20.0.0.7
         token_label:
           type: string
-          description: That token's label.
+          description: The label of the join token.
     Ports:
       type: object
-      description: The ports of a server.
+      description: The ports that a server listens on.
       required:
       - http
       - stun
@@ -12931,15 +13394,17 @@ components:
         http:
           type: integer
           format: int32
-          description: The port of this interface, with and without TLS.
+          description: The port of the HTTP API, which accepts both plain HTTP and TLS.
           example: 8080
           minimum: 0
         stun:
           $ref: '#/components/schemas/StunPorts'
-          description: The ports of STUN, and of TURN if the server relays.
+          description: The STUN ports. If the relay is enabled, they also serve TURN.
     Presence:
       type: object
-      description: A node's stay at this server, from its welcome to its disconnect.
+      description: |-
+        A node's session on this server. It starts when the node is admitted and lasts until the node
+        disconnects.
       required:
       - session
       - source
@@ -12953,65 +13418,69 @@ components:
           type:
           - boolean
           - 'null'
-          description: Whether there is another NAT behind the node's router, as the node has measured it.
+          description: Whether the node detected a second NAT upstream of its router.
         filtering:
           type:
           - string
           - 'null'
-          description: The filtering behavior (RFC 4787) of the node's NAT, as the node has measured it.
+          description: The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
         long_polling:
           type: boolean
-          description: Whether the control channel uses HTTP long polling, because no WebSocket passes.
+          description: |-
+            Whether the control channel has fallen back to HTTP long polling because WebSockets are
+            blocked.
         mapping:
           type:
           - string
           - 'null'
-          description: The mapping behavior (RFC 4787) of the node's NAT, as the node has measured it.
+          description: The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
         nat_depth:
           oneOf:
           - $ref: '#/components/schemas/Depth'
-            description: The number of NATs between the node and the internet, as the node has measured it.
+            description: The number of NATs between the node and the internet, as measured by the node.
           - type: 'null'
         nat_lifetime_s:
           type:
           - integer
           - 'null'
           format: int32
-          description: The longest silence, in seconds, after which the node's NAT still had the mapping.
+          description: The longest idle period that the node's NAT mapping was observed to survive, in seconds.
           minimum: 0
         observed:
           type: array
           items:
             type: string
-          description: The node's observed addresses, newest first.
+          description: The node's addresses as seen by the server, newest first.
         offers:
           type: array
           items:
             $ref: '#/components/schemas/OfferView'
-          description: 'The offers that the node declares, for example by `meetpoint up --offer`: at most 64.'
+          description: |-
+            The services that the node offers, for example with `meetpoint up --offer`. At most 64 are
+            listed.
         rtt_ms:
           type:
           - number
           - 'null'
           format: double
-          description: The control channel's smoothed round trip.
+          description: The smoothed round-trip time of the control channel, in milliseconds.
         session:
           type: string
-          description: The presence's id.
+          description: The session ID.
         since_unix_ms:
           type: integer
           format: int64
-          description: Since when the node is present.
+          description: When the session started, in milliseconds since the Unix epoch.
         source:
           type: string
           description: The source address of the control connection.
           example: 20.0.0.7:51234
         udp_blocked:
           type: boolean
-          description: Whether the node reports that its UDP does not reach this server.
+          description: Whether the node reports that it cannot reach this server over UDP.
     Problem:
       type: object
-      description: Problem details (RFC 9457).
+      description: An error response in the problem details format (RFC 9457).
       required:
       - type
       - title
@@ -13024,31 +13493,31 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/Check'
-          description: The checks of `/readyz`.
+          description: The results of the readiness checks. Only `/readyz` returns this field.
         code:
           type: string
-          description: The stable code, for programs.
+          description: A stable, machine-readable error code.
           example: unknown_cluster
         detail:
           type: string
-          description: Details of this case.
+          description: A human-readable explanation of this particular error.
         hint:
           type: string
-          description: Advice on what to do.
+          description: A suggestion for how to resolve the error.
         status:
           type: integer
           format: int32
-          description: The HTTP status.
+          description: The HTTP status code.
           example: 404
           minimum: 0
         title:
           type: string
-          description: The status in words.
+          description: The reason phrase of the HTTP status.
           example: Not Found
         type:
           type: string
           format: uri-reference
-          description: The page that explains the code, on this server.
+          description: A link to the page on this server that explains the error code.
           example: /problems/unknown_cluster
     PublicationList:
       type: object
@@ -13061,23 +13530,23 @@ components:
           type:
           - string
           - 'null'
-          description: The server's --public-domain.
+          description: The server's public domain (`--public-domain`).
         https:
           type: boolean
-          description: Whether the server takes visitors by HTTPS.
+          description: Whether the server accepts HTTPS traffic for published services.
         items:
           type: array
           items:
             $ref: '#/components/schemas/PublicationView'
-          description: By address.
+          description: The published services, sorted by address.
         ports:
           type:
           - string
           - 'null'
-          description: The server's --public-ports, as `MIN-MAX`.
+          description: The server's public port range (`--public-ports`), in `MIN-MAX` format.
     PublicationView:
       type: object
-      description: A published offer.
+      description: A service (offer) that a node has published at a public address.
       required:
       - address
       - node
@@ -13091,59 +13560,69 @@ components:
       properties:
         address:
           type: string
-          description: A host name, or a port of the server.
+          description: The public address, which is either a host name or a port on the server.
         away_since_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: Since when the machine has none.
+          description: |-
+            When the tunnel disconnected, in milliseconds since the Unix epoch. It is `null` while the
+            node is online.
         certificate_error:
           type:
           - string
           - 'null'
-          description: Why the last order of a certificate has failed.
+          description: The error from the most recent attempt to obtain a certificate, if it failed.
         certificate_expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the certificate that the server has ordered expires.
+          description: |-
+            When the certificate that the server obtained for this address expires, in milliseconds
+            since the Unix epoch.
           minimum: 0
         connections:
           type: integer
           format: int32
-          description: The requests and connections of visitors that are open.
+          description: The number of visitor requests and connections that are currently open.
           minimum: 0
         links:
           type: boolean
-          description: Whether the server admits visitors by links.
+          description: Whether visitors can get access using an access link.
         mode:
           type: string
-          description: 'Where TLS ends: `https` (at the server), `sealed` (at the machine), `passthrough` (at the service), or `tcp` for a port.'
+          description: |-
+            How traffic is handled. TLS is terminated by the server in `https` mode, by the node in
+            `sealed` mode, and by the service itself in `passthrough` mode. Published ports use `tcp`
+            mode.
         name:
           type: string
-          description: The machine's name.
+          description: The name of the publishing node.
         node:
           type: string
-          description: The machine's id.
+          description: The ID of the publishing node.
         offer:
           type: string
-          description: The offer's name.
+          description: The name of the published offer.
         online:
           type: boolean
-          description: Whether the machine has a tunnel.
+          description: Whether the node's tunnel to the server is connected.
         password:
           type: boolean
-          description: Whether the server asks visitors for a password. It does not know that of a sealed offer, or while the machine is away.
+          description: |-
+            Whether the server requires visitors to enter a password. This is always false in `sealed`
+            mode and while the node is offline, because the server then has no information about the
+            password.
         url:
           type:
           - string
           - 'null'
-          description: The URL for visitors; null for a port.
+          description: The public URL, or `null` if the address is a port.
     PublisherList:
       type: object
-      description: All who may publish.
+      description: The nodes and join tokens that are allowed to publish.
       required:
       - items
       properties:
@@ -13151,10 +13630,12 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PublisherView'
-          description: By name.
+          description: The publishers, sorted by name.
     PublisherView:
       type: object
-      description: A machine that may publish, or a join token whose machines may.
+      description: |-
+        A node that is allowed to publish, or a join token that grants this permission to the nodes that
+        joined with it.
       required:
       - publisher
       - addresses
@@ -13165,41 +13646,43 @@ components:
           type: array
           items:
             type: string
-          description: The allowed addresses; empty for any free label below the public domain, and any free public port.
+          description: |-
+            The allowed addresses. An empty list allows any available subdomain of the public domain and
+            any available public port.
         max_addresses:
           type: integer
           format: int32
-          description: The addresses that each machine may have.
+          description: The maximum number of addresses per node.
           minimum: 0
         max_connections:
           type: integer
           format: int32
-          description: The requests and connections that the visitors of each machine may have open at a time.
+          description: The maximum number of concurrent visitor requests and connections per node.
           minimum: 0
         name:
           type:
           - string
           - 'null'
-          description: The machine's name, or the token's label.
+          description: The node name, or the label of the join token.
         publisher:
           type: string
-          description: The machine's id, or `token:` and the token's id.
+          description: The node ID, or `token:` followed by the ID of the join token.
     PutUser:
       type: object
-      description: A user's new password.
+      description: A request to set the password of a static relay user.
       properties:
         password:
           type:
           - string
           - 'null'
-          description: 8 to 128 printable ASCII characters. If absent, the server makes one.
+          description: A password of 8 to 128 printable ASCII characters. If omitted, the server generates one.
           maxLength: 128
           minLength: 8
           pattern: ^[ -~]*$
       additionalProperties: false
     PutUserView:
       type: object
-      description: A static user whose password was set.
+      description: The result of creating a static relay user or changing its password.
       required:
       - user
       properties:
@@ -13207,28 +13690,32 @@ components:
           type:
           - string
           - 'null'
-          description: The password, if the server made it. Shown here only; it is not stored.
+          description: |-
+            The generated password. Included only if the request did not specify one. The password is
+            not stored, so it cannot be retrieved later.
         user:
           $ref: '#/components/schemas/UserView'
-          description: The user.
+          description: The created or updated user.
     RangeView:
       type: object
-      description: The digest of a program's copy in a range of hashes.
+      description: A digest of the client's local copy for one hash range.
       required:
       - range
       - digest
       properties:
         digest:
           type: string
-          description: The first 16 hexadecimal digits of the SHA-256 of the concatenated versions of the range's blocks, in the order of their hashes.
+          description: |-
+            The digest of the range. To compute it, sort the blocks in the range by hash, concatenate
+            their versions, and take the first 16 hex digits of the SHA-256 hash of the result.
         range:
           type: string
-          description: The common prefix of the hashes. The empty prefix matches all.
+          description: The hex prefix shared by all block hashes in the range. An empty prefix matches every block.
           pattern: ^[0-9a-f]{0,16}$
       additionalProperties: false
     RareBlockPage:
       type: object
-      description: The distribution of a cluster's blocks, and a page of the rare ones, which have too few present holders.
+      description: Replication statistics for a cluster, and a page of its under-replicated blocks.
       required:
       - activeNodes
       - regionDistribution
@@ -13239,30 +13726,34 @@ components:
       properties:
         activeNodes:
           type: integer
-          description: Nodes that are present, with blocks or without.
+          description: The number of online nodes, including those that hold no blocks.
           minimum: 0
         averageRedundancy:
           type: number
           format: double
-          description: The average number of present holders per block.
+          description: The average number of online nodes that hold each block.
         items:
           type: array
           items:
             $ref: '#/components/schemas/RareBlockView'
-          description: The rare blocks, in the server's own order.
+          description: The under-replicated blocks, in an order chosen by the server.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: The cursor to use as `after` to fetch the next page, or `null` on the last page.
         nodes:
           type: array
           items:
             $ref: '#/components/schemas/HoldingView'
-          description: The present nodes that have reported blocks, those with the most blocks first. At most 500; empty if the caller is a node.
+          description: |-
+            Up to 500 online nodes that have reported blocks, sorted by block count in descending order.
+            The list is empty if the caller is a node.
         regionDistribution:
           type: object
-          description: Present nodes per announced region, or else per data center. Limited to the 100 regions with the most nodes.
+          description: |-
+            The number of online nodes in each region. A node that has not announced a region is counted
+            under its data center. Only the 100 largest regions are included.
           additionalProperties:
             type: integer
             minimum: 0
@@ -13273,11 +13764,11 @@ components:
         totalBlocks:
           type: integer
           format: int64
-          description: Blocks that at least one node has, present or not.
+          description: The number of blocks held by at least one node, whether online or offline.
           minimum: 0
     RareBlockView:
       type: object
-      description: A block with too few present holders.
+      description: 'An under-replicated block: one that is held by too few online nodes.'
       required:
       - blockId
       - activeHolders
@@ -13285,20 +13776,22 @@ components:
       properties:
         activeHolders:
           type: integer
-          description: The number of present holders.
+          description: The number of online nodes that hold the block.
           minimum: 0
         blockId:
           type: string
-          description: The block's id.
+          description: The block ID.
           example: films/1
         redundancy:
           type: integer
           format: int32
-          description: 'The required number of holders: `redundancy` of the block''s metadata, else 3.'
+          description: |-
+            The target number of holders. This is the `redundancy` field of the block's metadata, or 3
+            if that is not set.
           minimum: 0
     Ready:
       type: object
-      description: The answer of the readiness probe.
+      description: The response of the readiness probe.
       required:
       - status
       - checks
@@ -13307,14 +13800,14 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/Check'
-          description: The checks.
+          description: The results of the individual checks.
         status:
           type: string
           description: Always `ok`.
           example: ok
     Refusal:
       type: object
-      description: Why a node was refused.
+      description: The reason why the server rejected a node.
       required:
       - code
       - reason
@@ -13325,31 +13818,31 @@ components:
       properties:
         code:
           type: string
-          description: The reason code.
+          description: A machine-readable reason code.
           example: bad_token
         last_unix_ms:
           type: integer
           format: int64
-          description: When the node was last refused.
+          description: When the node was most recently rejected, in milliseconds since the Unix epoch.
         reason:
           type: string
-          description: The reason, for people.
+          description: A human-readable description of the reason.
           example: the join token has expired
         remedy:
           type: string
-          description: Advice on what to do, for people.
-          example: ask the operator for another one (`meetpoint tokens create`)
+          description: A suggested fix.
+          example: ask the operator for a new one (`meetpoint tokens create`)
         since_unix_ms:
           type: integer
           format: int64
-          description: When the node was first refused for this reason.
+          description: When the node was first rejected for this reason, in milliseconds since the Unix epoch.
         source:
           type: string
           description: The node's source address.
           example: 20.0.0.7
     RefusedNode:
       type: object
-      description: A node that was refused and has not joined since, registered or not.
+      description: A node that was rejected and has not joined since. The node is not necessarily registered.
       required:
       - id
       - name
@@ -13357,17 +13850,19 @@ components:
       properties:
         id:
           type: string
-          description: The node's public key, in base32. The node may not have proven it.
+          description: |-
+            The public key that the node presented, in base32. The node may not have proven that it owns
+            this key.
         name:
           type: string
-          description: The name that the node wants to have.
+          description: The name requested by the node.
           example: alice
         refused:
           $ref: '#/components/schemas/Refusal'
-          description: The last refusal.
+          description: The most recent rejection.
     RefusedPage:
       type: object
-      description: A page of refused nodes.
+      description: A page of rejected nodes.
       required:
       - items
       properties:
@@ -13375,15 +13870,17 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RefusedNode'
-          description: Ordered by id.
+          description: The rejected nodes, sorted by ID.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     RegistrationBody:
       type: object
-      description: A server's registration as a seed, signed with its seed key and with a join token.
+      description: |-
+        A server's request to register as a seed. It is signed with both the server's seed key and a
+        join token.
       required:
       - name
       - host
@@ -13396,24 +13893,27 @@ components:
       properties:
         host:
           type: string
-          description: An IP address, or a DNS name of up to 253 characters.
+          description: The seed's IP address, or a DNS name of up to 253 characters.
           example: rendezvous2.example.org
         issued_unix_ms:
           type: integer
           format: int64
           description: |-
-            When the registration was signed, by the clock that this server's `/v1/status` shows. Must be later than in the previous
+            When the request was signed, in milliseconds since the Unix epoch. Use the receiving
+            server's clock, as reported by `/v1/status`. The value must be greater than in the previous
             registration.
           minimum: 0
         name:
           type: string
-          description: The name that the server wants as a seed.
+          description: The requested seed name.
           example: seed2
         network_type:
           type:
           - string
           - 'null'
-          description: '`PUBLIC` or `PRIVATE`; refused if its address says otherwise.'
+          description: |-
+            The seed's network type: `PUBLIC` or `PRIVATE`. The request is rejected if the type
+            contradicts the seed's address.
           example: PUBLIC
         port:
           type: integer
@@ -13424,16 +13924,16 @@ components:
           minimum: 1
         public_key:
           type: string
-          description: The server's seed key.
+          description: The seed key of the registering server.
         signature:
           type: string
-          description: The signature by the seed key.
+          description: The signature created with the seed key.
         token:
           type: string
-          description: The id of the join token.
+          description: The ID of the join token.
         token_signature:
           type: string
-          description: The signature by the join token's key.
+          description: The signature created with the join token's key.
       additionalProperties: false
     RejectedView:
       type: object
@@ -13444,14 +13944,14 @@ components:
       properties:
         index:
           type: integer
-          description: The update's index in the batch, from 0.
+          description: The zero-based index of the update in the batch.
           minimum: 0
         reason:
           type: string
-          description: The reason for the rejection.
+          description: Why the update was rejected.
     RelayQuotaPage:
       type: object
-      description: A page of daily quotas.
+      description: A page of daily relay quotas.
       required:
       - items
       properties:
@@ -13459,15 +13959,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RelayQuotaView'
-          description: Ordered by user.
+          description: The quotas, sorted by user.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     RelayQuotaView:
       type: object
-      description: A daily quota.
+      description: A daily relay quota.
       required:
       - user
       - bytes_per_day
@@ -13475,13 +13975,13 @@ components:
         bytes_per_day:
           type: integer
           format: int64
-          description: Payload bytes of both directions, for each day in UTC.
+          description: The maximum number of payload bytes per UTC day, counting both directions.
         user:
           type: string
-          description: The user, or `*` for the default.
+          description: The user that the quota applies to, or `*` for the default quota.
     RelayUsagePage:
       type: object
-      description: A page of relayed bytes.
+      description: A page of relay usage records.
       required:
       - items
       properties:
@@ -13489,15 +13989,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RelayUsageView'
-          description: Ordered by day and user.
+          description: The records, sorted by day and then by user.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     RelayUsageView:
       type: object
-      description: The payload bytes that all servers have relayed for one user on one day.
+      description: The traffic relayed for one user on one day, summed across all servers.
       required:
       - day
       - user
@@ -13507,20 +14007,20 @@ components:
         bytes_to_client:
           type: integer
           format: int64
-          description: From peers to the user's clients.
+          description: The number of payload bytes relayed from peers to the user's clients.
         bytes_to_peer:
           type: integer
           format: int64
-          description: From the user's clients to peers.
+          description: The number of payload bytes relayed from the user's clients to peers.
         day:
           type: string
-          description: The day, in UTC.
+          description: The date, in UTC.
         user:
           type: string
-          description: The user.
+          description: The relay user.
     Reloaded:
       type: object
-      description: The result of a reload.
+      description: The result of a configuration reload.
       required:
       - certificate
       - tokens
@@ -13530,41 +14030,41 @@ components:
         certificate:
           type: string
           description: |-
-            The change of the certificate: `same`, `renewed`, or `rekeyed`. After `rekeyed`, clients that pinned the old key refuse this
-            server.
+            How the TLS certificate changed: `same`, `renewed` or `rekeyed`. After `rekeyed`, clients
+            that pinned the old key can no longer connect to this server.
           example: same
         changed:
           type: array
           items:
             type: string
-          description: Changed settings that are in use now.
+          description: The changed settings that have been applied.
           example:
           - relay-rate
         needs_restart:
           type: array
           items:
             type: string
-          description: Changed settings that need a restart.
+          description: The changed settings that will take effect only after a restart.
         tokens:
           type: array
           items:
             type: string
-          description: 'The tokens that were replaced from their files: `admin`, `viewer`.'
+          description: 'The tokens that changed when their files were reloaded: `admin`, `viewer`, both or neither.'
     RemovedNodes:
       type: object
-      description: The result of a removal.
+      description: The result of removing multiple nodes.
       required:
       - removed
       properties:
         removed:
           type: integer
           format: int64
-          description: How many nodes were removed.
+          description: The number of nodes that were removed.
           example: 2
           minimum: 0
     RevocationPage:
       type: object
-      description: A page of removed nodes.
+      description: A page of revoked nodes.
       required:
       - items
       properties:
@@ -13572,15 +14072,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RevocationView'
-          description: Ordered by id.
+          description: The revoked nodes, sorted by ID.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     RevocationView:
       type: object
-      description: A node that was removed and may not come back.
+      description: A node that was removed and is not allowed to rejoin.
       required:
       - id
       - name
@@ -13589,24 +14089,24 @@ components:
       properties:
         id:
           type: string
-          description: The node's public key, in base32.
+          description: The node's ID, which is its public key in base32.
         name:
           type: string
-          description: The node's name when it was removed.
+          description: The node's name at the time it was removed.
           example: alice
         revoked_unix_ms:
           type: integer
           format: int64
-          description: When the node was removed.
+          description: When the node was removed, in milliseconds since the Unix epoch.
         told_until_unix_s:
           type: integer
           format: int64
           description: |-
-            When the node's last membership certificate expires, in seconds since 1970. Until then, members and other servers are notified
-            of the removal.
+            When the node's last membership certificate expires, in seconds since the Unix epoch. Until
+            then, the server distributes the revocation to members and to other servers.
     ScopedTokenList:
       type: object
-      description: The scoped tokens.
+      description: A list of scoped API tokens.
       required:
       - items
       properties:
@@ -13614,10 +14114,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ScopedTokenView'
-          description: Ordered by name. An expired token is listed until it is revoked.
+          description: The tokens, sorted by name. Expired tokens remain in the list until they are revoked.
     ScopedTokenView:
       type: object
-      description: A scoped token, without its value.
+      description: Information about a scoped API token. The token's value is not included.
       required:
       - name
       - scopes
@@ -13627,23 +14127,23 @@ components:
           type:
           - string
           - 'null'
-          description: The cluster to which the token is bound, if any.
+          description: The cluster that the token is restricted to, if any.
         created_unix_ms:
           type: integer
           format: int64
-          description: When the token was created.
+          description: When the token was created, in milliseconds since the Unix epoch.
         expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the token expires, if it does.
+          description: When the token expires, in milliseconds since the Unix epoch. `null` if it never expires.
         last_used_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When a request last had the token, to within a minute.
+          description: When the token was last used, in milliseconds since the Unix epoch. Accurate to one minute.
         name:
           type: string
           description: The token's name.
@@ -13651,10 +14151,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ApiScope'
-          description: What the token may do.
+          description: The permissions granted to the token.
     SecretList:
       type: object
-      description: The accepted secrets.
+      description: The TURN credential secrets that the server accepts.
       required:
       - items
       properties:
@@ -13662,10 +14162,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SecretView'
-          description: The current one first. There are at most four.
+          description: Up to four secrets, starting with the current one.
     SecretView:
       type: object
-      description: A secret, without its value.
+      description: Information about a TURN credential secret. The secret's value is not included.
       required:
       - id
       - state
@@ -13676,22 +14176,26 @@ components:
           - integer
           - 'null'
           format: int64
-          description: When the secret is dropped. Absent for the current one.
+          description: |-
+            When the secret will be deleted, in milliseconds since the Unix epoch. `null` for the
+            current secret.
         created_unix_ms:
           type: integer
           format: int64
-          description: When the secret was added.
+          description: When the secret was added, in milliseconds since the Unix epoch.
         id:
           type: string
-          description: The secret's id, which is never used again.
+          description: The secret's ID. IDs are never reused.
           example: '1'
         state:
           type: string
-          description: '`current` (new credentials are made with it) or `accepted`.'
+          description: |-
+            `current` if the secret is used to issue new credentials, or `accepted` if it is only used
+            to verify existing ones.
           example: current
     SeedBody:
       type: object
-      description: A seed as the operator wants it.
+      description: The desired configuration of a seed.
       required:
       - host
       - port
@@ -13700,24 +14204,28 @@ components:
           type:
           - boolean
           - 'null'
-          description: Whether the operator approves the seed; true if absent.
+          description: Whether the seed is approved. Defaults to `true`.
         capacity:
           type:
           - integer
           - 'null'
           format: int32
-          description: The number of allocations at which the seed is full. If absent it stays as it is; 0 removes it.
+          description: |-
+            The number of allocations at which the seed's relay is considered full. Omit the field to
+            keep the current value, or send 0 to clear it.
           example: 5000
           minimum: 0
         host:
           type: string
-          description: An IP address, or a DNS name of up to 253 characters.
+          description: The seed's IP address, or a DNS name of up to 253 characters.
           example: rendezvous.example.org
         network_type:
           type:
           - string
           - 'null'
-          description: '`PUBLIC` or `PRIVATE`; refused if its address says otherwise.'
+          description: |-
+            The seed's network type: `PUBLIC` or `PRIVATE`. The request is rejected if the type
+            contradicts the seed's address.
           example: PUBLIC
         port:
           type: integer
@@ -13730,28 +14238,32 @@ components:
           type:
           - string
           - 'null'
-          description: The seed's `seed_key`, as its `/v1/status` shows it. If absent, the first key that the seed proves is pinned.
+          description: |-
+            The seed key, as reported in the `seed_key` field of the seed's `/v1/status` endpoint. If
+            omitted, the key is pinned the first time the seed is verified.
         region:
           type:
           - string
           - 'null'
-          description: The region of the seed's relay. If absent it stays as it is; an empty text removes it.
+          description: |-
+            The region of the seed's relay. Omit the field to keep the current region, or send an empty
+            string to clear it.
           example: eu
           pattern: ^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$
       additionalProperties: false
     SeedChange:
       type: object
-      description: Changes to a seed.
+      description: A request to change whether a seed is approved.
       required:
       - approved
       properties:
         approved:
           type: boolean
-          description: Whether the operator approves the seed.
+          description: Whether the seed is approved.
       additionalProperties: false
     SeedChanged:
       type: object
-      description: A seed that was changed.
+      description: The result of adding, updating or deleting a seed.
       required:
       - seed
       - dry_run
@@ -13759,21 +14271,21 @@ components:
       properties:
         dry_run:
           type: boolean
-          description: Whether this was a dry run, which has changed nothing.
+          description: Whether this was a dry run. If `true`, nothing was changed.
         effect:
           $ref: '#/components/schemas/SeedEffect'
-          description: What the change does to the cluster and its connected nodes.
+          description: The effect of the change on the cluster and its connected nodes.
         seed:
           $ref: '#/components/schemas/SeedView'
-          description: The seed after the change, or before it if it was deleted.
+          description: The seed after the change. For a deletion, this is the seed's last state.
         warning:
           type:
           - string
           - 'null'
-          description: A warning about this change.
+          description: A warning about the change, if any.
     SeedEffect:
       type: object
-      description: What a change of a seed does to the cluster and its connected nodes.
+      description: The effect of a seed change on the cluster and its connected nodes.
       required:
       - effective_before
       - effective
@@ -13784,30 +14296,34 @@ components:
       properties:
         effective:
           type: string
-          description: The cluster's effective network after the change.
+          description: The cluster's effective network type after the change.
         effective_before:
           type: string
-          description: 'The cluster''s effective network before the change: `PRIVATE` or `PUBLIC`.'
+          description: 'The cluster''s effective network type before the change: `PRIVATE` or `PUBLIC`.'
         rejected:
           type: array
           items:
             $ref: '#/components/schemas/SeedRejection'
-          description: The nodes that no longer meet the admission rules, by reason. They are rejected after a minute.
+          description: |-
+            The nodes that no longer satisfy the admission rules, grouped by reason. They are rejected
+            after a grace period of one minute.
         relay:
           type: boolean
-          description: Whether this server has a relay.
+          description: Whether the relay is enabled on this server.
         summary:
           type: array
           items:
             type: string
-          description: The same in sentences, for people.
+          description: A human-readable summary of the effect, as a list of sentences.
         upgraded:
           type: integer
-          description: How many nodes begin to look for their public addresses. The `reachability` of each node shows the result.
+          description: |-
+            The number of nodes that will start discovering their public addresses. The result appears
+            in each node's `reachability` field.
           minimum: 0
     SeedList:
       type: object
-      description: All seeds of a cluster.
+      description: The seeds of a cluster.
       required:
       - items
       properties:
@@ -13815,10 +14331,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SeedView'
-          description: Ordered by name.
+          description: The seeds, sorted by name.
     SeedProof:
       type: object
-      description: A proof that the server with this seed key answers at the given address.
+      description: Proof that the server at the requested address owns a seed key.
       required:
       - public_key
       - signature
@@ -13828,16 +14344,18 @@ components:
           type: array
           items:
             type: string
-          description: The keys of the clusters that this server serves, as their home or as a foreign server.
+          description: |-
+            The public keys of all clusters that this server serves, either as the home server or as a
+            foreign server.
         public_key:
           type: string
           description: This server's seed key.
         signature:
           type: string
-          description: The signature over nonce, key and address.
+          description: The signature over the nonce, the seed key and the address.
     SeedRejection:
       type: object
-      description: The nodes that will be rejected for one reason.
+      description: A group of nodes that will be rejected for the same reason.
       required:
       - code
       - hint
@@ -13846,22 +14364,22 @@ components:
       properties:
         code:
           type: string
-          description: 'The reason: a stable code.'
+          description: A stable code that identifies the reason.
         count:
           type: integer
-          description: How many nodes will be rejected.
+          description: The number of nodes that will be rejected.
           minimum: 0
         hint:
           type: string
-          description: Advice on what to do.
+          description: A suggested fix.
         nodes:
           type: array
           items:
             type: string
-          description: Their names in order, at most 1,000.
+          description: The sorted names of the nodes. At most 1,000 are listed.
     SeedView:
       type: object
-      description: A rendezvous server as an entry of a cluster.
+      description: 'A seed: a rendezvous server that is registered as an entry point to a cluster.'
       required:
       - name
       - host
@@ -13878,52 +14396,58 @@ components:
           - integer
           - 'null'
           format: int64
-          description: The allocations at the seed's relay; `null` if it does not report them.
+          description: The number of allocations on the seed's relay. `null` if the seed does not report it.
           minimum: 0
         approved:
           type: boolean
-          description: Whether the operator has approved the seed. Only approved seeds count for the cluster's effective network type.
+          description: |-
+            Whether an operator has approved the seed. Only approved seeds affect the cluster's
+            effective network type.
         capacity:
           type:
           - integer
           - 'null'
           format: int32
-          description: The number of allocations at which the seed is full, if the operator has set one.
+          description: The number of allocations at which the seed's relay is considered full, if configured.
           minimum: 0
         created_unix_ms:
           type: integer
           format: int64
-          description: When the seed was registered.
+          description: When the seed was registered, in milliseconds since the Unix epoch.
         draining:
           type: boolean
-          description: Whether the operator has the seed drained.
+          description: Whether an operator has put the seed into the draining state.
         hint:
           type:
           - string
           - 'null'
-          description: Advice on what to do.
+          description: A suggested fix for the problem in `reason`.
         host:
           type: string
-          description: An IP address or a DNS name.
+          description: The seed's IP address or DNS name.
           example: rendezvous.example.org
         link_error:
           type:
           - string
           - 'null'
-          description: Why the server's latest attempt to link to the seed failed; `null` if the seed has a link or is not dialled.
+          description: |-
+            The error from the server's most recent attempt to connect to the seed. `null` if the seed
+            is connected or if the server does not dial it.
         name:
           type: string
-          description: The name, which is unique in the cluster.
+          description: The seed's name, which is unique within the cluster.
           example: seed1
         network_type:
           type:
           - string
           - 'null'
-          description: 'The seed''s declared network type: `PUBLIC`, `PRIVATE`, or none.'
+          description: 'The seed''s declared network type: `PUBLIC`, `PRIVATE`, or `null` if none was declared.'
           example: PUBLIC
         origin:
           type: string
-          description: 'How the seed was registered: `flag`, `operator` or `self`.'
+          description: |-
+            How the seed was registered: with a command-line flag (`flag`), by an operator (`operator`)
+            or by the seed itself (`self`).
           example: operator
         port:
           type: integer
@@ -13933,17 +14457,17 @@ components:
           minimum: 0
         public:
           type: boolean
-          description: Whether the seed counts as public and reachable.
+          description: Whether the seed is considered publicly reachable.
         public_key:
           type:
           - string
           - 'null'
-          description: The seed key that the server at this address has to prove.
+          description: The seed key. The server at this address must prove that it owns this key.
         reason:
           type:
           - string
           - 'null'
-          description: 'Why the seed is not up: a stable code.'
+          description: A stable code that explains why the seed is not `up`.
           example: seed_unreachable
         region:
           type:
@@ -13955,22 +14479,22 @@ components:
           - string
           - 'null'
           description: |-
-            The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if the seed is private, is not approved,
-            or is a server of this service.
+            The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if
+            the seed is private, is not approved, or points to this server or one of its replicas.
           example: open
         status:
           type: string
-          description: '`unverified`, `up`, `down` or `refused`.'
+          description: 'The seed''s verification status: `unverified`, `up`, `down` or `refused`.'
           example: up
         verified_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the seed was last verified.
+          description: When the seed was last verified, in milliseconds since the Unix epoch.
     ServerList:
       type: object
-      description: The servers.
+      description: A list of replicated servers.
       required:
       - items
       properties:
@@ -13978,10 +14502,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ServerView'
-          description: Empty if this server is the only one.
+          description: The servers. Empty if this is a standalone server.
     ServerMessages:
       type: object
-      description: Messages of the server.
+      description: A batch of control messages from the server to the node.
       required:
       - first
       - messages
@@ -13989,20 +14513,20 @@ components:
       properties:
         closed:
           type: boolean
-          description: The server has closed the channel, and these are its last messages.
+          description: Whether the server has closed the channel. If true, no more messages will follow.
         first:
           type: integer
           format: int64
-          description: The number of the first message. A server's messages count from 0.
+          description: The sequence number of the first message in this batch. Numbering starts at 0.
           minimum: 0
         messages:
           type: array
           items:
             type: string
-          description: The text of each message.
+          description: The serialized control messages, in order.
     ServerView:
       type: object
-      description: One of several servers.
+      description: A replicated server.
       required:
       - name
       - raft_addr
@@ -14016,40 +14540,46 @@ components:
           - 'null'
           format: int64
           description: |-
-            The number of changes to the registry, the logs and the block directory that the server lacks.
-            `null` if it does not respond.
+            The number of changes to the registry, the logs and the block directory that the server has
+            not replicated yet. `null` if the server is not responding.
           minimum: 0
         caught_up:
           type: boolean
           description: |-
-            Whether the server has all data except the changes of the last five seconds. It is not ready
-            until then.
+            Whether the server has replicated all changes that are more than five seconds old. A server
+            does not report itself as ready until it has caught up.
         name:
           type: string
-          description: 'The server''s name: that of its first seed, or its address.'
+          description: The server's name, which is the name of its first seed or, if it has none, its address.
           example: a
         raft_addr:
           type: string
-          description: The address at which the other servers reach this one.
+          description: The address that the other servers use to reach this server.
           example: 10.0.1.1:8081
         role:
           type: string
-          description: '`leader`, `follower`, `edge` if it does not vote, or `learner` until it votes in all Raft groups.'
+          description: |-
+            The server's role: `leader`, `follower`, `edge` (a non-voting server) or `learner` (not yet
+            a voter in all Raft groups).
           example: follower
         started_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the server's process was started, in milliseconds since 1970. `null` if not known yet.
+          description: |-
+            When the server process started, in milliseconds since the Unix epoch. `null` if not yet
+            known.
         warnings:
           type: array
           items:
             $ref: '#/components/schemas/StatusWarning'
-          description: 'The server''s troubles: `disk_hung`, `diverged`, `server_behind` or `server_down`.'
+          description: |-
+            Problems detected on the server. The possible codes are `disk_hung`, `diverged`,
+            `server_behind` and `server_down`.
     ServiceView:
       type: object
-      description: The calls of a service at one member.
+      description: Call statistics for one service on one member.
       required:
       - name
       - in_flight
@@ -14060,7 +14590,7 @@ components:
         in_flight:
           type: integer
           format: int32
-          description: Calls that the member is working on.
+          description: The number of calls in progress.
           minimum: 0
         limit:
           type: integer
@@ -14074,7 +14604,7 @@ components:
         per_second:
           type: integer
           format: int32
-          description: Calls answered per second, recently.
+          description: The recent rate of completed calls per second.
           minimum: 0
         took_ms:
           type: number
@@ -14091,20 +14621,20 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SessionView'
-          description: Ordered by id.
+          description: The allocations, sorted by ID.
         missing:
           type: array
           items:
             $ref: '#/components/schemas/MissingRelayView'
-          description: The relays whose allocations this page lacks.
+          description: The relays that could not be queried. Their allocations are missing from this page.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     SessionView:
       type: object
-      description: An allocation on the relay.
+      description: A TURN allocation.
       required:
       - id
       - relay
@@ -14124,18 +14654,18 @@ components:
           type:
           - string
           - 'null'
-          description: The seed's cluster; null for a server.
+          description: The cluster that the seed belongs to. `null` if the allocation is hosted by a server.
         id:
           type: string
-          description: The allocation's id.
+          description: The allocation's ID.
         lifetime_left_s:
           type: integer
           format: int64
-          description: Seconds until the allocation expires unless its client refreshes it.
+          description: The number of seconds until the allocation expires, unless the client refreshes it.
           minimum: 0
         relay:
           type: string
-          description: The server or seed that has the allocation, by its id in `GET /v1/sites`.
+          description: The ID of the server or seed that hosts the allocation, as listed by `GET /v1/sites`.
           example: seed:paris
         relayed:
           type: array
@@ -14144,20 +14674,20 @@ components:
           description: The allocation's relayed addresses.
         to_client:
           $ref: '#/components/schemas/TrafficView'
-          description: From peers to the client.
+          description: Traffic relayed from peers to the client.
         to_peer:
           $ref: '#/components/schemas/TrafficView'
-          description: From the client to peers.
+          description: Traffic relayed from the client to its peers.
         transport:
           type: string
-          description: 'The client''s transport: `udp`, `tcp` or `tls`.'
+          description: 'The transport that the client uses: `udp`, `tcp` or `tls`.'
           example: udp
         user:
           type: string
-          description: The allocation's user.
+          description: The user who owns the allocation.
     SignedBody:
       type: object
-      description: A text that a node has signed.
+      description: A payload signed by a node.
       required:
       - payload
       - timestamp
@@ -14166,22 +14696,27 @@ components:
       properties:
         nodeId:
           type: string
-          description: The id of the signing node.
+          description: The ID of the node that signed the payload.
         payload:
           type: string
-          description: JSON, as text. The description of the body says which.
+          description: The payload, as a JSON-encoded string. Each operation documents the payload that it expects.
         signature:
           type: string
-          description: Ed25519, in base64url without padding, over `meetpoint/v1/signed`, `timestamp`, `nodeId` and `payload`, with a line feed between each two.
+          description: |-
+            The Ed25519 signature, encoded as unpadded base64url. The signed text consists of the string
+            `meetpoint/v1/signed` and the values of `timestamp`, `nodeId` and `payload`, joined by line
+            feeds.
         timestamp:
           type: integer
           format: int64
-          description: When the payload was signed, in milliseconds since 1970; at most five minutes from this server's time.
+          description: |-
+            When the payload was signed, in milliseconds since the Unix epoch. It must be within five
+            minutes of the server's clock.
           minimum: 0
       additionalProperties: false
     SignedRevocation:
       type: object
-      description: A revocation of one node, signed with the cluster's key.
+      description: The revocation of a single node, signed with the cluster's key.
       required:
       - id
       - until_unix_s
@@ -14189,20 +14724,22 @@ components:
       properties:
         id:
           type: string
-          description: The node's public key, in base32.
+          description: The node's ID, which is its public key in base32.
           pattern: ^[a-z2-7]{51}[aq]$
         signature:
           type: string
-          description: The signature by the cluster's key.
+          description: The signature created with the cluster's key.
         until_unix_s:
           type: integer
           format: int64
-          description: Membership certificates that end by then are revoked. Seconds since 1970.
+          description: |-
+            The revocation applies to membership certificates that expire at or before this time, in
+            seconds since the Unix epoch.
           minimum: 0
       additionalProperties: false
     SiteList:
       type: object
-      description: The servers and seeds.
+      description: A list of all servers and seeds.
       required:
       - items
       properties:
@@ -14210,10 +14747,12 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SiteView'
-          description: The servers, and then the seeds by cluster and name.
+          description: The servers, followed by the seeds sorted by cluster and name.
     SiteView:
       type: object
-      description: A server, or a seed on another machine. Values that are not known are `null`.
+      description: |-
+        A site, which is either a server or a seed that runs on a separate machine. Unknown values are
+        `null`.
       required:
       - id
       - name
@@ -14225,43 +14764,47 @@ components:
           - integer
           - 'null'
           format: int64
-          description: The allocations at its relay.
+          description: The number of allocations on the site's relay.
           minimum: 0
         capacity:
           type:
           - integer
           - 'null'
           format: int64
-          description: The number of allocations at which it is full. Idle ones of nodes do not count.
+          description: |-
+            The number of allocations at which the relay is considered full. Idle allocations held by
+            nodes do not count toward this limit.
           minimum: 0
         cluster:
           type:
           - string
           - 'null'
-          description: The cluster of a seed.
+          description: The cluster that the seed belongs to. `null` for a server.
         disk_free_bytes:
           type:
           - integer
           - 'null'
           format: int64
-          description: The free space for its data directory.
+          description: The free disk space available to the site's data directory, in bytes.
           minimum: 0
         id:
           type: string
-          description: 'The relay''s id: `server:ID`, or `seed:NAME`, which is unique in its cluster.'
+          description: |-
+            The site's relay ID: `server:ID` or `seed:NAME`. A seed's ID is unique only within its
+            cluster.
         lag:
           type:
           - integer
           - 'null'
           format: int64
-          description: The number of changes that one of several servers does not have yet.
+          description: For a replicated server, the number of changes that it has not replicated yet.
           minimum: 0
         link_rtt_ms:
           type:
           - number
           - 'null'
           format: double
-          description: The round trip from the leading server.
+          description: The round-trip time between the leader and this site, in milliseconds.
         name:
           type: string
           description: The name of the server or seed.
@@ -14270,39 +14813,39 @@ components:
           - number
           - 'null'
           format: double
-          description: The typical round trip that nodes have measured.
+          description: The typical round-trip time that nodes measure to this site, in milliseconds.
         nodes:
           type:
           - integer
           - 'null'
-          description: The nodes that are connected to a server.
+          description: The number of nodes connected to the server. `null` for a seed.
           minimum: 0
         region:
           type:
           - string
           - 'null'
-          description: The region that the operator has given it.
+          description: The region assigned by the operator.
         relayed_bytes:
           type:
           - integer
           - 'null'
           format: int64
-          description: The bytes that it has relayed since its start.
+          description: The number of bytes that the site has relayed since it started.
           minimum: 0
         role:
           type: string
-          description: '`single`, `leader`, `follower`, `edge` or `seed`.'
+          description: 'The site''s role: `single` (a standalone server), `leader`, `follower`, `edge` or `seed`.'
         state:
           type: string
-          description: '`open`, `full`, `draining`, `failing` or `down`.'
+          description: 'The state of the site''s relay: `open`, `full`, `draining`, `failing` or `down`.'
         version:
           type:
           - string
           - 'null'
-          description: The version of its program.
+          description: The Meetpoint version that the site is running.
     Status:
       type: object
-      description: The server's state.
+      description: The server's status.
       required:
       - version
       - effective
@@ -14317,25 +14860,25 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ClusterStatus'
-          description: The clusters the server serves.
+          description: The clusters served by this server.
         effective:
           type: string
-          description: 'The effective network type of the cluster `default`: `PUBLIC` or `PRIVATE`.'
+          description: 'The effective network type of the `default` cluster: `PUBLIC` or `PRIVATE`.'
           example: PUBLIC
         now_unix_ms:
           type: integer
           format: int64
-          description: The server's clock.
+          description: The server's current time, in milliseconds since the Unix epoch.
         seed_key:
           type: string
-          description: The key with which this server proves that it is a seed (`/v1/seed-proof`).
+          description: The public key that this server uses to prove its identity as a seed (see `/v1/seed-proof`).
         stun:
           $ref: '#/components/schemas/StunPorts'
-          description: The ports on which the server answers STUN.
+          description: The ports on which the server listens for STUN requests.
         uptime_ms:
           type: integer
           format: int64
-          description: The time since the server's start.
+          description: The time since the server started, in milliseconds.
           minimum: 0
         version:
           type: string
@@ -14355,14 +14898,14 @@ components:
       properties:
         code:
           type: string
-          description: The stable code, for programs.
+          description: A stable, machine-readable code.
           example: open_join
         message:
           type: string
-          description: The explanation, for people.
+          description: A human-readable description.
     StunPorts:
       type: object
-      description: The ports on which a server answers STUN.
+      description: The ports on which a server listens for STUN requests.
       required:
       - udp
       properties:
@@ -14371,14 +14914,14 @@ components:
           - integer
           - 'null'
           format: int32
-          description: The TCP port, if there is one.
+          description: The TCP port, if enabled.
           minimum: 0
         tls:
           type:
           - integer
           - 'null'
           format: int32
-          description: The TLS port, if there is one.
+          description: The TLS port, if enabled.
           minimum: 0
         udp:
           type: integer
@@ -14388,7 +14931,9 @@ components:
           minimum: 0
     SyncView:
       type: object
-      description: The differences between a node's blocks and the directory's record of them, in a range of hashes.
+      description: |-
+        The differences between the blocks that a node holds and those that the block directory lists
+        for it, within a hash range.
       required:
       - known
       - announce
@@ -14398,47 +14943,55 @@ components:
           type: array
           items:
             type: string
-          description: The hashes of the node's blocks that the directory lacks.
+          description: The hashes of blocks that the node holds but that the directory does not list for it.
         known:
           type: integer
-          description: The number of the node's blocks that the directory has in the range. If it is 0, the node has to report all.
+          description: |-
+            The number of blocks in the range that the directory lists for the node. If this is 0, the
+            node must report all of its blocks.
           minimum: 0
         tooMany:
           type:
           - integer
           - 'null'
-          description: The estimated number of differences, if they exceed the sketch's capacity. Both lists are empty then.
+          description: |-
+            The estimated number of differences, set only if there are too many to decode from the
+            sketch. In that case, `announce` and `withdraw` are empty.
           minimum: 0
         withdraw:
           type: array
           items:
             type: string
-          description: The ids of blocks that the node no longer has.
+          description: The IDs of blocks that the directory lists for the node but that the node no longer holds.
     Tag:
       type: string
-      description: A tag, by which access rules select nodes.
+      description: A tag that access rules can use to select nodes.
       pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
     TemperatureSyncBody:
       type: object
-      description: The state of a program's copy of the temperatures.
+      description: The state of the client's local copy of the block temperatures.
       properties:
         after:
           type:
           - string
           - 'null'
-          description: '`next` of the last answer.'
+          description: The `next` cursor from the previous response.
           pattern: ^[0-9a-f]{40}$
         since:
           type:
           - integer
           - 'null'
           format: int64
-          description: 'Without `after`: only blocks that were used since then, in milliseconds since 1970.'
+          description: |-
+            Return only blocks that were used since this time, in milliseconds since the Unix epoch.
+            This applies only if `after` is omitted.
           minimum: 0
       additionalProperties: false
     TemperatureSyncView:
       type: object
-      description: The blocks that were used. All other blocks have only cooled down.
+      description: |-
+        A page of recently used blocks. Blocks that are never returned have not been used, so their
+        temperatures have simply decayed.
       required:
       - items
       - next
@@ -14448,22 +15001,22 @@ components:
         halfLifeMs:
           type: integer
           format: int64
-          description: The time in which an unused block's temperature halves, in milliseconds.
+          description: The half-life of the temperature of an unused block, in milliseconds.
           minimum: 0
         items:
           type: array
           items:
             $ref: '#/components/schemas/BlockHeatView'
-          description: The blocks that were used.
+          description: The blocks that were used, with their temperatures.
         more:
           type: boolean
-          description: Whether more blocks are available now.
+          description: Whether more blocks can be fetched immediately.
         next:
           type: string
-          description: Give it as `after` the next time.
+          description: The cursor to use as `after` in the next request.
     Ticket:
       type: object
-      description: A ticket that opens one WebSocket.
+      description: A single-use ticket for authenticating a WebSocket connection.
       required:
       - ticket
       - expires_unix_ms
@@ -14471,10 +15024,12 @@ components:
         expires_unix_ms:
           type: integer
           format: int64
-          description: When the ticket expires, half a minute after its creation.
+          description: |-
+            When the ticket expires, in milliseconds since the Unix epoch. Tickets are valid for 30
+            seconds.
         ticket:
           type: string
-          description: Give it as `ticket` in the query. It can be used once.
+          description: The value to send in the `ticket` query parameter. It can be used only once.
     TokenPage:
       type: object
       description: A page of join tokens.
@@ -14485,29 +15040,31 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/TokenView'
-          description: Ordered by id.
+          description: The join tokens, sorted by ID.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     TokenReplacement:
       type: object
-      description: A request to replace a token.
+      description: Options for rotating the admin token or the viewer token.
       properties:
         overlap_s:
           type:
           - integer
           - 'null'
           format: int64
-          description: Seconds for which the present token stays valid. Ten minutes if absent; 0 revokes it at once.
+          description: |-
+            How long the current token remains valid after the rotation, in seconds. Defaults to 600
+            (ten minutes). Use 0 to revoke it immediately.
           example: 600
           maximum: 604800
           minimum: 0
       additionalProperties: false
     TokenView:
       type: object
-      description: A join token, without its secret.
+      description: Information about a join token. The secret is not included.
       required:
       - id
       - label
@@ -14522,69 +15079,75 @@ components:
         created_unix_ms:
           type: integer
           format: int64
-          description: When the token was made.
+          description: When the token was created, in milliseconds since the Unix epoch.
         expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the token expires.
+          description: When the token expires, in milliseconds since the Unix epoch. `null` if it never expires.
         id:
           type: string
-          description: Names the token without revealing it.
+          description: The token's public ID, which does not reveal the secret.
         kind:
           type: string
-          description: '`plain`; `approval` if new machines wait for the operator''s approval; or `invitation`.'
+          description: |-
+            The kind of token: `plain`, `approval` (an operator must approve new machines) or
+            `invitation`.
           example: plain
         label:
           type: string
-          description: A label for people.
+          description: A human-readable label.
         machine:
           type: boolean
-          description: Whether this is the own token of an invited or approved machine, which `label` names.
+          description: |-
+            Whether the token belongs to a single invited or approved machine. If so, `label` is the
+            machine's name.
         max_uses:
           type:
           - integer
           - 'null'
           format: int64
-          description: How many nodes can join with the token; any number if absent.
+          description: The maximum number of nodes that can join with the token. `null` if there is no limit.
         name_pattern:
           type:
           - string
           - 'null'
-          description: The names that the token allows; all if absent.
+          description: The pattern that names must match. `null` if all names are allowed.
           example: web-*
         owner:
           type:
           - string
           - 'null'
-          description: The owner of new nodes.
+          description: The owner assigned to nodes that join with the token.
         revoked_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When the token was revoked.
+          description: |-
+            When the token was revoked, in milliseconds since the Unix epoch. `null` if it has not been
+            revoked.
         scope:
           type: string
           description: 'The kind of client that can join with the token: `node` or `seed`.'
           example: node
         state:
           type: string
-          description: '`active`, `revoked`, `expired` or `used_up`.'
+          description: 'The token''s state: `active`, `revoked`, `expired` or `used_up`.'
           example: active
         tags:
           type: array
           items:
             type: string
-          description: The tags of new nodes.
+          description: The tags assigned to nodes that join with the token.
         uses:
           type: integer
           format: int64
-          description: Nodes that have joined with the token.
+          description: The number of nodes that have joined with the token.
     ToldRevocations:
       type: object
-      description: Revocations, signed by the home of a foreign cluster.
+      description: A batch of revocations signed by the home server of a foreign cluster.
       required:
       - revocations
       properties:
@@ -14592,12 +15155,12 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SignedRevocation'
-          description: The revocations, at most sixteen.
+          description: Up to 16 revocations.
           maxItems: 16
       additionalProperties: false
     TrafficView:
       type: object
-      description: The relayed traffic in one direction.
+      description: Counters for the traffic relayed in one direction.
       required:
       - packets
       - bytes
@@ -14605,16 +15168,16 @@ components:
         bytes:
           type: integer
           format: int64
-          description: Payload bytes.
+          description: The number of payload bytes.
           minimum: 0
         packets:
           type: integer
           format: int64
-          description: Datagrams.
+          description: The number of datagrams.
           minimum: 0
     UserPage:
       type: object
-      description: A page of static users.
+      description: A page of static relay users.
       required:
       - items
       properties:
@@ -14622,15 +15185,15 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/UserView'
-          description: Ordered by name.
+          description: The users, sorted by name.
         next:
           type:
           - string
           - 'null'
-          description: Give it as `after` for the next page. Absent on the last one.
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
     UserView:
       type: object
-      description: A static user.
+      description: A static relay user.
       required:
       - name
       - created_unix_ms
@@ -14639,18 +15202,18 @@ components:
         changed_unix_ms:
           type: integer
           format: int64
-          description: When the password was last set.
+          description: When the password was last set, in milliseconds since the Unix epoch.
         created_unix_ms:
           type: integer
           format: int64
-          description: When the user was created.
+          description: When the user was created, in milliseconds since the Unix epoch.
         name:
           type: string
-          description: The username of the TURN client.
+          description: The TURN username.
           example: alice
     VersionedMetadataView:
       type: object
-      description: The metadata of a block.
+      description: The metadata of a block, with its version.
       required:
       - hash
       - version
@@ -14659,19 +15222,19 @@ components:
           type:
           - string
           - 'null'
-          description: The block's id; `null` if it is forgotten.
+          description: The block ID, or `null` if the block was deleted.
           example: films/1
         hash:
           type: string
-          description: The hash of the block, by which ranges are compared.
+          description: The block hash, which determines the range that the block belongs to.
         metadata:
           oneOf:
           - $ref: '#/components/schemas/MetadataView'
-            description: The block's metadata; `null` if the block is forgotten.
+            description: The block metadata, or `null` if the block was deleted.
           - type: 'null'
         version:
           type: string
-          description: A version that changes whenever the metadata does.
+          description: A version identifier that changes whenever the metadata changes.
   responses:
     access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed:
       description: Forbidden
@@ -15043,7 +15606,7 @@ components:
             rate_limited:
               $ref: '#/components/examples/rate_limited'
     refused:
-      description: Refused
+      description: Error
       content:
         application/problem+json:
           schema:
@@ -15223,254 +15786,254 @@ components:
               $ref: '#/components/examples/upgrade_required'
   examples:
     access_denied:
-      summary: ask the operator for a rule that allows it; `meetpoint rules show` prints the rules
+      summary: ask the operator to add a rule that allows this action; `meetpoint rules show` prints the current rules
       value:
         code: access_denied
-        detail: the particulars of the case
-        hint: ask the operator for a rule that allows it; `meetpoint rules show` prints the rules
+        detail: a description of the specific error
+        hint: ask the operator to add a rule that allows this action; `meetpoint rules show` prints the current rules
         status: 403
         title: Forbidden
         type: /problems/access_denied
     approval_pending:
-      summary: repeat the request every few seconds, until the operator has approved the node
+      summary: retry every few seconds until the operator has approved the node
       value:
         code: approval_pending
-        detail: the particulars of the case
-        hint: repeat the request every few seconds, until the operator has approved the node
+        detail: a description of the specific error
+        hint: retry every few seconds until the operator has approved the node
         status: 403
         title: Forbidden
         type: /problems/approval_pending
     backup_runs:
-      summary: wait until the present backup has been downloaded or its client has disconnected
+      summary: wait until the current backup has finished downloading or its client has disconnected
       value:
         code: backup_runs
-        detail: the particulars of the case
-        hint: wait until the present backup has been downloaded or its client has disconnected
+        detail: a description of the specific error
+        hint: wait until the current backup has finished downloading or its client has disconnected
         status: 409
         title: Conflict
         type: /problems/backup_runs
     bad_cursor:
-      summary: give `after` exactly as `next` of the page before, or leave it out
+      summary: set `after` to the exact `next` value from the previous page, or omit it
       value:
         code: bad_cursor
-        detail: the particulars of the case
-        hint: give `after` exactly as `next` of the page before, or leave it out
+        detail: a description of the specific error
+        hint: set `after` to the exact `next` value from the previous page, or omit it
         status: 400
         title: Bad Request
         type: /problems/bad_cursor
     bad_event_id:
-      summary: give `after` or Last-Event-ID as the `id` or the `seq` of an event, or leave it out
+      summary: set `after` or Last-Event-ID to the `id` or `seq` of an event, or omit it
       value:
         code: bad_event_id
-        detail: the particulars of the case
-        hint: give `after` or Last-Event-ID as the `id` or the `seq` of an event, or leave it out
+        detail: a description of the specific error
+        hint: set `after` or Last-Event-ID to the `id` or `seq` of an event, or omit it
         status: 400
         title: Bad Request
         type: /problems/bad_event_id
     bad_forwarded:
-      summary: have the trusted proxy set one of X-Forwarded-For and Forwarded, and remove the other
+      summary: configure the trusted proxy to set either X-Forwarded-For or Forwarded, and to strip the other header
       value:
         code: bad_forwarded
-        detail: the particulars of the case
-        hint: have the trusted proxy set one of X-Forwarded-For and Forwarded, and remove the other
+        detail: a description of the specific error
+        hint: configure the trusted proxy to set either X-Forwarded-For or Forwarded, and to strip the other header
         status: 400
         title: Bad Request
         type: /problems/bad_forwarded
     bad_json:
-      summary: send one JSON object, nested no deeper than 127 levels
+      summary: send a single JSON object, nested at most 127 levels deep
       value:
         code: bad_json
-        detail: the particulars of the case
-        hint: send one JSON object, nested no deeper than 127 levels
+        detail: a description of the specific error
+        hint: send a single JSON object, nested at most 127 levels deep
         status: 400
         title: Bad Request
         type: /problems/bad_json
     bad_limit:
-      summary: give a limit from 1 to 500
+      summary: set `limit` to a value from 1 to 500
       value:
         code: bad_limit
-        detail: the particulars of the case
-        hint: give a limit from 1 to 500
+        detail: a description of the specific error
+        hint: set `limit` to a value from 1 to 500
         status: 400
         title: Bad Request
         type: /problems/bad_limit
     bad_node_id:
-      summary: a node id has 52 characters of lower-case base32
+      summary: use the full node ID, which is 52 lowercase base32 characters
       value:
         code: bad_node_id
-        detail: the particulars of the case
-        hint: a node id has 52 characters of lower-case base32
+        detail: a description of the specific error
+        hint: use the full node ID, which is 52 lowercase base32 characters
         status: 400
         title: Bad Request
         type: /problems/bad_node_id
     bad_pass:
-      summary: get a new pass from the application's backend; the detail names what is wrong
+      summary: check the error detail for the reason, and get a new pass from the application's backend
       value:
         code: bad_pass
-        detail: the particulars of the case
-        hint: get a new pass from the application's backend; the detail names what is wrong
+        detail: a description of the specific error
+        hint: check the error detail for the reason, and get a new pass from the application's backend
         status: 401
         title: Unauthorized
         type: /problems/bad_pass
     bad_query:
-      summary: compare the query parameters with /openapi.yaml
+      summary: check the query parameters against the API specification at /openapi.yaml
       value:
         code: bad_query
-        detail: the particulars of the case
-        hint: compare the query parameters with /openapi.yaml
+        detail: a description of the specific error
+        hint: check the query parameters against the API specification at /openapi.yaml
         status: 400
         title: Bad Request
         type: /problems/bad_query
     bad_registration:
-      summary: sign exactly what is sent, with `seed_key` of this server's /v1/status as the audience
+      summary: sign the exact data that you send, and use the `seed_key` from this server's /v1/status as the audience
       value:
         code: bad_registration
-        detail: the particulars of the case
-        hint: sign exactly what is sent, with `seed_key` of this server's /v1/status as the audience
+        detail: a description of the specific error
+        hint: sign the exact data that you send, and use the `seed_key` from this server's /v1/status as the audience
         status: 403
         title: Forbidden
         type: /problems/bad_registration
     bad_request:
-      summary: compare the request with /openapi.yaml
+      summary: check the request against the API specification at /openapi.yaml
       value:
         code: bad_request
-        detail: the particulars of the case
-        hint: compare the request with /openapi.yaml
+        detail: a description of the specific error
+        hint: check the request against the API specification at /openapi.yaml
         status: 400
         title: Bad Request
         type: /problems/bad_request
     bad_revocation:
-      summary: send the revocations exactly as the cluster's home has signed them
+      summary: send the revocations exactly as the cluster's home server signed them
       value:
         code: bad_revocation
-        detail: the particulars of the case
-        hint: send the revocations exactly as the cluster's home has signed them
+        detail: a description of the specific error
+        hint: send the revocations exactly as the cluster's home server signed them
         status: 403
         title: Forbidden
         type: /problems/bad_revocation
     bad_seed_in_public_cluster:
-      summary: every seed of a PUBLIC cluster must be public and reachable
+      summary: use a seed with a public address, and make sure that it is reachable
       value:
         code: bad_seed_in_public_cluster
-        detail: the particulars of the case
-        hint: every seed of a PUBLIC cluster must be public and reachable
+        detail: a description of the specific error
+        hint: use a seed with a public address, and make sure that it is reachable
         status: 422
         title: Unprocessable Entity
         type: /problems/bad_seed_in_public_cluster
     bad_signature:
-      summary: sign exactly what is sent, by the node's key
+      summary: sign the exact data that you send, using the node's key
       value:
         code: bad_signature
-        detail: the particulars of the case
-        hint: sign exactly what is sent, by the node's key
+        detail: a description of the specific error
+        hint: sign the exact data that you send, using the node's key
         status: 403
         title: Forbidden
         type: /problems/bad_signature
     bad_token:
-      summary: 'ask the operator for a fresh join token: of the scope `node` for a node, `seed` for a seed'
+      summary: ask the operator for a new join token, with the `node` scope for a node or the `seed` scope for a seed
       value:
         code: bad_token
-        detail: the particulars of the case
-        hint: 'ask the operator for a fresh join token: of the scope `node` for a node, `seed` for a seed'
+        detail: a description of the specific error
+        hint: ask the operator for a new join token, with the `node` scope for a node or the `seed` scope for a seed
         status: 403
         title: Forbidden
         type: /problems/bad_token
     bad_token_id:
-      summary: a token id has 16 characters of lower-case base32; it is not the token itself
+      summary: use the token's ID (16 lowercase base32 characters), not the token itself
       value:
         code: bad_token_id
-        detail: the particulars of the case
-        hint: a token id has 16 characters of lower-case base32; it is not the token itself
+        detail: a description of the specific error
+        hint: use the token's ID (16 lowercase base32 characters), not the token itself
         status: 400
         title: Bad Request
         type: /problems/bad_token_id
     body_too_large:
-      summary: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, access rules and the payload of a log's entry 1 MiB
+      summary: keep the body under 64 KiB (256 KiB for a block sketch, and 1 MiB for access rules or a log entry's payload)
       value:
         code: body_too_large
-        detail: the particulars of the case
-        hint: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, access rules and the payload of a log's entry 1 MiB
+        detail: a description of the specific error
+        hint: keep the body under 64 KiB (256 KiB for a block sketch, and 1 MiB for access rules or a log entry's payload)
         status: 413
         title: Payload Too Large
         type: /problems/body_too_large
     clock_skew:
-      summary: sign with the time that /v1/status shows as now_unix_ms
+      summary: sign the registration using the server's current time (`now_unix_ms` in /v1/status)
       value:
         code: clock_skew
-        detail: the particulars of the case
-        hint: sign with the time that /v1/status shows as now_unix_ms
+        detail: a description of the specific error
+        hint: sign the registration using the server's current time (`now_unix_ms` in /v1/status)
         status: 422
         title: Unprocessable Entity
         type: /problems/clock_skew
     cluster_full:
-      summary: the limit for a cluster is reached; remove some
+      summary: the cluster has reached a limit; remove the resources that you no longer need
       value:
         code: cluster_full
-        detail: the particulars of the case
-        hint: the limit for a cluster is reached; remove some
+        detail: a description of the specific error
+        hint: the cluster has reached a limit; remove the resources that you no longer need
         status: 409
         title: Conflict
         type: /problems/cluster_full
     cluster_in_use:
-      summary: DELETE /v1/clusters/{cluster}/nodes/{node} removes a node
+      summary: remove the nodes first with DELETE /v1/clusters/{cluster}/nodes/{node}
       value:
         code: cluster_in_use
-        detail: the particulars of the case
-        hint: DELETE /v1/clusters/{cluster}/nodes/{node} removes a node
+        detail: a description of the specific error
+        hint: remove the nodes first with DELETE /v1/clusters/{cluster}/nodes/{node}
         status: 409
         title: Conflict
         type: /problems/cluster_in_use
     config_refused:
-      summary: nothing was changed; correct what the detail names, then reload again
+      summary: nothing was changed; fix the problem described in the error detail, then reload again
       value:
         code: config_refused
-        detail: the particulars of the case
-        hint: nothing was changed; correct what the detail names, then reload again
+        detail: a description of the specific error
+        hint: nothing was changed; fix the problem described in the error detail, then reload again
         status: 422
         title: Unprocessable Entity
         type: /problems/config_refused
     current_relay_secret:
-      summary: POST /v1/relay/secrets adds another one; then this one can be dropped
+      summary: add a new secret with POST /v1/relay/secrets, then remove this one
       value:
         code: current_relay_secret
-        detail: the particulars of the case
-        hint: POST /v1/relay/secrets adds another one; then this one can be dropped
+        detail: a description of the specific error
+        hint: add a new secret with POST /v1/relay/secrets, then remove this one
         status: 409
         title: Conflict
         type: /problems/current_relay_secret
     declared_private_but_public:
-      summary: leave network_type out, or give the seed's private address
+      summary: omit `network_type`, or use the seed's private address
       value:
         code: declared_private_but_public
-        detail: the particulars of the case
-        hint: leave network_type out, or give the seed's private address
+        detail: a description of the specific error
+        hint: omit `network_type`, or use the seed's private address
         status: 422
         title: Unprocessable Entity
         type: /problems/declared_private_but_public
     declared_public_but_private:
-      summary: leave network_type out, or give the seed's public address
+      summary: omit `network_type`, or use the seed's public address
       value:
         code: declared_public_but_private
-        detail: the particulars of the case
-        hint: leave network_type out, or give the seed's public address
+        detail: a description of the specific error
+        hint: omit `network_type`, or use the seed's public address
         status: 422
         title: Unprocessable Entity
         type: /problems/declared_public_but_private
     disk_full:
-      summary: nothing was changed; free space for the server's data directory, then try again
+      summary: nothing was changed; free up space for the server's data directory, then try again
       value:
         code: disk_full
-        detail: the particulars of the case
-        hint: nothing was changed; free space for the server's data directory, then try again
+        detail: a description of the specific error
+        hint: nothing was changed; free up space for the server's data directory, then try again
         status: 507
         title: Insufficient Storage
         type: /problems/disk_full
     forbidden:
-      summary: the viewer token allows reading only; send the admin token, or one with the scope and cluster of this request
+      summary: use the admin token, or a token with the required scope and cluster; the viewer token is read-only
       value:
         code: forbidden
-        detail: the particulars of the case
-        hint: the viewer token allows reading only; send the admin token, or one with the scope and cluster of this request
+        detail: a description of the specific error
+        hint: use the admin token, or a token with the required scope and cluster; the viewer token is read-only
         status: 403
         title: Forbidden
         type: /problems/forbidden
@@ -15478,278 +16041,278 @@ components:
       summary: send the request to the cluster's home server
       value:
         code: foreign_cluster
-        detail: the particulars of the case
+        detail: a description of the specific error
         hint: send the request to the cluster's home server
         status: 409
         title: Conflict
         type: /problems/foreign_cluster
     foreign_cluster_known:
-      summary: DELETE /v1/clusters/{cluster} first, if its key has changed
+      summary: if the key has changed, remove the cluster first with DELETE /v1/clusters/{cluster}
       value:
         code: foreign_cluster_known
-        detail: the particulars of the case
-        hint: DELETE /v1/clusters/{cluster} first, if its key has changed
+        detail: a description of the specific error
+        hint: if the key has changed, remove the cluster first with DELETE /v1/clusters/{cluster}
         status: 409
         title: Conflict
         type: /problems/foreign_cluster_known
     given_token:
-      summary: change the file or variable that the server gets the token from; the server replaces only tokens in its data directory
+      summary: update the file or environment variable that provides the token; the server can only replace tokens stored in its data directory
       value:
         code: given_token
-        detail: the particulars of the case
-        hint: change the file or variable that the server gets the token from; the server replaces only tokens in its data directory
+        detail: a description of the specific error
+        hint: update the file or environment variable that provides the token; the server can only replace tokens stored in its data directory
         status: 409
         title: Conflict
         type: /problems/given_token
     headers_too_large:
-      summary: keep all headers together under 32 KiB
+      summary: keep the headers under 32 KiB in total
       value:
         code: headers_too_large
-        detail: the particulars of the case
-        hint: keep all headers together under 32 KiB
+        detail: a description of the specific error
+        hint: keep the headers under 32 KiB in total
         status: 431
         title: Request Header Fields Too Large
         type: /problems/headers_too_large
     internal:
-      summary: try again; the server's log has the details
+      summary: try again, and check the server log for details
       value:
         code: internal
-        detail: the particulars of the case
-        hint: try again; the server's log has the details
+        detail: a description of the specific error
+        hint: try again, and check the server log for details
         status: 500
         title: Internal Server Error
         type: /problems/internal
     invalid:
-      summary: the detail names the field and its valid values
+      summary: see the error detail for the field and its allowed values
       value:
         code: invalid
-        detail: the particulars of the case
-        hint: the detail names the field and its valid values
+        detail: a description of the specific error
+        hint: see the error detail for the field and its allowed values
         status: 422
         title: Unprocessable Entity
         type: /problems/invalid
     known_cluster:
-      summary: 'a cluster''s type never changes: choose another name, or run `meetpoint backup` and then remove the cluster'
+      summary: a cluster's type cannot be changed; choose another name, or run `meetpoint backup` and then remove the cluster
       value:
         code: known_cluster
-        detail: the particulars of the case
-        hint: 'a cluster''s type never changes: choose another name, or run `meetpoint backup` and then remove the cluster'
+        detail: a description of the specific error
+        hint: a cluster's type cannot be changed; choose another name, or run `meetpoint backup` and then remove the cluster
         status: 409
         title: Conflict
         type: /problems/known_cluster
     known_issuer:
-      summary: give one issuer all keys of a backend, and each cluster its own audience
+      summary: register all of a backend's keys under one issuer, and use a different audience for each cluster
       value:
         code: known_issuer
-        detail: the particulars of the case
-        hint: give one issuer all keys of a backend, and each cluster its own audience
+        detail: a description of the specific error
+        hint: register all of a backend's keys under one issuer, and use a different audience for each cluster
         status: 409
         title: Conflict
         type: /problems/known_issuer
     known_relay_secret:
-      summary: give another secret, or leave it out to have one made
+      summary: use a different secret, or omit it to have one generated
       value:
         code: known_relay_secret
-        detail: the particulars of the case
-        hint: give another secret, or leave it out to have one made
+        detail: a description of the specific error
+        hint: use a different secret, or omit it to have one generated
         status: 409
         title: Conflict
         type: /problems/known_relay_secret
     known_scoped_token:
-      summary: choose another name, or revoke the other token first
+      summary: choose another name, or revoke the existing token first
       value:
         code: known_scoped_token
-        detail: the particulars of the case
-        hint: choose another name, or revoke the other token first
+        detail: a description of the specific error
+        hint: choose another name, or revoke the existing token first
         status: 409
         title: Conflict
         type: /problems/known_scoped_token
     known_secret:
-      summary: 'nothing to do: it is in use already; GET /v1/clusters/{cluster}/secrets lists all'
+      summary: no action is needed; you can list the active secrets with GET /v1/clusters/{cluster}/secrets
       value:
         code: known_secret
-        detail: the particulars of the case
-        hint: 'nothing to do: it is in use already; GET /v1/clusters/{cluster}/secrets lists all'
+        detail: a description of the specific error
+        hint: no action is needed; you can list the active secrets with GET /v1/clusters/{cluster}/secrets
         status: 409
         title: Conflict
         type: /problems/known_secret
     locked_out:
-      summary: the operator can lift that by `meetpoint users unlock`
+      summary: ask the operator to unlock the user with `meetpoint users unlock`
       value:
         code: locked_out
-        detail: the particulars of the case
-        hint: the operator can lift that by `meetpoint users unlock`
+        detail: a description of the specific error
+        hint: ask the operator to unlock the user with `meetpoint users unlock`
         status: 403
         title: Forbidden
         type: /problems/locked_out
     log_full:
-      summary: raise the limit that the detail names, or run `meetpoint backup` and then set a retention or remove entries
+      summary: raise the limit mentioned in the error detail, or run `meetpoint backup` and then set a retention policy or remove entries
       value:
         code: log_full
-        detail: the particulars of the case
-        hint: raise the limit that the detail names, or run `meetpoint backup` and then set a retention or remove entries
+        detail: a description of the specific error
+        hint: raise the limit mentioned in the error detail, or run `meetpoint backup` and then set a retention policy or remove entries
         status: 409
         title: Conflict
         type: /problems/log_full
     may_not_publish:
-      summary: run `meetpoint publish allow NAME` where the server is
+      summary: run `meetpoint publish allow NAME` on the server
       value:
         code: may_not_publish
-        detail: the particulars of the case
-        hint: run `meetpoint publish allow NAME` where the server is
+        detail: a description of the specific error
+        hint: run `meetpoint publish allow NAME` on the server
         status: 403
         title: Forbidden
         type: /problems/may_not_publish
     method_not_allowed:
-      summary: the Allow header lists the methods of this path
+      summary: use one of the methods listed in the Allow header
       value:
         code: method_not_allowed
-        detail: the particulars of the case
-        hint: the Allow header lists the methods of this path
+        detail: a description of the specific error
+        hint: use one of the methods listed in the Allow header
         status: 405
         title: Method Not Allowed
         type: /problems/method_not_allowed
     name_taken:
-      summary: choose another name, or have the operator run `meetpoint nodes replace NAME`
+      summary: choose another name, or ask the operator to run `meetpoint nodes replace NAME`
       value:
         code: name_taken
-        detail: the particulars of the case
-        hint: choose another name, or have the operator run `meetpoint nodes replace NAME`
+        detail: a description of the specific error
+        hint: choose another name, or ask the operator to run `meetpoint nodes replace NAME`
         status: 409
         title: Conflict
         type: /problems/name_taken
     no_rules:
-      summary: PUT /v1/clusters/{cluster}/rules sets them
+      summary: set access rules with PUT /v1/clusters/{cluster}/rules
       value:
         code: no_rules
-        detail: the particulars of the case
-        hint: PUT /v1/clusters/{cluster}/rules sets them
+        detail: a description of the specific error
+        hint: set access rules with PUT /v1/clusters/{cluster}/rules
         status: 404
         title: Not Found
         type: /problems/no_rules
     no_seed_in_public_cluster:
-      summary: a PUBLIC cluster keeps at least one approved seed; put another one first
+      summary: add another seed first; a PUBLIC cluster requires at least one approved seed
       value:
         code: no_seed_in_public_cluster
-        detail: the particulars of the case
-        hint: a PUBLIC cluster keeps at least one approved seed; put another one first
+        detail: a description of the specific error
+        hint: add another seed first; a PUBLIC cluster requires at least one approved seed
         status: 422
         title: Unprocessable Entity
         type: /problems/no_seed_in_public_cluster
     no_successor:
-      summary: run `meetpoint invite`, and log the new machine in with `--name` and this node's name
+      summary: run `meetpoint invite`, then log in on the new machine with `--name` set to this node's name
       value:
         code: no_successor
-        detail: the particulars of the case
-        hint: run `meetpoint invite`, and log the new machine in with `--name` and this node's name
+        detail: a description of the specific error
+        hint: run `meetpoint invite`, then log in on the new machine with `--name` set to this node's name
         status: 409
         title: Conflict
         type: /problems/no_successor
     no_token_before:
-      summary: GET /v1/api-tokens shows whether a replaced token is still accepted
+      summary: use GET /v1/api-tokens to check whether a previous token is still accepted
       value:
         code: no_token_before
-        detail: the particulars of the case
-        hint: GET /v1/api-tokens shows whether a replaced token is still accepted
+        detail: a description of the specific error
+        hint: use GET /v1/api-tokens to check whether a previous token is still accepted
         status: 404
         title: Not Found
         type: /problems/no_token_before
     node_removed:
-      summary: only the operator can let it in again, by DELETE /v1/clusters/{cluster}/revocations/{id}
+      summary: ask the operator to readmit the node with DELETE /v1/clusters/{cluster}/revocations/{id}
       value:
         code: node_removed
-        detail: the particulars of the case
-        hint: only the operator can let it in again, by DELETE /v1/clusters/{cluster}/revocations/{id}
+        detail: a description of the specific error
+        hint: ask the operator to readmit the node with DELETE /v1/clusters/{cluster}/revocations/{id}
         status: 403
         title: Forbidden
         type: /problems/node_removed
     not_acceptable:
-      summary: accept text/event-stream, or upgrade to a WebSocket
+      summary: 'send `Accept: text/event-stream`, or upgrade to a WebSocket'
       value:
         code: not_acceptable
-        detail: the particulars of the case
-        hint: accept text/event-stream, or upgrade to a WebSocket
+        detail: a description of the specific error
+        hint: 'send `Accept: text/event-stream`, or upgrade to a WebSocket'
         status: 406
         title: Not Acceptable
         type: /problems/not_acceptable
     not_aside:
-      summary: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters lists the entries
+      summary: list the dead letters with GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters
       value:
         code: not_aside
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters lists the entries
+        detail: a description of the specific error
+        hint: list the dead letters with GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters
         status: 404
         title: Not Found
         type: /problems/not_aside
     not_drainable:
-      summary: to drain a server, stop it by one SIGTERM
+      summary: to drain a server, send it a single SIGTERM
       value:
         code: not_drainable
-        detail: the particulars of the case
-        hint: to drain a server, stop it by one SIGTERM
+        detail: a description of the specific error
+        hint: to drain a server, send it a single SIGTERM
         status: 409
         title: Conflict
         type: /problems/not_drainable
     not_found:
-      summary: compare the path with /openapi.yaml
+      summary: check the path against the API specification at /openapi.yaml
       value:
         code: not_found
-        detail: the particulars of the case
-        hint: compare the path with /openapi.yaml
+        detail: a description of the specific error
+        hint: check the path against the API specification at /openapi.yaml
         status: 404
         title: Not Found
         type: /problems/not_found
     not_here:
-      summary: tell this server its address, by --external-ip or by a --seed of its own
+      summary: configure this server's address with --external-ip, or add a --seed that points to it
       value:
         code: not_here
-        detail: the particulars of the case
-        hint: tell this server its address, by --external-ip or by a --seed of its own
+        detail: a description of the specific error
+        hint: configure this server's address with --external-ip, or add a --seed that points to it
         status: 421
         title: Misdirected Request
         type: /problems/not_here
     not_leading:
-      summary: retry once a server leads, which takes a majority of the servers. Before you repeat a change, check whether it was made
+      summary: retry once a majority of the servers has elected a leader; before retrying a write, check whether it was already applied
       value:
         code: not_leading
-        detail: the particulars of the case
-        hint: retry once a server leads, which takes a majority of the servers. Before you repeat a change, check whether it was made
+        detail: a description of the specific error
+        hint: retry once a majority of the servers has elected a leader; before retrying a write, check whether it was already applied
         status: 503
         title: Service Unavailable
         type: /problems/not_leading
     not_ready:
-      summary: the detail names what fails; the server's log says why
+      summary: see the error detail for the failing component, and the server log for the cause
       value:
         code: not_ready
-        detail: the particulars of the case
-        hint: the detail names what fails; the server's log says why
+        detail: a description of the specific error
+        hint: see the error detail for the failing component, and the server log for the cause
         status: 503
         title: Service Unavailable
         type: /problems/not_ready
     not_renamable:
-      summary: upgrade `meetpoint up` on that machine, or start the node there with another name and the same key
+      summary: upgrade Meetpoint on that machine and restart `meetpoint up`, or start the node with the new name and the same key
       value:
         code: not_renamable
-        detail: the particulars of the case
-        hint: upgrade `meetpoint up` on that machine, or start the node there with another name and the same key
+        detail: a description of the specific error
+        hint: upgrade Meetpoint on that machine and restart `meetpoint up`, or start the node with the new name and the same key
         status: 409
         title: Conflict
         type: /problems/not_renamable
     older_servers:
-      summary: upgrade or remove the other servers, then try again; GET /v1/servers lists them
+      summary: upgrade or remove the other servers, then try again; you can list them with GET /v1/servers
       value:
         code: older_servers
-        detail: the particulars of the case
-        hint: upgrade or remove the other servers, then try again; GET /v1/servers lists them
+        detail: a description of the specific error
+        hint: upgrade or remove the other servers, then try again; you can list them with GET /v1/servers
         status: 409
         title: Conflict
         type: /problems/older_servers
     other_number:
-      summary: read the log up to its end, and use the number that follows
+      summary: read to the end of the log, then retry with the next entry number
       value:
         code: other_number
-        detail: the particulars of the case
-        hint: read the log up to its end, and use the number that follows
+        detail: a description of the specific error
+        hint: read to the end of the log, then retry with the next entry number
         status: 409
         title: Conflict
         type: /problems/other_number
@@ -15757,44 +16320,44 @@ components:
       summary: try again in a moment
       value:
         code: overloaded
-        detail: the particulars of the case
+        detail: a description of the specific error
         hint: try again in a moment
         status: 503
         title: Service Unavailable
         type: /problems/overloaded
     own_cluster:
-      summary: the cluster `default` can't be removed; --foreign-cluster at the start replaces it by a foreign one
+      summary: the `default` cluster cannot be removed; to replace it with a foreign cluster, start the server with --foreign-cluster
       value:
         code: own_cluster
-        detail: the particulars of the case
-        hint: the cluster `default` can't be removed; --foreign-cluster at the start replaces it by a foreign one
+        detail: a description of the specific error
+        hint: the `default` cluster cannot be removed; to replace it with a foreign cluster, start the server with --foreign-cluster
         status: 409
         title: Conflict
         type: /problems/own_cluster
     public_seed_in_private_cluster:
-      summary: a PRIVATE cluster never has public seeds
+      summary: use a private seed; PRIVATE clusters do not allow public seeds
       value:
         code: public_seed_in_private_cluster
-        detail: the particulars of the case
-        hint: a PRIVATE cluster never has public seeds
+        detail: a description of the specific error
+        hint: use a private seed; PRIVATE clusters do not allow public seeds
         status: 422
         title: Unprocessable Entity
         type: /problems/public_seed_in_private_cluster
     publication_in_use:
-      summary: take the machine's grant back by `meetpoint publish deny`, or allow it other addresses
+      summary: revoke the machine's grant with `meetpoint publish deny`, or change the grant to allow different addresses
       value:
         code: publication_in_use
-        detail: the particulars of the case
-        hint: take the machine's grant back by `meetpoint publish deny`, or allow it other addresses
+        detail: a description of the specific error
+        hint: revoke the machine's grant with `meetpoint publish deny`, or change the grant to allow different addresses
         status: 409
         title: Conflict
         type: /problems/publication_in_use
     publishing_off:
-      summary: its operator starts it with --public-domain or --public-ports
+      summary: ask the operator to start the server with --public-domain or --public-ports
       value:
         code: publishing_off
-        detail: the particulars of the case
-        hint: its operator starts it with --public-domain or --public-ports
+        detail: a description of the specific error
+        hint: ask the operator to start the server with --public-domain or --public-ports
         status: 409
         title: Conflict
         type: /problems/publishing_off
@@ -15802,26 +16365,26 @@ components:
       summary: use a different value, or omit it to have one generated
       value:
         code: raft_secret
-        detail: the particulars of the case
+        detail: a description of the specific error
         hint: use a different value, or omit it to have one generated
         status: 409
         title: Conflict
         type: /problems/raft_secret
     rate_limited:
-      summary: wait as many seconds as Retry-After says; RateLimit-Policy says how many requests are allowed
+      summary: wait for the number of seconds in the Retry-After header; the RateLimit-Policy header shows the allowed request rate
       value:
         code: rate_limited
-        detail: the particulars of the case
-        hint: wait as many seconds as Retry-After says; RateLimit-Policy says how many requests are allowed
+        detail: a description of the specific error
+        hint: wait for the number of seconds in the Retry-After header; the RateLimit-Policy header shows the allowed request rate
         status: 429
         title: Too Many Requests
         type: /problems/rate_limited
     relay_full:
-      summary: DELETE one of /v1/relay/users, secrets, quotas or revocations that is no longer needed
+      summary: delete static users, secrets, quotas or revocations that you no longer need under /v1/relay
       value:
         code: relay_full
-        detail: the particulars of the case
-        hint: DELETE one of /v1/relay/users, secrets, quotas or revocations that is no longer needed
+        detail: a description of the specific error
+        hint: delete static users, secrets, quotas or revocations that you no longer need under /v1/relay
         status: 409
         title: Conflict
         type: /problems/relay_full
@@ -15829,332 +16392,332 @@ components:
       summary: start the server with --relay-ip
       value:
         code: relay_off
-        detail: the particulars of the case
+        detail: a description of the specific error
         hint: start the server with --relay-ip
         status: 409
         title: Conflict
         type: /problems/relay_off
     relay_unreachable:
-      summary: GET /v1/sites shows its state and version; try again when it is back
+      summary: check its state and version with GET /v1/sites, and try again when it is back online
       value:
         code: relay_unreachable
-        detail: the particulars of the case
-        hint: GET /v1/sites shows its state and version; try again when it is back
+        detail: a description of the specific error
+        hint: check its state and version with GET /v1/sites, and try again when it is back online
         status: 503
         title: Service Unavailable
         type: /problems/relay_unreachable
     secret_differs:
-      summary: compare the cluster secrets of node and server; if they are the same, something between them ends TLS
+      summary: check that the node and the server use the same cluster secret; if they do, something between them is terminating TLS
       value:
         code: secret_differs
-        detail: the particulars of the case
-        hint: compare the cluster secrets of node and server; if they are the same, something between them ends TLS
+        detail: a description of the specific error
+        hint: check that the node and the server use the same cluster secret; if they do, something between them is terminating TLS
         status: 403
         title: Forbidden
         type: /problems/secret_differs
     seed_address_refused:
-      summary: 'give an address that a server can have: not multicast, documentation or reserved'
+      summary: use the server's actual address, not a multicast, documentation or reserved address
       value:
         code: seed_address_refused
-        detail: the particulars of the case
-        hint: 'give an address that a server can have: not multicast, documentation or reserved'
+        detail: a description of the specific error
+        hint: use the server's actual address, not a multicast, documentation or reserved address
         status: 422
         title: Unprocessable Entity
         type: /problems/seed_address_refused
     seed_address_taken:
-      summary: a server can be one seed of a cluster only; use the existing one
+      summary: use the existing seed; a server can only be registered once per cluster
       value:
         code: seed_address_taken
-        detail: the particulars of the case
-        hint: a server can be one seed of a cluster only; use the existing one
+        detail: a description of the specific error
+        hint: use the existing seed; a server can only be registered once per cluster
         status: 409
         title: Conflict
         type: /problems/seed_address_taken
     seed_approved:
-      summary: have the operator PUT the seed with its new address
+      summary: ask the operator to update the seed's address with a PUT request
       value:
         code: seed_approved
-        detail: the particulars of the case
-        hint: have the operator PUT the seed with its new address
+        detail: a description of the specific error
+        hint: ask the operator to update the seed's address with a PUT request
         status: 409
         title: Conflict
         type: /problems/seed_approved
     seed_name_taken:
-      summary: choose another name, or let the operator put or delete that seed
+      summary: choose another name, or ask the operator to update or delete the existing seed
       value:
         code: seed_name_taken
-        detail: the particulars of the case
-        hint: choose another name, or let the operator put or delete that seed
+        detail: a description of the specific error
+        hint: choose another name, or ask the operator to update or delete the existing seed
         status: 409
         title: Conflict
         type: /problems/seed_name_taken
     server_leads:
-      summary: stop that server, wait until another one has taken over, and then remove it
+      summary: stop the server, wait for a new leader to be elected, and then remove it
       value:
         code: server_leads
-        detail: the particulars of the case
-        hint: stop that server, wait until another one has taken over, and then remove it
+        detail: a description of the specific error
+        hint: stop the server, wait for a new leader to be elected, and then remove it
         status: 409
         title: Conflict
         type: /problems/server_leads
     stale_registration:
-      summary: sign the registration anew
+      summary: sign and send a new registration
       value:
         code: stale_registration
-        detail: the particulars of the case
-        hint: sign the registration anew
+        detail: a description of the specific error
+        hint: sign and send a new registration
         status: 409
         title: Conflict
         type: /problems/stale_registration
     storage:
-      summary: nothing was changed; the server's log has the details
+      summary: nothing was changed; check the server log for details
       value:
         code: storage
-        detail: the particulars of the case
-        hint: nothing was changed; the server's log has the details
+        detail: a description of the specific error
+        hint: nothing was changed; check the server log for details
         status: 500
         title: Internal Server Error
         type: /problems/storage
     timeout:
-      summary: send the request faster, or try again later
+      summary: send the request without long pauses, or try again later
       value:
         code: timeout
-        detail: the particulars of the case
-        hint: send the request faster, or try again later
+        detail: a description of the specific error
+        hint: send the request without long pauses, or try again later
         status: 408
         title: Request Timeout
         type: /problems/timeout
     too_many_scoped_tokens:
-      summary: revoke the tokens that are not needed; GET /v1/scoped-tokens shows their last use
+      summary: revoke tokens that you no longer need; GET /v1/scoped-tokens shows when each was last used
       value:
         code: too_many_scoped_tokens
-        detail: the particulars of the case
-        hint: revoke the tokens that are not needed; GET /v1/scoped-tokens shows their last use
+        detail: a description of the specific error
+        hint: revoke tokens that you no longer need; GET /v1/scoped-tokens shows when each was last used
         status: 409
         title: Conflict
         type: /problems/too_many_scoped_tokens
     unauthorized:
-      summary: 'send `Authorization: Bearer TOKEN` with the admin token or, to read, the viewer token; the operator finds them in the server''s data directory'
+      summary: 'send `Authorization: Bearer TOKEN` with the admin token, or the viewer token for read-only access; both are stored in the server''s data directory'
       value:
         code: unauthorized
-        detail: the particulars of the case
-        hint: 'send `Authorization: Bearer TOKEN` with the admin token or, to read, the viewer token; the operator finds them in the server''s data directory'
+        detail: a description of the specific error
+        hint: 'send `Authorization: Bearer TOKEN` with the admin token, or the viewer token for read-only access; both are stored in the server''s data directory'
         status: 401
         title: Unauthorized
         type: /problems/unauthorized
     unknown_block:
-      summary: POST /v1/clusters/{cluster}/blocks reports blocks; look whether the id is the same
+      summary: check that the ID matches the one reported with POST /v1/clusters/{cluster}/blocks
       value:
         code: unknown_block
-        detail: the particulars of the case
-        hint: POST /v1/clusters/{cluster}/blocks reports blocks; look whether the id is the same
+        detail: a description of the specific error
+        hint: check that the ID matches the one reported with POST /v1/clusters/{cluster}/blocks
         status: 404
         title: Not Found
         type: /problems/unknown_block
     unknown_channel:
-      summary: open a new channel by POST /v1/control/open, and join again
+      summary: open a new channel with POST /v1/control/open, then join again
       value:
         code: unknown_channel
-        detail: the particulars of the case
-        hint: open a new channel by POST /v1/control/open, and join again
+        detail: a description of the specific error
+        hint: open a new channel with POST /v1/control/open, then join again
         status: 404
         title: Not Found
         type: /problems/unknown_channel
     unknown_cluster:
-      summary: GET /v1/status lists the server's clusters
+      summary: list this server's clusters with GET /v1/status
       value:
         code: unknown_cluster
-        detail: the particulars of the case
-        hint: GET /v1/status lists the server's clusters
+        detail: a description of the specific error
+        hint: list this server's clusters with GET /v1/status
         status: 404
         title: Not Found
         type: /problems/unknown_cluster
     unknown_group:
-      summary: GET /v1/clusters/{cluster}/logs/{log} lists the groups
+      summary: list the groups with GET /v1/clusters/{cluster}/logs/{log}
       value:
         code: unknown_group
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/logs/{log} lists the groups
+        detail: a description of the specific error
+        hint: list the groups with GET /v1/clusters/{cluster}/logs/{log}
         status: 404
         title: Not Found
         type: /problems/unknown_group
     unknown_issuer:
-      summary: GET /v1/clusters/{cluster}/issuers lists the issuers
+      summary: list the issuers with GET /v1/clusters/{cluster}/issuers
       value:
         code: unknown_issuer
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/issuers lists the issuers
+        detail: a description of the specific error
+        hint: list the issuers with GET /v1/clusters/{cluster}/issuers
         status: 404
         title: Not Found
         type: /problems/unknown_issuer
     unknown_lease:
-      summary: GET /v1/clusters/{cluster}/leases lists the leases with their holders
+      summary: list the leases and their holders with GET /v1/clusters/{cluster}/leases
       value:
         code: unknown_lease
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/leases lists the leases with their holders
+        detail: a description of the specific error
+        hint: list the leases and their holders with GET /v1/clusters/{cluster}/leases
         status: 404
         title: Not Found
         type: /problems/unknown_lease
     unknown_lockout:
-      summary: GET /v1/clusters/{cluster}/lockouts lists the users who are locked out
+      summary: list the locked-out users with GET /v1/clusters/{cluster}/lockouts
       value:
         code: unknown_lockout
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/lockouts lists the users who are locked out
+        detail: a description of the specific error
+        hint: list the locked-out users with GET /v1/clusters/{cluster}/lockouts
         status: 404
         title: Not Found
         type: /problems/unknown_lockout
     unknown_log:
-      summary: GET /v1/clusters/{cluster}/logs lists the logs
+      summary: list the logs with GET /v1/clusters/{cluster}/logs
       value:
         code: unknown_log
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/logs lists the logs
+        detail: a description of the specific error
+        hint: list the logs with GET /v1/clusters/{cluster}/logs
         status: 404
         title: Not Found
         type: /problems/unknown_log
     unknown_node:
-      summary: GET /v1/clusters/{cluster}/nodes lists the registered nodes
+      summary: list the registered nodes with GET /v1/clusters/{cluster}/nodes
       value:
         code: unknown_node
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/nodes lists the registered nodes
+        detail: a description of the specific error
+        hint: list the registered nodes with GET /v1/clusters/{cluster}/nodes
         status: 404
         title: Not Found
         type: /problems/unknown_node
     unknown_pending:
-      summary: GET /v1/clusters/{cluster}/pending lists the machines that wait
+      summary: list the machines waiting for approval with GET /v1/clusters/{cluster}/pending
       value:
         code: unknown_pending
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/pending lists the machines that wait
+        detail: a description of the specific error
+        hint: list the machines waiting for approval with GET /v1/clusters/{cluster}/pending
         status: 404
         title: Not Found
         type: /problems/unknown_pending
     unknown_publication:
-      summary: '`meetpoint publish` lists the addresses'
+      summary: list the public addresses with `meetpoint publish`
       value:
         code: unknown_publication
-        detail: the particulars of the case
-        hint: '`meetpoint publish` lists the addresses'
+        detail: a description of the specific error
+        hint: list the public addresses with `meetpoint publish`
         status: 404
         title: Not Found
         type: /problems/unknown_publication
     unknown_publisher:
-      summary: '`meetpoint publish` lists the grants'
+      summary: list the grants with `meetpoint publish`
       value:
         code: unknown_publisher
-        detail: the particulars of the case
-        hint: '`meetpoint publish` lists the grants'
+        detail: a description of the specific error
+        hint: list the grants with `meetpoint publish`
         status: 404
         title: Not Found
         type: /problems/unknown_publisher
     unknown_relay_secret:
-      summary: GET /v1/relay/secrets lists the accepted secrets
+      summary: list the accepted secrets with GET /v1/relay/secrets
       value:
         code: unknown_relay_secret
-        detail: the particulars of the case
-        hint: GET /v1/relay/secrets lists the accepted secrets
+        detail: a description of the specific error
+        hint: list the accepted secrets with GET /v1/relay/secrets
         status: 404
         title: Not Found
         type: /problems/unknown_relay_secret
     unknown_relay_session:
-      summary: GET /v1/relay/sessions lists the allocations
+      summary: list the allocations with GET /v1/relay/sessions
       value:
         code: unknown_relay_session
-        detail: the particulars of the case
-        hint: GET /v1/relay/sessions lists the allocations
+        detail: a description of the specific error
+        hint: list the allocations with GET /v1/relay/sessions
         status: 404
         title: Not Found
         type: /problems/unknown_relay_session
     unknown_relay_user:
-      summary: GET /v1/relay/users lists the static users
+      summary: list the static users with GET /v1/relay/users
       value:
         code: unknown_relay_user
-        detail: the particulars of the case
-        hint: GET /v1/relay/users lists the static users
+        detail: a description of the specific error
+        hint: list the static users with GET /v1/relay/users
         status: 404
         title: Not Found
         type: /problems/unknown_relay_user
     unknown_revocation:
-      summary: GET /v1/clusters/{cluster}/revocations lists the removed nodes
+      summary: list the removed nodes with GET /v1/clusters/{cluster}/revocations
       value:
         code: unknown_revocation
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/revocations lists the removed nodes
+        detail: a description of the specific error
+        hint: list the removed nodes with GET /v1/clusters/{cluster}/revocations
         status: 404
         title: Not Found
         type: /problems/unknown_revocation
     unknown_scoped_token:
-      summary: GET /v1/scoped-tokens lists the tokens
+      summary: list the scoped tokens with GET /v1/scoped-tokens
       value:
         code: unknown_scoped_token
-        detail: the particulars of the case
-        hint: GET /v1/scoped-tokens lists the tokens
+        detail: a description of the specific error
+        hint: list the scoped tokens with GET /v1/scoped-tokens
         status: 404
         title: Not Found
         type: /problems/unknown_scoped_token
     unknown_secret:
-      summary: GET /v1/clusters/{cluster}/secrets lists the cluster secrets in use
+      summary: list the active cluster secrets with GET /v1/clusters/{cluster}/secrets
       value:
         code: unknown_secret
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/secrets lists the cluster secrets in use
+        detail: a description of the specific error
+        hint: list the active cluster secrets with GET /v1/clusters/{cluster}/secrets
         status: 404
         title: Not Found
         type: /problems/unknown_secret
     unknown_seed:
-      summary: GET /v1/clusters/{cluster}/seeds lists the seeds
+      summary: list the seeds with GET /v1/clusters/{cluster}/seeds
       value:
         code: unknown_seed
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/seeds lists the seeds
+        detail: a description of the specific error
+        hint: list the seeds with GET /v1/clusters/{cluster}/seeds
         status: 404
         title: Not Found
         type: /problems/unknown_seed
     unknown_server:
-      summary: GET /v1/servers lists the servers
+      summary: list the servers with GET /v1/servers
       value:
         code: unknown_server
-        detail: the particulars of the case
-        hint: GET /v1/servers lists the servers
+        detail: a description of the specific error
+        hint: list the servers with GET /v1/servers
         status: 404
         title: Not Found
         type: /problems/unknown_server
     unknown_token:
-      summary: GET /v1/clusters/{cluster}/join-tokens lists the join tokens
+      summary: list the join tokens with GET /v1/clusters/{cluster}/join-tokens
       value:
         code: unknown_token
-        detail: the particulars of the case
-        hint: GET /v1/clusters/{cluster}/join-tokens lists the join tokens
+        detail: a description of the specific error
+        hint: list the join tokens with GET /v1/clusters/{cluster}/join-tokens
         status: 404
         title: Not Found
         type: /problems/unknown_token
     unsupported_media_type:
-      summary: 'send the body as `Content-Type: application/json`'
+      summary: 'send the body with `Content-Type: application/json`'
       value:
         code: unsupported_media_type
-        detail: the particulars of the case
-        hint: 'send the body as `Content-Type: application/json`'
+        detail: a description of the specific error
+        hint: 'send the body with `Content-Type: application/json`'
         status: 415
         title: Unsupported Media Type
         type: /problems/unsupported_media_type
     upgrade_required:
-      summary: this path speaks WebSocket (RFC 6455) over HTTP/1.1
+      summary: connect using WebSocket (RFC 6455) over HTTP/1.1
       value:
         code: upgrade_required
-        detail: the particulars of the case
-        hint: this path speaks WebSocket (RFC 6455) over HTTP/1.1
+        detail: a description of the specific error
+        hint: connect using WebSocket (RFC 6455) over HTTP/1.1
         status: 426
         title: Upgrade Required
         type: /problems/upgrade_required
     url_too_long:
-      summary: keep path and query under 4 KiB
+      summary: keep the path and query string under 4 KiB in total
       value:
         code: url_too_long
-        detail: the particulars of the case
-        hint: keep path and query under 4 KiB
+        detail: a description of the specific error
+        hint: keep the path and query string under 4 KiB in total
         status: 414
         title: URI Too Long
         type: /problems/url_too_long
@@ -16162,49 +16725,49 @@ components:
     admin:
       type: http
       scheme: bearer
-      description: 'The admin token, which allows everything: `admin-token` in the server''s data directory.'
+      description: The admin token grants full access. It is stored in the `admin-token` file in the server's data directory.
     scoped:
       type: http
       scheme: bearer
-      description: A token from `POST /v1/scoped-tokens`. It needs one of the scopes that an operation names, or `admin`.
+      description: A scoped token created with `POST /v1/scoped-tokens`. It must have the `admin` scope or one of the scopes listed for the operation.
     viewer:
       type: http
       scheme: bearer
-      description: 'The viewer token, which allows reading: `viewer-token` in the server''s data directory.'
+      description: The viewer token grants read-only access. It is stored in the `viewer-token` file in the server's data directory.
 tags:
 - name: seeds
-  description: The addresses at which nodes meet. A public seed makes a DYNAMIC cluster public.
+  description: Manage seeds, the addresses that nodes connect to. Adding a public seed makes a DYNAMIC cluster public.
 - name: nodes
-  description: Registered nodes, which of them are present, and the paths between them.
+  description: Manage registered nodes, see which are online, and inspect the paths between them.
 - name: clusters
-  description: Clusters and their network types.
+  description: Manage clusters and their network types.
 - name: join-tokens
-  description: Tokens with which nodes join a cluster.
+  description: Manage the tokens that nodes use to join a cluster.
 - name: access
-  description: 'An application''s users: issuers of passes, access rules and lock-outs.'
+  description: Control access for your application's users with pass (JWT) issuers, access rules and lockouts.
 - name: relay
-  description: 'TURN: credentials and allocations. Needs a server with a relay.'
+  description: Manage TURN credentials and allocations. Requires the relay to be enabled.
 - name: events
-  description: A stream of events. `/asyncapi.yaml` describes them.
+  description: Subscribe to server events. The event types are described in `/asyncapi.yaml`.
 - name: status
-  description: The server's state (public, without addresses), reload and drain.
+  description: Check the server status, reload the configuration, or drain the server. The status requires no authentication and contains no addresses.
 - name: health
-  description: Probes. Public.
+  description: Health probes. No authentication is required.
 - name: cluster-secrets
-  description: Shared secrets with which nodes join instead of a token.
+  description: Manage the shared secrets that nodes can use instead of a join token.
 - name: api-tokens
-  description: The tokens of this interface.
+  description: Manage the tokens that grant access to this API.
 - name: audit
-  description: Who did what, when, from where.
+  description: Read the audit log, which records who did what, when, and from which address.
 - name: backup
-  description: The registry, logs, keys and tokens as one file, while the server runs.
+  description: Back up the registry, logs, keys and tokens of a running server to a single file.
 - name: control
-  description: The control channel by long polling, for nodes whose network breaks WebSockets.
+  description: The control channel over HTTP long polling, for nodes on networks that block WebSockets.
 - name: server
-  description: 'Add-on: several servers that replicate one registry.'
+  description: 'Add-on: manage replicated servers that share one registry.'
 - name: publishing
-  description: 'Add-on: public addresses for the offers of machines, and who may have them.'
+  description: 'Add-on: manage the public addresses of services that machines offer, and who is allowed to publish them.'
 - name: logs
-  description: 'Add-on: logs, whose entries all readers get in one order, and the messages that are kept for members.'
+  description: 'Add-on: ordered logs, and messages stored for members. All readers of a log receive its entries in the same order.'
 - name: blocks
-  description: 'Add-on: the directory of which node has which block, how hot it is, and which nodes are there.'
+  description: 'Add-on: the block directory, which tracks which nodes hold each block, how often blocks are used, and which nodes are online.'
