@@ -1,9 +1,9 @@
 //! Runs the broker, which is the state machine that admits nodes and introduces them to each other.
 //!
 //! A single task owns the broker, and all other tasks communicate with it over bounded channels.
-//! Its loop never waits for the registry, a socket or a slow node. Registry requests run in
-//! separate tasks (see [`registry`]), and each node has a bounded queue of outgoing messages. A
-//! node is disconnected if its queue fills up.
+//! The task's event loop never waits for the registry, a socket or a slow node. Registry requests
+//! run in separate tasks (see [`registry`]), and each node has a bounded queue of outgoing
+//! messages. A node is disconnected if its queue fills up.
 //!
 //! Changes to the registry arrive through the same queue as messages from nodes. This guarantees
 //! that once an operator's request has returned, the change applies to every node that connects
@@ -51,13 +51,14 @@ use traces::Traces;
 
 /// The capacity of the channel that returns registry responses to the broker task.
 const MAX_PENDING_RESPONSES: usize = 256;
-/// How long two online nodes may relay to each other within this server after an introduction. This
-/// equals the lifetime of a membership certificate, and restarts with each new introduction.
+/// How long after an introduction two online nodes may exchange traffic through this server's
+/// relay. This matches the lifetime of a membership certificate. Each new introduction resets the
+/// timer.
 const PAIR_LIFETIME: Duration = Duration::from_secs(CERTIFICATE_LIFETIME_S);
 
 /// The number of rejected joins that may be written to the audit log in a burst. A limit is needed
-/// because unauthenticated clients can cause these entries. The next entry reports how many were
-/// omitted.
+/// because unauthenticated clients can cause these entries. When entries are dropped, the next one
+/// to be written records how many.
 const AUDITED_REFUSAL_BURST: u32 = 20;
 /// The minimum interval between such entries once the burst is used up. This limits them to about
 /// 400 KB per day.
@@ -78,7 +79,7 @@ pub(crate) struct StunServers {
     pub(crate) channels: StunChannels,
     /// The STUN servers of the seeds.
     pub(crate) sites: Arc<Sites>,
-    /// The home servers that also use the local STUN server.
+    /// Other servers that use this one as a seed and share its STUN server.
     pub(crate) homes: Arc<HomeTable>,
 }
 
@@ -96,9 +97,9 @@ pub(crate) struct BrokerTask {
     responses: mpsc::Receiver<RegistryResponse>,
     response_sender: mpsc::Sender<RegistryResponse>,
     connections: BTreeMap<ConnId, Outbound>,
-    /// The joins that the registry is currently processing. These nodes must not be deleted in the
-    /// meantime. Each value holds the inputs about the node that have arrived since the join
-    /// started, which are replayed after the registry responds.
+    /// The joins that the registry is currently processing. The joining nodes must not be deleted
+    /// in the meantime. Each value buffers the broker inputs that have arrived for that node since
+    /// its join started. They are replayed after the registry responds.
     joining: BTreeMap<(ClusterName, NodeId, ConnId), Vec<Input>>,
     /// Rate limits the audit log entries for rejected joins.
     audited_rejections: TokenBucket,
@@ -274,8 +275,8 @@ impl BrokerTask {
 
     /// Forwards an input from the service layer to the broker.
     fn handle_service_input(&mut self, input: Input) {
-        // The registry may already have stored a join that the broker does not know about yet.
-        // Inputs that affect such a node must be replayed once the join completes.
+        // The registry may already have committed a join that the broker does not know about yet.
+        // Inputs that affect the joining node must be replayed once the join completes.
         match &input {
             Input::EndPresence { cluster, node } => {
                 self.replay_after_join(cluster, *node, |cluster, node| Input::EndPresence { cluster, node });
@@ -303,7 +304,8 @@ impl BrokerTask {
             }
             Input::Cluster(config) => {
                 // Refresh the seeds before the change, so that members receive both updates
-                // together. Refresh them again afterward, because a new cluster only exists then.
+                // together. Refresh them again afterward, because a new cluster does not exist
+                // until the change is applied.
                 let name = config.name.clone();
                 self.refresh_seeds(&name);
                 self.broker.handle(Instant::now(), input);

@@ -1,10 +1,10 @@
-//! Server configuration, parsed from flags, environment variables and the configuration file, and
-//! then validated as a whole.
+//! Server configuration, which is parsed from flags, environment variables and the configuration
+//! file and then checked for consistency.
 //!
-//! Validation reads the files that the flags refer to, but does not open any sockets or touch the
+//! Validation reads the files that the flags refer to but does not open any sockets or touch the
 //! data directory. Settings that depend on the machine's sockets and addresses are checked in
 //! [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`]. Those checks also run before
-//! anything is stored.
+//! anything is written to disk.
 
 mod api_tokens;
 pub(crate) mod args;

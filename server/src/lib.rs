@@ -1,9 +1,9 @@
 //! The Meetpoint rendezvous server, which admits nodes to clusters, introduces them to each other,
 //! and provides STUN, TURN and a REST API.
 //!
-//! A join request arrives in `http/control.rs`, is processed by the broker (`broker.rs`), and is
-//! checked against the registry in `service/admit.rs`. Packet relaying is implemented in the
-//! `meetpoint-relay` crate.
+//! A join request arrives in `http/control.rs`, is processed by the broker (the signaling state
+//! machine, run by `broker.rs`), and is checked against the registry (the server's database) in
+//! `service/admit.rs`. Packet relaying is implemented in the `meetpoint-relay` crate.
 //!
 //! To run a server, parse the command-line flags into [`ServeArgs`] and call
 //! [`ServeArgs::validate`] to get a [`ServeConfig`]. Then call [`Server::bind`] to bind the sockets
@@ -16,12 +16,12 @@
 //! All features are enabled by default. With none of them enabled, the server still provides
 //! rendezvous, STUN, TURN, the registry and the REST API.
 //!
-//! * `blocks`: a directory that tracks which nodes store which blocks.
+//! * `blocks`: a directory that tracks which nodes store which blocks of data.
 //! * `logs`: logs and stored messages.
 //! * `notify`: operator notifications.
-//! * `publish`: public addresses for the services that nodes offer.
-//! * `replication`: replicated servers that share one registry. This enables the other four
-//!   features.
+//! * `publish`: public addresses for services running on nodes.
+//! * `replication`: replicated servers that share one registry. This feature also enables the other
+//!   four.
 //!
 //! # Modules
 //!
@@ -35,8 +35,10 @@
 //! * `store`: all SQL, and the single task that writes to the registry.
 //! * `net`: sockets, addresses, the TLS identity and connection limits.
 //! * `relay`: configures the STUN and TURN server, and links it to other servers and seeds.
-//! * `service`: the use cases, such as admitting a node or restoring a backup.
-//! * `seeds`: verifies the seeds of a cluster and maintains the links to them.
+//! * `service`: the business logic, organized into use cases such as admitting a node or restoring
+//!   a backup.
+//! * `seeds`: verifies a cluster's seeds (the addresses that nodes connect to) and maintains links
+//!   to remote seeds.
 //! * `broker`: the task that drives the broker state machine.
 //! * `lifecycle`: configuration reload, draining and shutdown.
 //! * `http`: the listener, the REST API, the control channel and the dashboard.
@@ -46,13 +48,13 @@
 //! Tasks communicate over bounded channels. If any task exits unexpectedly, the server shuts down
 //! with an error.
 //!
-//! This crate intentionally does not make decisions about nodes, which is the job of the broker and
-//! rules crates. It also leaves terminal output and signal handling to the binary.
+//! Decisions about nodes are intentionally left to the broker and rules crates. Terminal output and
+//! signal handling are left to the binary.
 #![cfg_attr(
     not(feature = "replication"),
     allow(
         dead_code,
-        reason = "parts of the core serve only add-ons; the build with all of them finds dead code"
+        reason = "some core code is only used by add-ons; the full build still checks for dead code"
     )
 )]
 

@@ -1,16 +1,18 @@
-//! Validates the configured seeds at startup, and manages all seeds while the server is running.
+//! Validates the configured seeds at startup and manages all seeds at runtime. A seed is an address
+//! that nodes use to reach a cluster's server.
 //!
 //! At startup, [`resolve`] looks up the seeds given with `--seed`. [`judge`] then determines the
-//! cluster's effective network type and which of the seeds is this server.
+//! cluster's effective network type and which seed points to this server.
 //!
 //! The submodules do the work at runtime:
 //!
-//! - [`verifier`] periodically verifies each seed using [`probe`], at a rate that is limited by
+//! - [`verifier`] periodically verifies each seed using [`probe`], rate limited by
 //!   [`probe_cooldown`].
 //! - [`seed_identity`] proves this server's identity to other servers.
 //! - [`registrar`] registers this server as a seed of another server's cluster.
 //! - [`revocation_push`] sends revocations to the seeds.
-//! - [`linker`] opens links to seeds on other machines, and [`link`] serves each link.
+//! - [`linker`] opens links (persistent connections) to remote seeds, and [`link`] serves each
+//!   link.
 //! - [`sites`] collects the addresses that are advertised to nodes.
 //! - [`relays`] decides which relays accept new clients.
 //! - [`relay_tunnel`] forwards TURN streams to seeds.
@@ -59,7 +61,7 @@ impl Resolved {
     }
 }
 
-/// The addresses by which this server recognizes its own seed.
+/// The addresses used to determine which seed points to this server.
 pub(crate) struct Here<'a> {
     /// The address of the HTTP listener.
     pub(crate) http: SocketAddr,
@@ -120,8 +122,9 @@ pub(crate) fn judge(
     }
 
     let own_by_address = find_own_seed(seeds, here);
-    // A load balancer's address does not belong to this machine, so it cannot be matched. If there
-    // is only one seed and a trusted proxy is configured, assume that the seed is this server.
+    // A load balancer's address does not belong to this machine, so it never matches a local
+    // address. If there is only one seed and a trusted proxy is configured, assume that the seed is
+    // this server.
     let proxied = match seeds {
         [only] if !config.access_limits.trusted_proxies.is_empty() => Some(only),
         _ => None,
@@ -140,7 +143,8 @@ pub(crate) fn judge(
 
     let facts: Vec<SeedFacts> = judged.iter().map(|(_, facts, _)| *facts).collect();
     let effective = rules::effective(kind, &facts).map_err(|code| {
-        // Report the first public seed of a private cluster, or else the first private seed.
+        // In a private cluster, blame the first public seed. Otherwise, blame the first private
+        // seed.
         let at_fault = judged.iter().find(|(_, facts, _)| facts.public == (kind == ClusterNetwork::Private));
         match at_fault {
             Some((resolved, ..)) => seed_error(resolved, code),
@@ -190,8 +194,9 @@ fn check_declaration(
     // loopback addresses.
     if declared == NetworkType::Public && class(here.machine) == AddressClass::Loopback {
         let code = Code::DeclaredPublicButPrivate;
-        let reason =
-            "this server is not one of the seeds, and none of its addresses match that type".to_owned();
+        let reason = "this server is not one of the seeds, and none of its addresses match the declared \
+             network type"
+            .to_owned();
         return Err(ConfigError::NodeNetworkType { declared, code, reason, is_final: false });
     }
 
@@ -210,7 +215,8 @@ fn find_own_seed<'a>(seeds: &'a [Resolved], here: &Here<'_>) -> Option<&'a Resol
     let matches_external =
         |resolved: &Resolved| here.external_ip.is_some_and(|ip| resolved.ips.contains(&ip));
 
-    // As a last resort, ignore the port, because a router may forward from a different one.
+    // As a last resort, ignore the port, because a router may forward a different external port to
+    // this server.
     seeds
         .iter()
         .find(|seed| matches_port(seed) && matches_listener(seed))

@@ -1,8 +1,7 @@
-//! The service layer, which implements use cases such as admitting a node (`admit`) or managing
-//! seeds and tokens.
+//! The service layer, which contains the server's business logic.
 //!
-//! Each use case takes the current time as an argument, applies the business logic, and calls the
-//! store to run SQL.
+//! Each operation, such as admitting a node (`admit`) or creating a token, is called a *use case*.
+//! A use case takes the current time as an argument and calls the store to run SQL.
 //!
 //! A use case that modifies the registry runs in a single transaction. After the commit, a
 //! dedicated task ([`publisher`]) publishes the changes, so they take effect even if the client has

@@ -2,10 +2,11 @@
 //!
 //! This module contains only SQL and no business logic.
 //!
-//! Reads use a small connection pool, and all writes go through the single [`writer`] task. Both
-//! share the same write-ahead log, so a read sees every write that has already been acknowledged. A
-//! standalone server uses `synchronous=FULL`, so acknowledged writes survive a power failure.
-//! Replicated servers rely on the Raft log for durability instead (see [`replica::SYNC`]).
+//! Reads use a small connection pool, and all writes go through the single [`writer`] task. Readers
+//! and the writer share the same write-ahead log, so a read sees every write that has already been
+//! acknowledged. A standalone server uses `synchronous=FULL`, so acknowledged writes survive a
+//! power failure. Replicated servers rely on the Raft log for durability instead (see
+//! [`replica::SYNC`]).
 
 pub(crate) mod attestations;
 pub(crate) mod audit;

@@ -1,6 +1,6 @@
 //! Metrics, events and the metrics history.
 //!
-//! Reading any of this data never delays a node.
+//! Reading this data never blocks node traffic.
 
 pub(crate) mod events;
 pub(crate) mod history;

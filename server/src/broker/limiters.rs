@@ -1,4 +1,4 @@
-//! Rate limiters for failed joins and for introductions.
+//! Rate limiters for failed joins and for introductions (requests to connect to a peer).
 //!
 //! They live in the broker task because it is the only component that knows about both source
 //! addresses and connections.

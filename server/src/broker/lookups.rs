@@ -1,7 +1,7 @@
 //! Looks up a peer in the registry when the target of a connect request is offline.
 //!
-//! After a failover, thousands of requests can be waiting for a lookup at the same time. Lookups
-//! that arrive while a query is running are therefore batched into the next query.
+//! After a failover, thousands of requests can be waiting for a lookup at the same time. To handle
+//! this load, lookups that arrive while a query is running are batched into the next one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! Runs the broker's requests to the registry for joins, renewals, credentials and leases.
 //!
 //! Each request runs in a separate task, so the broker loop never waits for the database. The
-//! response is sent back to the loop through a channel, and is then converted into an input for the
-//! broker.
+//! response is sent back to the loop through a channel and converted into an input for the broker.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -25,7 +24,8 @@ use crate::util::clock::UnixMs;
 pub(super) enum RegistryResponse {
     /// The outcome of a join.
     Join(Join),
-    /// A batch of lookups for offline peers, and the node ID of each peer that is registered.
+    /// A batch of lookups for offline peers, with the node ID of each peer that was found in the
+    /// registry.
     Peers(Vec<Lookup>, Result<Vec<Option<NodeId>>, ServiceError>),
     /// The error for a member that tried to connect to an unregistered node.
     UnknownPeer { conn: ConnId, request: u32, refusal: Refusal },
@@ -65,15 +65,16 @@ impl BrokerTask {
     /// Spawns a task that submits a join to the registry.
     ///
     /// After too many failed joins from a source address, only registered nodes may join from
-    /// there. The node's key has been verified at this point, so an attacker who guesses tokens
-    /// cannot lock out members that share the same address.
+    /// there. The node's key has already been verified at this point, so registered nodes can
+    /// safely be exempted. This stops an attacker who is guessing tokens from locking out members
+    /// behind the same address.
     pub(super) fn admit(&mut self, request: AdmitRequest) {
         let AdmitRequest { conn, node, source, ephemeral, .. } = request;
         let now = Instant::now();
         let has_pass = request.pass.is_some();
 
-        // Nodes with a pass are exempt. A pass cannot be guessed, and the users of an application
-        // often share their addresses with strangers.
+        // Nodes with a pass are exempt. A pass cannot be guessed, and application users often share
+        // a public IP address with unrelated clients.
         let penalty = if has_pass { None } else { self.limiters.failures.wait(now, Key::source(source)) };
         if penalty.is_some()
             && let Verdict::Refuse { wait } = self.limiters.returns.count(now, Key::Node(node))
@@ -140,7 +141,7 @@ impl BrokerTask {
         });
     }
 
-    /// Runs a registry request in a new task, and sends its response to the broker loop.
+    /// Runs a registry request in a new task and sends its response to the broker loop.
     pub(super) fn ask(&self, request: impl Future<Output = RegistryResponse> + Send + 'static) {
         let responses = self.response_sender.clone();
         self.tasks.spawn(async move {
@@ -193,7 +194,7 @@ impl BrokerTask {
         self.broker.handle(Instant::now(), input);
     }
 
-    /// Gives the broker the node's attributes and the terms of its pass, if there are any.
+    /// Gives the broker the node's attributes and the terms of its pass, if any.
     fn attest(&mut self, conn: ConnId, attestation: Attestation) {
         if !attestation.is_empty() {
             let Attestation { attributes, pass } = attestation;
@@ -204,7 +205,8 @@ impl BrokerTask {
         }
     }
 
-    /// Reports the outcome of a join to the broker, and replays the inputs that arrived meanwhile.
+    /// Reports the outcome of a join to the broker, then replays any inputs that arrived in the
+    /// meantime.
     fn finish_join(&mut self, join: Join) {
         let Join { conn, cluster, node, name, source, ephemeral, has_pass, result } = join;
 
@@ -216,8 +218,9 @@ impl BrokerTask {
             Ok(Admission { not_after_unix_s, credential, session_token, given_name, attestation }) => {
                 self.attest(conn, attestation);
                 if (ephemeral || has_pass) && !self.connections.contains_key(&conn) {
-                    // Such a node is normally deleted when its session ends. This one disconnected
-                    // while the join was being stored, so it will never have a session.
+                    // A node that is ephemeral or has a pass is normally deleted when its session
+                    // ends. This one disconnected while the join was being stored, so it will never
+                    // have a session.
                     self.forget(&cluster, node);
                 }
                 Input::Admitted {
@@ -240,12 +243,13 @@ impl BrokerTask {
 
                 if code == Code::Storage {
                     warn!(%cluster, %node, %error, "failed to save join to the registry");
-                    // Other storage errors may contain file names, so the node does not see them.
+                    // Other storage errors may contain file names, so their details are not sent to
+                    // the node.
                     let has_no_leader =
                         matches!(error, ServiceError::Store(StoreError::NotLeading | StoreError::NoLeader));
                     Input::Refused { conn, code, detail: has_no_leader.then(|| error.to_string()) }
                 } else {
-                    // An untrusted node must not learn the address of the node that uses the name.
+                    // An untrusted node must not learn the address of the name's current holder.
                     let is_trusted = !has_pass && self.service.rules(cluster.as_str()).is_none();
                     let holder = if code == Code::NameTaken && is_trusted {
                         self.describe_name_holder(&cluster, &name)
@@ -302,8 +306,8 @@ async fn join(
     service.admit(UnixMs::now(), request).await.map_err(NotAdmitted::Rejected)
 }
 
-/// Filters the inputs that arrived during a join, and removes the lockouts that apply to other
-/// owners. The owner is tracked along the way, because one of the inputs may change it.
+/// Removes lockouts for other owners from the inputs that arrived during a join. The inputs are
+/// processed in order, because one of them may change the node's owner.
 fn remove_unrelated_lockouts(inputs: &mut Vec<Input>, mut current_owner: Option<String>) {
     inputs.retain(|input| {
         if let Input::Attributes { attributes, .. } = input {

@@ -1,8 +1,8 @@
-//! Keeps the broker informed about seeds, and adds seed details to its outgoing messages.
+//! Keeps the broker informed about seeds and adds seed details to the broker's outgoing messages.
 //!
 //! The broker is a state machine without I/O. This module feeds it the addresses collected by
-//! [`Sites`](crate::seeds::sites::Sites), and fills in the fields that the broker cannot, such as
-//! the passwords for linked seeds.
+//! [`Sites`](crate::seeds::sites::Sites), and fills in message fields that the broker has no access
+//! to, such as the relay passwords for remote seeds.
 
 use std::time::Instant;
 
@@ -46,8 +46,8 @@ impl BrokerTask {
         self.broker.handle(Instant::now(), Input::Seeds { cluster: name.clone(), seeds });
     }
 
-    /// Notifies all relays that are available to a cluster of an event, such as an introduction or
-    /// the end of a session.
+    /// Sends an event, such as an introduction or the end of a session, to all of a cluster's
+    /// relays.
     pub(super) fn notify_relays(&mut self, cluster: &ClusterName, request: StunRequest) {
         self.stun.tell(request);
         self.sites.links.request(cluster, None, request);
@@ -93,8 +93,8 @@ impl BrokerTask {
 
     /// Adds the cluster's approved seeds to a `Welcome` message.
     ///
-    /// If there is only one, it is omitted. That seed is this server, possibly at an address that
-    /// the node cannot reach.
+    /// The list is omitted if it has only one entry. That entry would be this server, possibly at
+    /// an address the node cannot reach.
     pub(super) fn add_seeds_to_welcome(&self, welcome: &mut Welcome) {
         let Ok(cluster) = self.service.cluster(&welcome.certificate.cluster) else { return };
 
@@ -112,8 +112,8 @@ impl BrokerTask {
         self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Seeds { seeds })));
     }
 
-    /// Redirects a node that connected over loopback to addresses at which the cluster will admit
-    /// it.
+    /// Redirects a node that connected over loopback to other addresses, through which it is
+    /// allowed to join.
     pub(super) fn redirect(&mut self, conn: ConnId, cluster: &ClusterName) {
         let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
 

@@ -1,4 +1,4 @@
-//! The queue through which the broker sends requests to the STUN and TURN server.
+//! Queues requests from the broker to the STUN and TURN server.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

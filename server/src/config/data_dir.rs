@@ -1,4 +1,6 @@
-//! The data directory. It has mode 0700, its secrets have mode 0600, and a lock ensures that only
+//! Manages the data directory.
+//!
+//! The directory has mode 0700, and the secret files in it have mode 0600. A lock ensures that only
 //! one server uses it at a time. All files belong to the directory's owner, even if they were
 //! written by root.
 

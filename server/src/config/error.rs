@@ -20,8 +20,8 @@ use crate::config::data_dir::details_of;
 pub enum ConfigError {
     /// The invitation of `meetpoint seed` can't be used.
     #[error(
-        "the invitation {0}; run `meetpoint seeds invite NAME@HOST:PORT` on the home server, and copy \
-         the complete invitation from its output"
+        "the invitation {0}; run `meetpoint seeds invite NAME@HOST:PORT` on the home server and \
+         copy the entire invitation from the output"
     )]
     SeedInvitation(&'static str),
     /// The data directory belongs to one of several servers, but there is no `--raft-addr`: the others would not get its changes.
@@ -38,14 +38,14 @@ pub enum ConfigError {
     ShortSecret(PathBuf),
     /// A token has the same value as the secret of the servers.
     #[error(
-        "the {0} is the same as the secret in --secret-file, so its holders could join as servers; use a different value \
-         for one of them"
+        "the {0} is the same as the secret in --secret-file, so anyone who has it could join as a \
+         server; use a different value for one of them"
     )]
     RaftSecretReused(&'static str),
     /// `--raft-addr` is an unspecified address, which other servers can't connect to.
     #[error(
-        "--raft-addr {0}: wildcard addresses are not allowed; use an address of this machine that the \
-         other servers can reach"
+        "--raft-addr {0}: wildcard addresses are not allowed; use a local address that the other \
+         servers can reach"
     )]
     RaftAddr(SocketAddr),
     /// More than two STUN addresses of a family.
@@ -113,8 +113,9 @@ pub enum ConfigError {
     NoRelayAddress,
     /// `--public auto` finds no address.
     #[error(
-        "--public auto: no public address found on this machine; if it is behind a cloud NAT, a router \
-         or a Docker bridge network, specify its public IP address or host name with --public ADDRESS"
+        "--public auto: no public address found on this machine; if it is behind a cloud \
+         provider's NAT, a router or a Docker bridge network, specify its public IP address or \
+         host name with --public ADDRESS"
     )]
     NoPublicAddress,
     /// The host of `--public` has no public address.
@@ -304,7 +305,7 @@ fn bind_hint(flag: &str, error: &io::Error) -> String {
         ErrorKind::PermissionDenied => {
             "ports below 1024 require the CAP_NET_BIND_SERVICE capability".to_owned()
         }
-        _ => "use an address of this machine and a free port".to_owned(),
+        _ => "use a free port on an address assigned to this machine".to_owned(),
     }
 }
 

@@ -4,8 +4,9 @@
 //! The order of precedence is flag, environment variable, configuration file, default. Values from
 //! the environment and the file are added to the command line as arguments, so all three sources go
 //! through the same parsers. Surrounding whitespace is trimmed and empty values are treated as
-//! unset, because Compose files and shells often produce both. Quotes around an environment
-//! variable's value are also removed, since `docker run --env-file` preserves them.
+//! unset, because Compose files and shells often produce stray whitespace and empty strings. Quotes
+//! around an environment variable's value are also removed, since `docker run --env-file` preserves
+//! them.
 //!
 //! The flags and environment of a process are fixed, but the file can change. An [`Invocation`]
 //! stores the flags and environment, and every call to [`Invocation::read`] reads the file again.

@@ -1,8 +1,8 @@
 //! Expands `--public` into the individual flags that a public server needs. Flags that are set
 //! explicitly are not overridden.
 //!
-//! `auto` only inspects the machine's network interfaces and does not query an external service.
-//! Behind a 1:1 NAT, the address must therefore be specified explicitly.
+//! `--public auto` only inspects the machine's network interfaces and does not query an external
+//! service. A server behind a 1:1 NAT must be given its public address explicitly.
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;

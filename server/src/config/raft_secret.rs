@@ -1,7 +1,7 @@
 //! The shared secret that replicated servers use to authenticate each other.
 //!
-//! Anyone who knows this secret can join as a server and read or modify all data. Other secrets are
-//! distributed to nodes and applications, so none of them may have the same value.
+//! Anyone who knows this secret can join as a server and read or modify all data. It must differ
+//! from the server's other secrets, which are handed out to nodes and applications.
 
 use std::path::Path;
 

@@ -1,11 +1,11 @@
 //! Secrets stored in the data directory: the join token, the server's seed key, and the secret for
 //! time-limited relay credentials. The REST API tokens are handled in `api_tokens`.
 //!
-//! A join token is an Ed25519 seed rather than an HMAC key. Nodes sign with it and the registry
-//! stores only the public key, so the contents of the registry are not enough to join.
+//! A join token is an Ed25519 private key rather than an HMAC key. Nodes sign with it and the
+//! registry stores only the public key, so the contents of the registry are not enough to join.
 //!
-//! All credential secrets are stored in the registry, because replacing a secret and recording how
-//! long the old one stays valid must happen in a single transaction. The current secret is also
+//! The secrets for relay credentials are stored in the registry, because a rotation must replace
+//! the secret and record the old one's expiry in a single transaction. The current secret is also
 //! written to a file, for applications that generate credentials themselves. If that file contains
 //! a different secret at startup, the server adopts it, which lets an operator choose the secret.
 

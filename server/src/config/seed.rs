@@ -1,5 +1,4 @@
-//! The flags of `meetpoint seed`, which are the subset of the `meetpoint serve` flags that apply to
-//! a seed.
+//! The flags for `meetpoint seed`, a subset of those for `meetpoint serve`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -96,7 +95,7 @@ impl SeedArgs {
         let command = ServeArgs::augment_args(Command::new("serve")).mut_args(|arg| arg.env(None));
         let defaults =
             command.try_get_matches_from(["serve"]).and_then(|none| ServeArgs::from_arg_matches(&none));
-        let mut args = defaults.expect("`serve` requires no flag");
+        let mut args = defaults.expect("`serve` has no required flags");
         args.data = self.data;
         args.drain_timeout = self.drain_timeout;
         args.listen.http = self.http;

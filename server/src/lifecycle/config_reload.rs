@@ -3,14 +3,14 @@
 //! Certificates, tokens, quotas, rate limits, the relay's peer rules, notifications and the log
 //! level can all be reloaded.
 //!
-//! The flags and environment of a running process cannot change, but the files that they refer to
-//! can: the certificate and its key, the token files and the configuration file. A reload reads and
+//! The flags and environment of a running process cannot change, but the files they refer to can:
+//! the certificate and its key, the token files and the configuration file. A reload reads and
 //! validates all of these files before applying any of them, so a failed reload has no effect. A
 //! reload never revokes anything, so it does not close existing allocations or connections.
 //!
-//! The reloader lives as long as the process, and the service is only attached to it while the
-//! service is running. This is because a replicated server starts and stops its service whenever
-//! the leader changes, and a seed does not run a service at all.
+//! The reloader lives as long as the process, and is only attached to the service layer while that
+//! layer is running. It cannot rely on the service layer being there: a replicated server starts
+//! and stops it as leadership changes, and a seed does not have one at all.
 
 use std::fmt;
 use std::sync::{Arc, Weak};

@@ -1,20 +1,21 @@
 //! Drains a process before it shuts down.
 //!
-//! A draining process does not admit new nodes or grant new allocations, and it notifies its nodes
-//! that they should move to another server. Draining works the same way for standalone servers,
-//! replicated servers and seeds, and only affects the nodes and allocations of the current process.
+//! A draining process does not admit new nodes or grant new TURN allocations, and it asks its nodes
+//! to move to another server. Draining works the same way for standalone servers, replicated
+//! servers and seeds, and only affects the nodes and allocations of the current process.
 //!
 //! Draining finishes when there are no more connected members or active allocations, or when the
 //! deadline is reached. Until then, control connections stay open, the remaining members can still
 //! be introduced to each other, and existing allocations can be used and refreshed.
 //!
-//! An allocation can outlive the control connection of its node. A node that has moved to another
-//! server keeps using its allocation until other paths replace it, and a node that has crashed
-//! never deletes its allocation. Once a member has left, the process therefore only waits for its
-//! allocations while they are still relaying packets (see [`LeftoverAllocations`]). Clients that
-//! use the operator's own relay credentials have no control connection, so there is no way to
-//! detect that they have left. The process waits for their allocations for as long as they keep
-//! being refreshed.
+//! An allocation can outlive its node's control connection. A node that has moved to another server
+//! keeps using the allocation until it finds another path, and a node that has crashed never
+//! releases it. Once a member has disconnected, its allocations only hold up the drain while they
+//! are still relaying packets (see [`LeftoverAllocations`]).
+//!
+//! Clients that use operator-issued relay credentials have no control connection, so the process
+//! cannot tell when they leave. Their allocations hold up the drain for as long as they are
+//! refreshed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

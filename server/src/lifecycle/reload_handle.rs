@@ -1,4 +1,4 @@
-//! A handle for requesting that a running server reload its configuration files.
+//! A handle for asking a running server to reload its configuration files.
 
 use std::sync::Arc;
 

@@ -4,10 +4,10 @@
 //! If `--external-ip` is a hostname, it is resolved periodically, because the address of a
 //! residential connection changes from time to time.
 //!
-//! An address in `--relay-ip` can disappear when its network interface does. If the address was
-//! detected with `auto`, the server switches to the new address. Otherwise, it warns the operator.
-//! An address that is only missing briefly is not replaced, since existing allocations depend on
-//! it.
+//! A `--relay-ip` address can disappear if its network interface goes away. If the address was
+//! detected with `auto`, the server switches to the machine's new address. Otherwise, it warns the
+//! operator. A brief outage does not trigger a switch, since existing allocations depend on the old
+//! address.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};

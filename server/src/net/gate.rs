@@ -1,9 +1,9 @@
 //! Enforces the total and per-source limits on the TCP connections of a listener.
 //!
 //! A connection counts toward the limits as soon as it is accepted, so a client that never sends
-//! anything can only exhaust its own share. Trusted proxies carry traffic for many clients and are
-//! exempt from the per-source limit. If a proxy reports the client address using the PROXY
-//! protocol, the connection counts against that client.
+//! anything can only exhaust its own per-source limit. Trusted proxies carry traffic for many
+//! clients and are exempt from the per-source limit. If a proxy reports the client address using
+//! the PROXY protocol, the connection counts against that client.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

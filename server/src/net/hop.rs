@@ -1,5 +1,5 @@
-//! Distinguishes a node that has exited from a node that was cut off by the failure of a seed or
-//! proxy.
+//! Determines whether a connection closed because the node exited or because an intermediate hop (a
+//! seed or reverse proxy) failed.
 //!
 //! In both cases, the server only sees that the forwarded connection has closed. However, when a
 //! seed or reverse proxy fails, all of its connections close together. The server therefore waits

@@ -1,14 +1,14 @@
 //! Manages the server's TLS certificate and private key.
 //!
-//! The certificate is either supplied by the operator, or self-signed and stored in the data
-//! directory. Nodes that use a join token do not need a certificate authority, because they compare
-//! the fingerprint of the certificate's public key with the fingerprint in the token.
+//! The operator can supply a certificate. Otherwise, a self-signed one is generated and stored in
+//! the data directory. Nodes that use a join token do not need a certificate authority, because
+//! they compare the fingerprint of the certificate's public key with the fingerprint in the token.
 //!
 //! All listeners share one [`Identity`], and every TLS handshake fetches the current certificate
 //! from it. After [`Identity::reload`], new connections use the renewed certificate without a
 //! restart, and open connections are not affected. A certificate with a different key is also
-//! accepted, but causes a warning because nodes that pinned the old key will need a new join token.
-//! The [`reload`] module decides when to reload the files.
+//! accepted, but the server logs a warning because nodes that pinned the old key will need a new
+//! join token. The [`reload`] module decides when to reload the files.
 
 mod certificate;
 pub(crate) mod overdue;

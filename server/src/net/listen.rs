@@ -5,11 +5,11 @@
 //!
 //! For every listener, `[::]:PORT` means all IPv4 and IPv6 addresses, or only the IPv4 addresses if
 //! the system does not support IPv6. HTTP uses a single dual-stack TCP socket. STUN and TURN use a
-//! separate socket for each address family, so an IPv4 socket is added for them unless IPv4
-//! addresses are also configured explicitly.
+//! separate socket for each address family, so they get an additional IPv4 socket unless an IPv4
+//! address is configured explicitly.
 //!
-//! `[::]:PORT` is also the default. If another process is using a default port on IPv6 only, the
-//! server falls back to listening on IPv4 alone, as earlier Meetpoint versions did.
+//! `[::]:PORT` is also the default. If a default port is free on IPv4 but already in use on IPv6,
+//! the server listens only on IPv4, as earlier Meetpoint versions did.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};

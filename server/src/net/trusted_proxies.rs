@@ -1,6 +1,6 @@
 //! Tracks the reverse proxies that are trusted to report client addresses (`--trusted-proxy`).
 //!
-//! Forgetting to list a proxy is a common mistake, and makes all of its clients appear to come from
+//! Forgetting to list a proxy is a common mistake that makes all of its clients appear to come from
 //! the proxy's address. The server therefore warns about the first unlisted proxy that it sees on a
 //! private network. It does not warn about proxies with a public address, because anyone could
 //! pretend to be a proxy.

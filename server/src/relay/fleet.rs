@@ -1,10 +1,10 @@
-//! The leader's view of all relays in a deployment: its own, those on the other servers, and those
-//! on linked seeds.
+//! The leader's view of the *fleet*, which consists of all relays in a deployment: its own, those
+//! on the other servers, and those on linked seeds.
 //!
 //! The leader sends the same [`messages`] to every relay, one request at a time, and the relay's
 //! [`responder`] handles them. Only the transport differs: it is a direct function call, a
-//! connection between servers, or a seed link. A [`member`] monitors a single relay, and
-//! [`sessions`] queries all of them.
+//! connection between servers, or a seed link. The [`member`] module monitors a single relay, and
+//! [`sessions`] queries the whole fleet.
 //!
 //! Servers read revocations and quotas from their own copy of the registry. Seeds do not have a
 //! registry, so the leader sends them this data with user names replaced by pseudonyms (see

@@ -1,8 +1,8 @@
-//! Logs the reason when the relay rejects a client, such as an exceeded quota or invalid
+//! Logs why the relay rejected a client, for example because of an exceeded quota or invalid
 //! credentials.
 //!
-//! These failures are otherwise hard to diagnose, because the client only receives an error code
-//! and a browser shows nothing to its user.
+//! These failures are otherwise hard to diagnose, because the client only receives an error code,
+//! which browsers do not show to the user.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -112,8 +112,8 @@ const CAUSES: [Cause; 14] = [
     ),
     Cause::login(
         LoginFault::Password,
-        "TURN authentication failed (401): wrong password; it was mistyped or generated with a different \
-         secret than this server uses",
+        "TURN authentication failed (401): wrong password; it was mistyped or generated with a \
+         secret that this server does not have",
         |all| all.failed_logins.password,
     ),
     Cause::login(

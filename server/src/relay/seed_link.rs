@@ -1,4 +1,4 @@
-//! The link between a cluster's home server and a seed on another machine.
+//! The link between a cluster's home server and a remote seed.
 //!
 //! ```text
 //! node --- STUN, TURN --------------------> seed <=== link ===> home server
@@ -11,8 +11,9 @@
 //! stream carries [`messages`] between the broker and the seed's STUN server, and each additional
 //! stream carries one client connection.
 //!
-//! [`homes`] implements the seed side, which is used by `meetpoint seed` and by foreign servers.
-//! The home server side is in the `seeds` module.
+//! [`homes`] implements the seed side, which is used by `meetpoint seed` and by foreign servers
+//! (full servers that act as a seed for another server's cluster). The home server side is in the
+//! `seeds` module.
 
 pub(crate) mod failures;
 pub(crate) mod handshake;

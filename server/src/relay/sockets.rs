@@ -1,4 +1,4 @@
-//! Binds the configured STUN and TURN listeners, and derives the addresses to advertise to nodes.
+//! Binds the configured STUN and TURN listeners and derives the addresses to advertise to nodes.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,13 +1,13 @@
-//! Confirms this server's own public address when it is behind a router that does not support
+//! Confirms this server's public address when the server is behind a router that does not support
 //! hairpinning.
 //!
-//! The server cannot connect to such an address, so it cannot verify the seed in the usual way.
-//! However, if a node on the internet sends a request to that address and it arrives here, the
-//! address evidently leads to this server.
+//! Without hairpinning, the server cannot connect to its own public address, so it cannot probe
+//! that seed address as it normally would. However, if a node on the internet sends a request to
+//! the address and the request arrives here, the address must point to this server.
 //!
-//! Because the `Host` header can be forged, this evidence is never used to pin a key. It only
-//! applies to seeds that have never proven a key, and the verifier keeps running so that a real
-//! proof can replace it.
+//! Because the `Host` header can be forged, this evidence is never used to pin a key. It is only
+//! used for seeds whose key has never been verified. The verifier keeps probing such a seed, and a
+//! successful probe takes precedence.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,6 @@
 //! The home server's side of a link to a seed.
 //!
-//! A seed is only trusted as far as its role requires. Any address that it reports must be public,
+//! A seed is only trusted as far as its role requires. Any address it reports must be public,
 //! whether it belongs to the seed itself, to a node, or to a forwarded client. Accepting a private
 //! address could give a client the privileges of a trusted proxy or of the local machine.
 

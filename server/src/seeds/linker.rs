@@ -1,7 +1,7 @@
-//! Maintains links to public seeds that run on other machines.
+//! Maintains links (persistent connections) to remote public seeds.
 //!
 //! Each seed gets its own task, which dials the seed, serves the link, and redials whenever the
-//! link is down. A seed may also dial this server, in which case that link is used instead.
+//! link is down. A seed may also dial this server, in which case the incoming link is used instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -112,7 +112,7 @@ impl Linker {
         let seed = cluster.seed(name.as_str())?;
 
         // A replicated server without a leader cannot record a link in the registry, so it leaves
-        // the seeds to the other servers.
+        // linking to the other servers.
         let may_dial = cluster.kind != ClusterNetwork::Private && !self.service.is_leaderless();
         let is_eligible = seed.is_public && (seed.approved || seed.is_invited());
         if !may_dial || !is_eligible || self.sites.is_own(seed) || self.sites.is_here(seed) {
@@ -143,13 +143,14 @@ impl Linker {
 
     /// Records the outcome of a link attempt.
     ///
-    /// Each distinct error is logged only once. A rejection because of the seed's key or cluster is
-    /// also stored in the registry.
+    /// Each distinct error is logged only once. If the seed was rejected because it has the wrong
+    /// key or belongs to another cluster, that is also stored in the registry.
     async fn report(&self, cluster: &ClusterName, seed: SeedRow, outcome: Result<(), LinkError>) {
         let key = (cluster.clone(), seed.addr.name.clone());
 
-        // Replicated servers list each other as seeds but do not accept links. Only the verifier
-        // can distinguish them from other servers, so ignore this error until it has pinned a key.
+        // Replicated servers list each other as seeds but do not accept links, so this error is
+        // expected when dialing a replica. Only the verifier can tell a replica from an unrelated
+        // server, so ignore the error until the verifier has pinned the seed's key.
         let may_be_replica = |error: &LinkError| {
             error.is_unsupported() && seed.public_key.is_none() && self.service.is_replicated()
         };
@@ -183,7 +184,7 @@ impl Linker {
         }
     }
 
-    /// Stores the result of a seed check in the registry. Errors are only logged.
+    /// Stores the result of verifying a seed in the registry. Errors are only logged.
     pub(super) async fn note(&self, cluster: &ClusterName, seed: SeedRow, checked: Checked) {
         if let Err(error) =
             self.service.record_seed_check(UnixMs::now(), cluster.as_str(), seed, checked).await

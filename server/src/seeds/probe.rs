@@ -1,6 +1,6 @@
 //! Verifies a seed with a single HTTP request that challenges it to sign a nonce.
 //!
-//! The proof is a signature made with the seed key rather than a TLS certificate. As a result,
+//! The proof relies on the seed's own signing key rather than on a TLS certificate. As a result,
 //! seeds need neither a DNS name nor a certificate authority, and they can be verified even behind
 //! a proxy that terminates TLS.
 
@@ -18,9 +18,9 @@ use crate::util::random;
 
 /// The result of a successful probe.
 pub(super) struct Proven {
-    /// The seed key that the server proved it owns.
+    /// The remote server's verified seed key.
     pub(super) key: PublicKey,
-    /// The keys of the clusters that the server serves. Older builds do not report them.
+    /// The public keys of the remote server's clusters. Older builds do not report them.
     pub(super) cluster_keys: Option<Vec<PublicKey>>,
 }
 

@@ -3,7 +3,7 @@
 //!
 //! The decision uses hysteresis so that nodes do not move back and forth between relays. A full or
 //! failing relay stops accepting clients immediately, but only resumes once it has recovered by a
-//! safe margin.
+//! sufficient margin.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

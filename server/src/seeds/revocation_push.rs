@@ -1,8 +1,8 @@
 //! Pushes a cluster's revocations to its seeds.
 //!
 //! When a seed is itself a server, it admits cluster members based on their membership
-//! certificates. The certificate of a removed node stays valid for up to a day, and a signed
-//! revocation invalidates it sooner.
+//! certificates. The certificate of a removed node stays valid for up to a day, unless the seed
+//! receives a signed revocation for it.
 //!
 //! Revocations are not secret and are self-authenticating, so they are sent to a seed's address
 //! without verifying who is listening there. All active revocations are resent periodically, in

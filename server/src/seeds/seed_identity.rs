@@ -1,5 +1,5 @@
-//! This server's identity as a seed: its key, its addresses, and proofs that it holds the key at a
-//! given address.
+//! This server's identity as a seed: its key, its addresses, and the signed proofs that tie the key
+//! to an address.
 
 use std::net::SocketAddr;
 

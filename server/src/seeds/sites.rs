@@ -1,8 +1,8 @@
-//! Determines the addresses at which a cluster's nodes can reach a STUN server: this server's
-//! public addresses and those of its seeds.
+//! Determines which STUN addresses a cluster's nodes can use. These include this server's public
+//! addresses and those of the cluster's seeds.
 //!
-//! The broker task calls into this module and must not block. Seed host names and the machine's
-//! interfaces are therefore looked up by a background task, and queries use the cached results.
+//! The broker task calls into this module and must not block. A background task resolves seed host
+//! names and lists the machine's interfaces, and queries use the cached results.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -33,7 +33,7 @@ use crate::store::seeds::SeedRow;
 use crate::types::seed_host::lookup;
 use crate::util::uplink::uplink_ips;
 
-/// How often host names and network interfaces are looked up again.
+/// How often host names and network interfaces are refreshed.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The addresses, links and relay states of the seeds of all clusters.
@@ -98,7 +98,7 @@ impl Sites {
         let mut addresses = self.identity.addresses.subscribe();
 
         loop {
-            // DNS lookups can be slow, so announce the interfaces without waiting for them.
+            // DNS lookups can be slow, so publish the interface addresses first.
             *self.machine.lock() = Machine::read();
             self.changed.notify_one();
 
@@ -172,14 +172,14 @@ impl Sites {
         let mut own: Vec<IpAddr> = listener_ips().filter(|ip| addr::is_public(*ip)).collect();
         own.extend(seed_ips(&|_| true).into_iter().filter(is_served));
 
-        // Cover the remaining address families with uplink addresses. Skip this if the server
-        // relies entirely on linked seeds: it is then probably behind a firewall, even if it has a
-        // public address.
+        // For any address family that is still missing, use the machine's uplink addresses. Skip
+        // this if the server relies entirely on linked seeds, because such a server is probably
+        // behind a firewall even if it has a public address.
         if linked.is_empty() || !own.is_empty() {
             own.extend(ips_of_missing_families(&own, machine.uplinks.iter().copied().filter(is_served)));
         }
 
-        // Finally, use the seeds that lead to this server through a NAT.
+        // Finally, use seed addresses that a NAT forwards to this server.
         let is_proxied = |seed: &SeedRow| self.identity.proxied.as_ref() == Some(&seed.addr);
         own.extend(ips_of_missing_families(&own, seed_ips(&|seed| self.is_own(seed) && !is_proxied(seed))));
 
@@ -200,8 +200,8 @@ impl Sites {
 
     /// Returns the HTTP address of another server as `HOST:PORT`.
     ///
-    /// This is the address of a seed that points only to that server. If there is no such seed, the
-    /// server is assumed to listen on the same port as this one.
+    /// If a seed points exclusively to that server, the seed's address is used. If there is no such
+    /// seed, the server is assumed to listen on the same port as this one.
     pub(crate) fn http_addr_of_server(&self, cluster: &Cluster, server: &StunAccess) -> Option<String> {
         let key = relay_key(&server.relay)?;
 
@@ -258,11 +258,11 @@ impl Sites {
         }
     }
 
-    /// Returns the seeds that nodes on this machine should use, because a public cluster rejects
-    /// connections over loopback.
+    /// Returns the seeds that nodes on this machine should use instead of loopback. A public
+    /// cluster rejects loopback connections.
     ///
-    /// Another address of the HTTP listener is preferred. If there is none, for example behind a
-    /// reverse proxy, the nodes have to use the public seeds.
+    /// A non-loopback address of the HTTP listener is preferred. If there is none, for example
+    /// behind a reverse proxy, the nodes have to use the public seeds.
     pub(crate) fn loopback_alternatives(&self, cluster: &Cluster) -> Vec<String> {
         let machine = self.machine.lock();
 
@@ -288,7 +288,7 @@ fn is_unverified(seed: &SeedRow) -> bool {
     seed.public_key.is_none() && seed.status != SeedStatus::Refused
 }
 
-/// Returns the public addresses in `candidates` from address families that do not occur in `known`.
+/// Returns the public addresses in `candidates` whose address family is missing from `known`.
 fn ips_of_missing_families(known: &[IpAddr], candidates: impl IntoIterator<Item = IpAddr>) -> Vec<IpAddr> {
     let is_missing = |ip: &IpAddr| known.iter().all(|known| known.is_ipv4() != ip.is_ipv4());
     candidates.into_iter().filter(|ip| addr::is_public(*ip) && is_missing(ip)).collect()

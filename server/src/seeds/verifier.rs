@@ -1,7 +1,8 @@
 //! A background task that periodically challenges each seed to prove that it owns its key.
 //!
 //! The task passes each result to the service, which applies the cluster's rules and updates the
-//! registry. Seeds whose status is already known from a link are not probed.
+//! registry. Seeds whose status is already known from a link (a persistent connection to the seed)
+//! are not probed.
 //!
 //! All connection failures produce the same error after the same delay. This prevents the server
 //! from being used as a port scanner, because open, closed and filtered ports look alike.
@@ -64,7 +65,7 @@ struct Attempt {
     network: (ClusterNetwork, EffectiveNetwork),
     /// The sequence number of the attempt, which is used to rotate through the host's addresses.
     number: usize,
-    /// The timeout of the probe.
+    /// The probe timeout.
     patience: Duration,
     seed_identity: Arc<SeedIdentity>,
     cooldown: Arc<Mutex<ProbeCooldown>>,

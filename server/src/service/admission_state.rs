@@ -1,7 +1,8 @@
 //! Decides whether nodes may join, based on their rows in the registry.
 //!
-//! This module performs no I/O. The joins in a batch are evaluated in memory one at a time, each as
-//! if the earlier ones had already been stored. The resulting writes are collected in [`Changes`].
+//! This module performs no I/O. It evaluates a batch of joins in memory, one at a time, so that
+//! each join sees the effects of the earlier ones. The resulting writes are collected in
+//! [`Changes`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! Checks the credentials of a joining node and stores the join in the registry.
 //!
 //! This module handles first joins, rejoins and certificate renewals. By the time it is called, the
-//! broker has verified that the node holds the private key for its ID. The broker only sends
-//! `welcome` after the join has been committed.
+//! broker has verified that the node holds the private key for its ID. The broker only sends the
+//! `welcome` message after the join has been committed.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::types::token_fault::TokenFault;
 use crate::util::clock::UnixMs;
 use crate::util::random;
 
-/// How long a membership certificate is valid. Online nodes renew their certificates.
+/// How long a membership certificate is valid. Online nodes renew theirs before it expires.
 ///
 /// Peers verify certificates without contacting the server, so a peer that has missed a revocation
 /// may accept the removed node for up to this long.
@@ -32,8 +32,8 @@ pub(crate) const CERTIFICATE_LIFETIME_S: u64 = 24 * 60 * 60;
 /// How long a resume token is valid after the node's last join or renewal. This matches the
 /// lifetime of the certificate.
 ///
-/// Older Meetpoint versions require a resume token from a node that has no other credential. This
-/// version admits registered nodes based on their key alone.
+/// Older Meetpoint versions require a resume token from a node that has no other credential. The
+/// current version admits registered nodes based on their key alone.
 pub(crate) const RESUME_LIFETIME_MS: i64 = CERTIFICATE_LIFETIME_S as i64 * 1000;
 
 /// The result of a successful join or renewal.
@@ -82,8 +82,8 @@ impl Service {
         Ok(Admission { session_token, given_name: admitted.given_name, ..admission })
     }
 
-    /// Computes the expiry time of a new certificate, and issues a STUN credential with the same
-    /// expiry time. Neither outlives the node's pass.
+    /// Computes when a new certificate expires and issues a STUN credential that expires at the
+    /// same time. Neither outlives the node's pass.
     pub(super) async fn admission(
         &self,
         now: UnixMs,
@@ -145,7 +145,7 @@ impl Service {
             Err(rejection) => rejection,
         };
 
-        // Reject unknown nodes using only a read, so that they cannot keep the writer busy.
+        // Reject unknown nodes with a read-only query, so that they put no load on the writer.
         if !self.store.timed(nodes::is_known(self.store.reads(), cluster, &request.node)).await? {
             return Err(rejection);
         }
@@ -180,8 +180,8 @@ impl Service {
         }
     }
 
-    /// Admits a member of a cluster for which this is a foreign server. The broker has already
-    /// verified the node's certificate, and nothing is stored.
+    /// Admits a *visitor*, which is a member of a cluster hosted by another server. The broker has
+    /// already verified the node's certificate, and nothing is stored.
     async fn admit_visitor(
         &self,
         now: UnixMs,
@@ -236,7 +236,7 @@ impl Service {
         Ok(Some(self.mint_for_presence(now, presence, until_unix_s).await?))
     }
 
-    /// Verifies the node's credentials, and returns the one that entitles it to join.
+    /// Verifies the node's credentials and returns the one that entitles it to join.
     ///
     /// The state of a token or secret is not revealed to a node that fails to prove possession of
     /// it.
@@ -282,7 +282,7 @@ impl Service {
         }))
     }
 
-    /// Queues the join for the next write transaction, and waits for the outcome.
+    /// Queues the join for the next write transaction and waits for the outcome.
     async fn store_join(
         &self,
         cluster: ClusterId,

@@ -12,8 +12,9 @@
 //!
 //! When a token becomes invalid, any connections that were opened with it are closed.
 //!
-//! Only token digests are kept in memory, and the digest is all that is retained of a replaced
-//! token. The audit log entry is written first, so a token is never rotated without being audited.
+//! Only token digests are kept in memory. Once a token has been replaced, the server retains
+//! nothing but its digest. The audit log entry is written first, so a token is never rotated
+//! without being audited.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -444,8 +445,8 @@ async fn share(service: &Service, now: UnixMs) {
     if let Err(error) = service.probe(now).await {
         warn!(
             %error,
-            "failed to replicate the new API token; if another server becomes leader, it may still accept \
-             the old token, so replace the token again there"
+            "failed to replicate the new API token; if another server becomes leader, it may still \
+             accept the old token, in which case you must rotate the token again"
         );
     }
 }

@@ -4,9 +4,9 @@
 //! operator approves or denies it. To get on the list, it must hold the token and prove ownership
 //! of its key.
 //!
-//! A pending machine does not keep a connection open, but retries every few seconds. Because the
-//! list is stored in the registry, a pending request survives a restart of either side as well as a
-//! leader change.
+//! A pending machine does not keep a connection open. Instead, it retries every few seconds.
+//! Because the list is stored in the registry, a pending request survives a restart of either side
+//! as well as a leader change.
 
 use std::time::Duration;
 

@@ -1,8 +1,7 @@
-//! An in-memory cache of clusters and their seeds, foreign clusters, and relay keys from the
-//! registry.
+//! An in-memory cache of the registry's clusters, seeds, foreign clusters and relay keys.
 //!
-//! The [publisher](super::publisher) updates the cache after each commit. It is read-only for all
-//! other code.
+//! The [publisher](super::publisher) updates the cache after each commit. All other code has
+//! read-only access.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

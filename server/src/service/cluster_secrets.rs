@@ -1,11 +1,13 @@
-//! Adds, lists and removes cluster secrets, and handles the proofs that are based on them.
+//! Adds, lists and removes cluster secrets, and uses them for mutual authentication between a node
+//! and the server.
 //!
-//! All registered secrets are valid at the same time, and a node sends a proof for every secret
-//! that it holds. This allows a secret to be rotated without disconnecting any nodes: add the new
+//! All registered secrets are valid at the same time, and a node sends a proof (an HMAC) for every
+//! secret it holds. This allows a secret to be rotated without disconnecting any nodes: add the new
 //! secret, distribute it to the nodes, and then remove the old one.
 //!
-//! The registry does not store the secret itself, only a cluster-specific key derived from it. This
-//! key is used to verify a node's HMAC, and could also be used to compute one.
+//! The registry does not store the secret itself, only a cluster-specific key derived from it. The
+//! server uses this key to verify a node's HMAC. Because HMAC keys are symmetric, anyone who
+//! obtains the key could also create a valid proof.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Manages the clusters for which this server is the home server.
+//! Manages this server's own clusters, for which it holds the private key.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,6 +1,6 @@
 //! Service layer errors, and their mapping to REST and wire protocol error codes.
 //!
-//! A use case that rejects a request does not make any changes.
+//! A rejected request never makes any changes.
 
 use meetpoint_proto::{Code, NamePattern, NodeId, NodeName, SeedAddr, SeedName, TokenScope};
 use thiserror::Error;
@@ -137,7 +137,7 @@ pub(crate) enum ServiceError {
          are in sync"
     )]
     PassExpired { ago_s: u64 },
-    #[error("failed to fetch the keys of the pass issuer; run `meetpoint issuers list` for details")]
+    #[error("failed to fetch the pass issuer's keys; run `meetpoint issuers list` for details")]
     KeysUnavailable,
     #[error("this user has been locked out by the operator")]
     LockedOut,

@@ -1,10 +1,11 @@
-//! Persists lease changes from the broker and decisions (write-once values) from nodes.
+//! Persists leases and decisions (write-once values proposed by nodes).
 //!
-//! It also lets an operator list leases and forcibly release them.
+//! This module also lets an operator list leases and forcibly release them.
 //!
 //! The size of the registry stays bounded no matter how many lease names the nodes use. A released
-//! lease is deleted unless it has stored state. If there is no room for a new lease, the released
-//! lease that was least recently acquired is evicted along with its state.
+//! lease is deleted unless it has stored state. When the lease limit is reached, the server makes
+//! room by evicting a released lease along with its state, starting with the least recently
+//! acquired one.
 
 use std::sync::Arc;
 

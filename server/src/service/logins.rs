@@ -1,9 +1,9 @@
-//! Invitations, and the token exchange that gives a machine its own join token during
-//! `meetpoint login`.
+//! Creates invitations and implements the token exchange behind `meetpoint login`, which gives a
+//! machine its own join token.
 //!
-//! The commands that run on a machine join as several different nodes, and most of them use a new
-//! key each time. Invitations and approvals therefore apply to a per-machine token instead of to a
-//! node. Only that machine holds the token, and it can be revoked individually.
+//! Each Meetpoint command on a machine can join as a separate node, and most commands generate a
+//! new key on every run. For this reason, invitations and approvals apply to a per-machine token
+//! rather than to a node. Only that machine holds the token, and it can be revoked individually.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -1,9 +1,10 @@
-//! Name rules and machine replacement for machines that have their own join token.
+//! Enforces naming rules for machines that have their own join token, and handles replacing such a
+//! machine.
 //!
-//! A machine normally uses the name that it logged in with, while the commands that it runs use
-//! temporary names. However, users often log in under the hostname and then run
-//! `meetpoint up --name home`. The first persistent key of a machine may therefore use a different
-//! name, as long as that name does not belong to another machine.
+//! A machine normally joins under the name it was given by `meetpoint login`, and short-lived
+//! commands on it use temporary names. However, users often log in with the hostname and then run
+//! `meetpoint up --name home`. To allow this, a machine's first persistent node may pick any name
+//! that does not belong to another machine.
 
 use meetpoint_broker::AdmitRequest;
 use meetpoint_proto::NodeId;

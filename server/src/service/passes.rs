@@ -151,7 +151,7 @@ async fn replace_pass(
     let before = attestations::find(&mut **tx, cluster, node.as_bytes()).await?;
     if before.pass.is_none() || before.attributes.owner != next.attributes.owner {
         return Err(bad(
-            "the node did not join with a pass for this `sub`; restart the node to switch users",
+            "the node did not join with a pass for the same user (`sub`); restart it to switch users",
         ));
     }
     check_owner(&mut **tx, cluster, &next.attributes).await?;

@@ -5,8 +5,8 @@
 //! takes effect even if the caller has disconnected, and that a change is already in effect when it
 //! is acknowledged.
 //!
-//! Changes are described as rows, independently of the use case that made them, so commits
-//! replicated from another server are published in the same way.
+//! Changes are described in terms of rows rather than the operation that made them, so commits
+//! replicated from another server are published in the same way as local ones.
 //!
 //! This task intentionally never queries the registry. Each commit includes the changed rows, so
 //! the task never waits for SQLite. It exits when the registry writer does.

@@ -1,4 +1,5 @@
-//! Notifies a node's long-lived connections when its registration is no longer valid.
+//! Notifies the tasks that serve a node's long-lived connections when the node's registration is no
+//! longer valid.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

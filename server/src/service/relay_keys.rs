@@ -45,7 +45,7 @@ pub(super) fn sound_secrets(rows: Vec<SecretRow>) -> (Vec<SecretRow>, Vec<Secret
     let sound = rows.into_iter().filter_map(|row| match Secret::new(row.secret.as_bytes()) {
         Ok(secret) => Some((row, secret)),
         Err(error) => {
-            error!(%error, "registry is corrupt; skipping the row of relay_secrets where id = {}", row.id);
+            error!(%error, "registry is corrupt; skipping relay_secrets row with id = {}", row.id);
             None
         }
     });

@@ -1,8 +1,10 @@
 //! Renames a node.
 //!
-//! The new name is tied to the node's key. The node keeps requesting the name that it was started
-//! with, but on each join it is assigned the name chosen by the operator. A node that would reject
-//! a certificate with a different name cannot be renamed, because that would lock it out.
+//! The new name is tied to the node's key. The node keeps requesting its original name, but on each
+//! join the server assigns it the name chosen by the operator.
+//!
+//! Some nodes do not support this and reject a certificate whose name differs from the one they
+//! requested. Renaming such a node would lock it out, so it is not allowed.
 
 use meetpoint_proto::{NodeId, NodeName};
 use serde_json::json;

@@ -2,7 +2,7 @@
 //!
 //! A backup is a single SQLite database. It is a copy of the registry with an extra table for the
 //! keys and tokens from the data directory, so SQLite's integrity check covers the entire backup.
-//! [`data_dir`] replaces the files, and completes the replacement if it was interrupted by a crash.
+//! [`data_dir`] replaces the files and can resume after a crash.
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -99,7 +99,7 @@ pub enum BackupError {
     },
     /// The backup was made by a later version.
     #[error(
-        "{}: backup was created by Meetpoint {version}, and this version is too old to read it \
+        "{}: backup was created by Meetpoint {version} and requires a newer version to read \
          (unsupported {what})",
         path.display()
     )]

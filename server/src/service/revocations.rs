@@ -1,8 +1,9 @@
 //! Removes nodes from a cluster, and allows removed nodes to join again.
 //!
-//! A revocation applies to membership certificates that expire no later than its `until` time. A
-//! certificate that expires later must have been issued after the node was readmitted, so there is
-//! no need to notify anyone when a revocation is lifted.
+//! A revocation only covers membership certificates that expire at or before its `until` time. When
+//! a node is readmitted, it gets a new certificate that expires after that time. The old revocation
+//! does not affect the new certificate, so there is no need to notify anyone when a revocation is
+//! lifted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! recomputed from its approved seeds, and an edit that violates the cluster's rules is rolled
 //! back. After the commit, background tasks pick up the change and verify the seed.
 //!
-//! A server can also register itself as a seed. Such a seed has no effect until an operator
+//! Another server can also register itself as a seed. Such a seed has no effect until an operator
 //! approves it, and a registration can never modify a seed that is already approved.
 
 mod edit;
@@ -40,8 +40,8 @@ pub(crate) struct NewSeed {
     /// The expected seed key. If `None`, the key is pinned the first time the seed is verified.
     pub(crate) public_key: Option<PublicKey>,
     pub(crate) approved: bool,
-    /// The changes to the seed's placement. A field that is `None` keeps its current value, while
-    /// an empty region or a capacity of 0 clears it.
+    /// Changes to the seed's placement (its region and capacity). A field that is `None` keeps its
+    /// current value. To clear a field, use an empty region or a capacity of 0.
     pub(crate) placement: Placement,
 }
 
@@ -203,7 +203,7 @@ impl Service {
                 audit.record(tx, now, &cluster_name, detail).await?;
                 let (seed, is_new) = edited.value;
 
-                // If any of the token checks fails, the edit is rolled back.
+                // If any token check fails, the edit is rolled back.
                 let token = tokens::find(&mut **tx, cluster_id, &token_id)
                     .await?
                     .ok_or(ServiceError::BadToken(TokenFault::Unknown(token_id)))?;
@@ -247,7 +247,9 @@ impl Service {
         }
 
         if !registration.is_signed(by_seed) {
-            return Err(ServiceError::BadRegistration("with the seed's key for this server and cluster"));
+            return Err(ServiceError::BadRegistration(
+                "with the seed's key and addressed to this server and cluster",
+            ));
         }
 
         let found =
@@ -262,9 +264,9 @@ impl Service {
 
     /// Stores the result of verifying a seed.
     ///
-    /// `probed` is the seed as it was when the verification started. The result is discarded if the
-    /// seed has since been deleted, if its address or key has changed, or if its invitation is
-    /// still pending.
+    /// `probed` is a snapshot of the seed from when verification started. The result is discarded
+    /// if the seed has since been deleted, if its address or key has changed, or if its invitation
+    /// is still pending.
     pub(crate) async fn record_seed_check(
         &self,
         now: UnixMs,

@@ -1,6 +1,6 @@
 //! Creates, lists and revokes join tokens.
 //!
-//! A join token is the seed of an Ed25519 key pair, and the server only stores the public key. A
+//! A join token is an Ed25519 private key, and the server only stores the matching public key. A
 //! leaked copy of the registry therefore does not allow anyone to join. With an HMAC, the server
 //! would have to store the same secret that grants access.
 

@@ -1,11 +1,11 @@
-//! Row-based replication, which captures the rows changed by a transaction as a changeset and
-//! applies it on other servers.
+//! Row-based replication. The rows modified by a transaction are captured in a *changeset*, which
+//! is then applied on the other servers.
 //!
 //! Temporary triggers on the writer's connection record the key of every modified row. Just before
 //! the commit, those rows are read once to build the changeset. A server that applies all
 //! changesets in order ends up with identical rows, regardless of the clock, random values or
-//! Meetpoint version that produced them. As a result, use cases and SQL statements do not need to
-//! be aware of replication.
+//! Meetpoint version that produced them. As a result, business logic and SQL statements do not need
+//! to be aware of replication.
 //!
 //! Changesets are applied with foreign keys disabled, because they already include the rows removed
 //! by cascading deletes. A changeset from an older server may have fewer columns, in which case the

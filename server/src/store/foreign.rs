@@ -1,4 +1,4 @@
-//! Stores foreign clusters, which have a different server as their home server.
+//! Stores foreign clusters, which are hosted by another server.
 
 use meetpoint_proto::{ClusterName, PublicKey};
 use sqlx::SqliteExecutor;

@@ -1,4 +1,4 @@
-//! Stores lockouts, which prevent an owner's nodes from joining.
+//! Stores lockouts, which prevent all of a user's nodes from joining.
 
 use sqlx::{SqliteConnection, SqliteExecutor};
 

@@ -1,4 +1,5 @@
-//! Stores nodes and logins that are waiting for operator approval or were recently approved.
+//! Stores the nodes and `meetpoint login` requests that are waiting for operator approval or were
+//! recently approved.
 //!
 //! Expired rows are treated as if they did not exist.
 

@@ -1,5 +1,4 @@
-//! Stores revocations, which record the removed nodes and when their membership certificates
-//! expire.
+//! Stores revocations. Each one records a removed node and when its membership certificate expires.
 
 use meetpoint_proto::{NodeId, NodeName};
 use sqlx::{SqliteConnection, SqliteExecutor};

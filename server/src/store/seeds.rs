@@ -1,7 +1,7 @@
 //! Stores each cluster's seeds in the registry.
 //!
-//! Writing or deleting a seed marks the clusters as changed, so that the cached clusters are
-//! reloaded after the commit. Validation is left to the service.
+//! Writing or deleting a seed marks the clusters as changed, so the cluster cache is reloaded after
+//! the commit. Validation is left to the service layer.
 
 use std::net::IpAddr;
 
@@ -61,7 +61,8 @@ impl SeedRow {
 
     /// Returns whether this is an approved public seed whose identity is still unknown.
     ///
-    /// Such a seed can be confirmed by a node that reaches this server via the seed's address.
+    /// Such a seed is confirmed to be this server if a node connects here through the seed's
+    /// address.
     pub(crate) fn awaits_arrival(&self) -> bool {
         let is_undecided = matches!(self.status, SeedStatus::Unverified | SeedStatus::Down);
         self.approved && self.is_public && self.public_key.is_none() && is_undecided
@@ -241,7 +242,7 @@ pub(crate) async fn record_deleted(
     Ok(())
 }
 
-/// Returns the names stored by [`record_deleted`], and clears them.
+/// Removes and returns the names stored by [`record_deleted`].
 pub(crate) async fn take_deleted(
     db: &mut SqliteConnection,
     cluster: ClusterId,

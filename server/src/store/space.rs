@@ -1,8 +1,8 @@
 //! Limits the disk space used by the registry.
 //!
-//! SQLite does not return space to the file system automatically. It keeps the pages of deleted
-//! rows, and it does not shrink the write-ahead log after the log has grown during a long read such
-//! as a backup.
+//! SQLite does not return space to the file system automatically. It keeps the pages freed by
+//! deleted rows. It also does not shrink the write-ahead log, which can grow large during a long
+//! read such as a backup.
 
 use sqlx::{AssertSqlSafe, SqliteConnection};
 use tracing::{info, warn};

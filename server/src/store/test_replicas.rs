@@ -2,8 +2,8 @@
 //!
 //! One replica is updated only through changesets. A second one receives the same changesets
 //! converted to the oldest schema, as a server running the first Meetpoint version would. Before
-//! each write is applied, both replicas are asserted to contain the same rows as the original
-//! registry.
+//! applying each write, this module asserts that both replicas contain the same rows as the
+//! original registry.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,15 +1,14 @@
-//! The transaction that a use case runs in, which tracks changed rows so that they can be published
-//! after the commit.
+//! A write transaction that tracks changed rows so that they can be published after the commit.
 //!
 //! The server caches some rows in memory (clusters and their seeds, foreign clusters, and relay
 //! users and secrets) and reacts to changes in others (removed nodes, terminated sessions and
 //! leases). The store functions that write these rows also mark them as changed in the transaction,
-//! so a use case cannot forget to do so.
+//! so callers cannot forget to do so.
 //!
 //! The new contents of the marked rows are read within the same transaction and delivered to the
-//! service after the commit, in commit order. Changes are described as rows, independently of the
-//! use case that made them, so commits replicated from another server are published in the same
-//! way.
+//! service after the commit, in commit order. Changes are described in terms of rows rather than
+//! the operation that made them, so commits replicated from another server are published in the
+//! same way as local ones.
 
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};

@@ -1,8 +1,8 @@
 //! Collects metrics and exposes them in the text format requested by the scraper (see [`format`]).
 //!
 //! Infrequent events are counted where they occur ([`instruments`]). The packet path only
-//! increments plain integers in the state machine of each shard. These counters are collected on
-//! each scrape ([`machines`]), so monitoring never delays a packet.
+//! increments plain integers in the state machine of each STUN and TURN thread. Those counters are
+//! collected on each scrape ([`machines`]), so monitoring never delays packets.
 //!
 //! Metric names and labels are part of the server's public interface. A test checks them against
 //! the Grafana dashboard and the alert rules in `docker/`.

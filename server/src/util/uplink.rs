@@ -1,4 +1,4 @@
-//! Determines the addresses at which other hosts can reach this machine, based on its interfaces
+//! Determines which addresses other hosts can use to reach this machine, based on its interfaces
 //! and routes.
 
 use std::fs::read_to_string;

@@ -2,7 +2,7 @@
 //!
 //! The service runs as a dedicated user, but root may restore a backup or start the server once to
 //! try it out. Files written by root must be handed over to the directory's owner, or the service
-//! cannot open them.
+//! will not be able to open them.
 
 use std::fs::{self, File, Metadata};
 use std::io;

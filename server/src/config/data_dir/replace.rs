@@ -2,10 +2,10 @@
 //! or the new contents.
 //!
 //! The directory itself cannot be renamed, because it may be a mount point. Instead, the new files
-//! are written to [`DRAFT`], which is discarded after a crash. Renaming it to [`READY`] is the
-//! commit point. The old files are then moved to [`KEPT`], and the new files are moved into place.
-//! If a crash occurs after the commit point, the next process that opens the directory completes
-//! the replacement.
+//! are staged in the [`DRAFT`] subdirectory, which is discarded if the process crashes. Renaming
+//! [`DRAFT`] to [`READY`] is the commit point. The old files are then moved to [`KEPT`], and the
+//! new files are moved into place. If a crash occurs after the commit point, the next process that
+//! opens the directory completes the replacement.
 
 use std::fs;
 use std::io::{self, Write};

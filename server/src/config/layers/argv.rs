@@ -1,5 +1,5 @@
-//! Normalizes a command line before parsing, by trimming whitespace around values and removing
-//! flags with empty values.
+//! Normalizes a command line before parsing by trimming whitespace around values and removing flags
+//! with empty values.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

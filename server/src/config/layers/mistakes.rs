@@ -1,5 +1,6 @@
-//! Detects common typing mistakes in a rejected value. A flag's own parser only reports what it
-//! expected.
+//! Detects common typos in a flag value that failed to parse.
+//!
+//! This improves on the error from the flag's own parser, which only describes the expected format.
 
 use clap::error::{ContextKind, ContextValue};
 

@@ -1,7 +1,8 @@
 //! Expands and validates paths in settings.
 //!
-//! Paths from a service's environment or the configuration file have not been processed by a shell,
-//! and a misinterpreted `--data` would start an empty server with a new key. A path that exists is
+//! Paths in a service's environment or in the configuration file do not go through shell expansion,
+//! so they may contain a literal `~` or stray quotes. Taking such a `--data` path literally would
+//! start the server in a new, empty directory with a new key. If a path already exists, it is
 //! always used exactly as written.
 
 use std::any::TypeId;
@@ -43,8 +44,8 @@ pub(super) fn check(text: &str) -> Result<(), String> {
     let mistake = if has_comment(&missing) {
         COMMENT
     } else if missing.contains(char::is_control) {
-        "the path contains a control character; use single quotes in TOML, where \\t and \\n in double \
-         quotes are escape sequences"
+        "the path contains a control character; in TOML, put paths in single quotes, because \
+         double quotes turn \\t and \\n into control characters"
     } else if missing.starts_with(['~', '$', '%']) || missing.contains("${") {
         "variables and `~user` are not expanded here; use the full path"
     } else if missing.starts_with(['"', '\'', '\u{2018}', '\u{201C}', '\u{201E}']) || missing.ends_with('"') {

@@ -1,4 +1,4 @@
-//! Reports certificates that are overdue for renewal or issuance and need the operator's attention.
+//! Warns the operator about certificates that should have been issued or renewed by now.
 
 use super::Identity;
 use crate::util::clock::UnixMs;

@@ -1,7 +1,7 @@
-//! Reloads the certificate when its files change, and logs any warnings about it.
+//! Reloads the certificate when its files change and logs any certificate warnings.
 //!
-//! This is needed because certificate renewal tools only replace the files. Reloads requested by
-//! the operator are handled in [`crate::lifecycle::config_reload`].
+//! Certificate renewal tools replace the files without notifying the server, so it has to watch for
+//! changes. Reloads requested by the operator are handled in [`crate::lifecycle::config_reload`].
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;

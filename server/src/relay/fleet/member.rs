@@ -1,10 +1,10 @@
-//! The leader's handle to one relay, which sends it requests, stores its latest report and detects
-//! when it stops responding.
+//! The leader's handle to a single relay. It sends requests to the relay, stores the latest status
+//! report, and detects when the relay stops responding.
 //!
 //! Any data received from a relay shows that it is alive, so a response that is queued behind other
 //! data does not cause a timeout. The timeout grows with the latency of the slowest recent
-//! response. It is measured in timer ticks instead of elapsed time, so that a pause in this process
-//! is not mistaken for a relay failure.
+//! response. Timeouts are counted in timer ticks instead of elapsed time, so that a pause in this
+//! process is not mistaken for a relay failure.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

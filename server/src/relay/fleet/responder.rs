@@ -1,7 +1,7 @@
-//! Handles fleet requests on the relay side.
+//! Handles the management requests that are sent to this machine's relay.
 //!
-//! Requests come either from the leader of this deployment, or from a home server that uses this
-//! relay as a guest.
+//! Requests come either from the leader of this deployment, or from a *guest*, which is another
+//! server that uses this machine as a seed.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,9 +1,10 @@
-//! Manages the credentials, restrictions and traffic usage of relay users on a seed.
+//! Manages credentials, restrictions (revocations and exhausted quotas) and traffic accounting for
+//! the users of a seed's relay.
 //!
 //! On a seed, a user is identified as `PSEUDONYM/USER`, where the pseudonym is a keyed hash that
 //! the seed cannot compute. As a result, a seed can only report sessions and traffic for users who
-//! have actually connected to it. Restrictions contain only pseudonyms, so they do not reveal the
-//! names of any other users.
+//! have actually connected to it. The restrictions sent to a seed contain only pseudonyms, so the
+//! seed does not learn the names of any other users.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

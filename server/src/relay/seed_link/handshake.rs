@@ -2,7 +2,7 @@
 //!
 //! The seed always acts as the TLS server, regardless of which side opened the connection.
 //! Certificates are not verified. Instead, each side signs the channel binding of the connection,
-//! so a man in the middle cannot forward the signature to another connection.
+//! so a man in the middle cannot replay the signature on another connection.
 //!
 //! The home server first proves that it holds the cluster key. Only then does the seed reveal its
 //! own public key and the secret from which its relay credentials are derived. Finally, the home

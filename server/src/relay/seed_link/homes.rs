@@ -1,10 +1,11 @@
 //! The seed side of a link, which makes this machine's STUN server and relay available to home
 //! servers.
 //!
-//! A foreign server has its own nodes and may serve several clusters. Each home server therefore
-//! claims the sessions of its nodes, and only receives the STUN observations for those sessions. An
-//! observation can arrive before the corresponding claim, so the most recent unclaimed observations
-//! are buffered.
+//! When the seed is a full server, it has nodes of its own and may serve several clusters, so it
+//! needs to know where to send each STUN observation (a node's source address or new allocation).
+//! Each home server *claims* the sessions of its own nodes and only receives observations for those
+//! sessions. Because an observation can arrive before the matching claim, the most recent unclaimed
+//! observations are buffered.
 
 use std::collections::BTreeMap;
 use std::io;

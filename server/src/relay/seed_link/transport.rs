@@ -1,7 +1,7 @@
 //! Opens the connection that carries a seed link.
 //!
-//! It is an HTTPS connection to the remote side's regular port, upgraded in the same way as a
-//! WebSocket.
+//! The link uses an HTTPS connection to the remote side's regular port, upgraded in the same way as
+//! a WebSocket.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -121,7 +121,7 @@ async fn upgrade(to: &SeedAddr, tcp: impl ByteStream + 'static, path: &str) -> i
             StatusCode::SWITCHING_PROTOCOLS => upgraded(hyper::upgrade::on(response)).await,
             StatusCode::NOT_FOUND => Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                "the server at this address does not accept a link for this cluster (404 Not Found)",
+                "the server at this address does not accept seed links for this cluster (404 Not Found)",
             )),
             status => Err(io::Error::other(format!("link request failed with status {status}"))),
         }

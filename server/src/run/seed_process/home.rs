@@ -1,5 +1,5 @@
-//! Maintains the link between an invited seed and its home server, regardless of which side opens
-//! it.
+//! Maintains the link between an invited seed and its home server, regardless of which side
+//! initiates the connection.
 
 use std::net::IpAddr;
 use std::time::Duration;

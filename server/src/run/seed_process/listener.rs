@@ -2,8 +2,8 @@
 //!
 //! TLS connections are forwarded to the home server without being decrypted, unless the
 //! `ClientHello` offers the seed link protocol or lists TURN first in ALPN. Plain HTTP is never
-//! forwarded, because the seed would be able to read it. Over plain HTTP, the seed only serves its
-//! health checks.
+//! forwarded, because the seed would be able to read the traffic. The seed only uses plain HTTP to
+//! serve its health endpoints.
 
 use std::convert::Infallible;
 use std::io::{self, Cursor};

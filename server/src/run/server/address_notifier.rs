@@ -1,7 +1,7 @@
 //! Notifies nodes when the addresses of this server change.
 //!
-//! It also warns the operator if the hostname of this server's own seed resolves to a different
-//! address.
+//! This task also warns the operator if the hostname configured as this server's seed address no
+//! longer resolves to this server.
 
 use std::sync::Arc;
 use std::time::Duration;

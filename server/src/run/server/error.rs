@@ -106,10 +106,10 @@ pub enum RunError {
     Stuck,
     /// This server has founded a Raft group of its own, while another group still counts it as a member.
     #[error(
-        "this server created a new Raft group because it was started without --join on an empty or restored \
-         data directory, but other servers still expect a member of their group at this address. To keep \
-         this server's data, stop the other servers and restart this one. To join their group instead, {}, \
-         and restart with --join and an empty data directory",
+        "this server created a new Raft group because it was started without --join on an empty or \
+         restored data directory, but other servers still list this address as a member of their \
+         existing group. To keep this server's data, stop the other servers and restart this one. \
+         To join their group instead, {}, and restart with --join and an empty data directory",
         MoveAside("the data directory")
     )]
     SecondService,

@@ -1,7 +1,7 @@
 //! Collects relay traffic counters from all servers and stores them in the registry.
 //!
-//! A relay reports each byte only once. Traffic is therefore never counted twice, but a report is
-//! lost if the leader fails before committing it.
+//! Relays report each byte only once, so traffic is never double-counted. The trade-off is that a
+//! report is lost if the leader fails before committing it.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The steps of server startup.
 //!
-//! These determine the cluster's network type, register the cluster and its seeds, and build the
-//! settings for each component.
+//! These steps determine the cluster's network type, register the cluster and its seeds, and build
+//! the settings for each component.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -144,9 +144,7 @@ pub(super) async fn establish(
     service::establish_others(store, now, &verdict.seeds).await?;
     established.map_err(|error| match error {
         ServiceError::ClusterRule(code) => {
-            let reason =
-                "considering both the seeds given on the command line and those registered through the API"
-                    .to_owned();
+            let reason = "based on the seeds from both the command line and the API".to_owned();
             ConfigError::Cluster { kind, code, reason }.into()
         }
         error => StartError::from(error),
@@ -188,8 +186,8 @@ pub(super) async fn open_service(
         service.limit_cluster(now, &Actor::SERVER, DEFAULT_CLUSTER, Some(admit_relayed), None).await?;
     } else if service.cluster(DEFAULT_CLUSTER).is_ok_and(|cluster| cluster.limits.admit_relayed) {
         info!(
-            "nodes without UDP connectivity are allowed to join, as configured earlier; use \
-             --admit-relayed=false to disable this"
+            "nodes without UDP connectivity are allowed to join (setting kept from a previous \
+             run); use --admit-relayed=false to disable this"
         );
     }
     Ok(Arc::new(service))

@@ -1,7 +1,7 @@
 //! Periodically removes expired data.
 //!
-//! This includes relay secrets that are no longer needed by any credential, ephemeral nodes that
-//! did not reconnect after a restart, old audit log entries, and expired add-on data.
+//! This includes relay secrets that no credential depends on anymore, ephemeral nodes that did not
+//! reconnect after a restart, old audit log entries, and expired add-on data.
 
 use std::time::Duration;
 

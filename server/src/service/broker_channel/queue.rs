@@ -1,7 +1,7 @@
 //! A bounded single-producer queue that does not allocate any slots while it is empty.
 //!
-//! Tokio's channels keep blocks of 32 slots allocated, which adds up because every node has its own
-//! queue.
+//! Tokio's channels keep blocks of 32 slots allocated, and that overhead adds up when every node
+//! has its own queue.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -1,9 +1,11 @@
 //! Fetches the public keys of issuers that are configured with a JWKS URL.
 //!
 //! The most recently fetched keys are stored in the registry, so they remain available during a
-//! backend outage, even after a restart or a leader change. If a pass (JWT) is not signed by any
-//! known key, it waits for the next fetch instead of being rejected. This way, an attacker cannot
-//! use forged passes to prevent a new key from being picked up.
+//! backend outage, even after a restart or a leader change.
+//!
+//! Fetches are rate limited. If a pass (JWT) is not signed by any known key, verification waits for
+//! the next fetch instead of failing immediately. Otherwise, an attacker could exhaust the rate
+//! limit with forged passes and get valid passes rejected after a key rotation.
 
 use std::error::Error;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Verifies JWT signatures using `ring`.
 //!
-//! The JWT library's crypto provider is a process-wide setting, so this crate leaves it free for an
-//! application that embeds the server.
+//! This crate avoids the JWT library's crypto provider because it is a process-wide setting.
+//! Applications that embed the server remain free to choose their own.
 
 use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::Algorithm;

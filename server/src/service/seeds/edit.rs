@@ -44,14 +44,13 @@ pub(in crate::service) struct Edited<T> {
 }
 
 impl<T> Edited<T> {
-    /// Returns a seed as it is after the edit, or its last state if the edit deleted it.
+    /// Returns the updated seed, or its previous state if the edit deleted it.
     pub(super) fn seed(&self, name: &SeedName) -> Option<&SeedRow> {
         [&self.after, &self.before].into_iter().find_map(|seeds| seeds.get(&registered_name(seeds, name)))
     }
 }
 
-/// Returns the spelling under which a seed is registered, or `name` itself if there is no such
-/// seed.
+/// Returns a seed's name in its registered casing, or `name` itself if there is no such seed.
 ///
 /// Names are compared case-insensitively, but an exact match is preferred.
 pub(in crate::service) fn registered_name(seeds: &Seeds, name: &SeedName) -> SeedName {
@@ -113,7 +112,8 @@ fn check_rules(
     }
 }
 
-/// Returns the initial row for a seed at `addr`, given the existing row with that name, if any.
+/// Returns the initial row for a seed at `addr`. `before` is the existing row with the same name,
+/// if any.
 ///
 /// If the host and port are unchanged, the existing row is reused. Otherwise, the seed starts out
 /// unapproved and unverified, and only the fields that do not depend on its address are kept.
@@ -253,8 +253,8 @@ pub(super) fn register(
         }
 
         if known.approved || known.origin != SeedOrigin::Own {
-            // Only an operator may modify this seed. The server may repeat its registration, but
-            // not change it.
+            // Only an operator may modify this seed. The registering server may resend its
+            // registration but cannot change it.
             if !is_same_endpoint(&known.addr, &addr) || known.declared != declared {
                 return Err(ServiceError::SeedApproved(addr.name));
             }
@@ -286,7 +286,7 @@ pub(super) fn register(
     Ok((row, is_new))
 }
 
-/// Returns a copy of `seed` that is updated with the result of a verification.
+/// Returns a copy of `seed` with the verification result applied.
 pub(super) fn with_check_result(
     kind: ClusterNetwork,
     seeds: &Seeds,
@@ -322,7 +322,7 @@ pub(super) fn with_check_result(
     row
 }
 
-/// Checks the addresses that a seed's host currently resolves to against its declared network type
+/// Checks that a seed's currently resolved addresses are consistent with its declared network type
 /// and the cluster's rules.
 fn check_resolved_ips(
     kind: ClusterNetwork,

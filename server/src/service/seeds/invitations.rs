@@ -1,9 +1,9 @@
-//! Creates seed invitations, and decides whether to accept a link from a seed.
+//! Creates seed invitations and decides whether to accept a link from a seed.
 //!
-//! An invitation is a single-use join token with the `seed` scope that is valid for one seed name.
-//! Unlike other tokens with that scope, it implies the operator's approval. The seed generates its
-//! own key, which is pinned when the first link is established. Until then, the seed is not counted
-//! as one of the cluster's seeds.
+//! An invitation is a single-use join token that has the `seed` scope and is tied to one seed name.
+//! Unlike a seed that uses an ordinary token with that scope, an invited seed does not need
+//! separate approval. The seed generates its own key, which is pinned when the first link is
+//! established. Until then, the seed is not counted as one of the cluster's seeds.
 
 use std::net::IpAddr;
 use std::time::Duration;

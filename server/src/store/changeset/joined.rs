@@ -1,8 +1,9 @@
 //! Merges the changesets from a burst of joins into one that contains only the final version of
 //! each row.
 //!
-//! Applying them individually would rewrite the same database pages many times, and would write a
-//! node's row a second time once its network class has been measured.
+//! Applying the changesets individually would rewrite the same database pages many times. It would
+//! also write each node's row twice: once for the join, and again when its network class is
+//! determined.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +42,7 @@ impl JoinedChangesets {
             let at = self.part_for(part);
             let rows = &mut self.changeset[at].rows;
             for row in &part.rows {
-                let key = postcard::to_allocvec(&key_of(part, table, row)).expect("values are serialised");
+                let key = postcard::to_allocvec(&key_of(part, table, row)).expect("values always serialize");
                 let place = *self.places.entry((name, key)).or_insert(rows.len());
                 match rows.get_mut(place) {
                     Some(earlier) => earlier.clone_from(row),

@@ -99,8 +99,8 @@ impl Frame {
             cluster: cluster.map(ClusterName::as_str),
         };
         // The JSON is a single line: the compact form adds no line breaks, and those in strings are escaped.
-        #[allow(clippy::expect_used, reason = "plain fields and no failing serializer")]
-        let json = serde_json::to_string(&envelope).expect("events always serialise");
+        #[allow(clippy::expect_used, reason = "serializing plain fields cannot fail")]
+        let json = serde_json::to_string(&envelope).expect("events always serialize");
         let mut text = String::with_capacity(json.len() + 80);
         // Writing to a string can't fail.
         let _ = write!(text, "id: {id}\nevent: {}\ndata: ", kind.as_str());

@@ -6,11 +6,11 @@
 //! Every label value comes from a small set of constants. Names, IDs, addresses and other
 //! client-controlled values are never used as labels, so the number of time series is bounded.
 //!
-//! Counters are initialized to zero at startup. Prometheus does not detect an increase in a series
-//! that starts at 1, so an alert would otherwise miss the first occurrence, and a ratio has no
-//! value while either operand is missing. HTTP request counters are the exception, because there is
-//! one series for each combination of route, method and status, and most of them would stay at zero
-//! forever.
+//! Counters are initialized to zero at startup. Otherwise, a series would first appear with the
+//! value 1, which Prometheus does not count as an increase, and alerts would miss the first
+//! occurrence. Ratios would also be undefined until both series existed. HTTP request counters are
+//! the exception, because there is one series for each combination of route, method and status, and
+//! most of them would stay at zero forever.
 
 use std::sync::Arc;
 use std::time::Duration;

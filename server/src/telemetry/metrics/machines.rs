@@ -65,9 +65,9 @@ pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     registry.register("relay_kernel_packets", help, in_kernel);
     let help = "Datagrams dropped by the relay, by reason";
     counters(registry, "relay_dropped", help, relays().flat_map(not_relayed));
-    let help = "TURN requests rejected for exceeding a quota, by quota";
+    let help = "TURN requests rejected for exceeding a quota, by quota type";
     counters(registry, "relay_quota_refusals", help, relays().flat_map(refused));
-    let help = "STUN and TURN requests with invalid credentials by reason, excluding requests from nodes";
+    let help = "STUN and TURN requests with invalid credentials, by reason (excludes requests from nodes)";
     counters(registry, "relay_failed_logins", help, all().flat_map(failed_logins));
     let ended: u64 = relays().map(|relay| relay.ended).sum();
     counters(
