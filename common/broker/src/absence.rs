@@ -2,10 +2,10 @@
 //!
 //! Peer-to-peer connections survive the loss of a control connection, and a node that leaves
 //! gracefully may still be delivering its remaining data. An offline node therefore keeps its
-//! permits for a grace period.
+//! permits (the actions that it and each peer may perform on each other) for a grace period.
 //!
-//! The broker remembers the node even after the grace period, so that it can update peers that were
-//! offline themselves in the meantime.
+//! The broker still remembers the node after the grace period ends. A peer that was also offline at
+//! that point can then be sent the updated permit when it reconnects.
 
 use std::time::{Duration, Instant};
 

@@ -1,12 +1,11 @@
 //! Tracks nodes that stay online by sending periodic announcements instead of holding a control
 //! connection.
 //!
-//! This is intended for storage nodes that only use HTTP. The broker does not treat such a node as
-//! a member: it never sends messages to it or introduces it to peers.
+//! This is intended for storage nodes that only use HTTP. Such a node is not a member of the
+//! broker, so it never receives messages and is never introduced to peers.
 //!
 //! A node with a control connection can send announcements too. In that case, the connection
-//! determines whether the node is online, and this module only stores the information in the
-//! announcement.
+//! determines whether the node is online, and this module only stores the announcement's contents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,5 +1,5 @@
-//! Selects the candidate addresses that a node receives for its peer, and the range of ports that
-//! it may guess.
+//! Selects which of a node's candidate addresses are shared with a peer, and which port range the
+//! peer should try if the node is behind a symmetric NAT.
 //!
 //! A public address is only shared if the server has observed the node at that IP address. This
 //! prevents a node from directing its peers' traffic at a third party. Private addresses are always
@@ -18,19 +18,18 @@ use crate::Broker;
 use crate::source::same_site;
 use crate::state::Presence;
 
-/// The prefix length that two IPv4 addresses in the same private network are assumed to share. This
-/// is the typical size of a cloud network.
+/// The assumed prefix length of a private IPv4 network. A /16 is the typical size of a cloud VPC.
 const PRIVATE_PREFIX_V4: u32 = 16;
-/// The prefix length that the unique local IPv6 addresses of one site share (RFC 4193).
+/// The length of the site prefix in a unique local IPv6 address (RFC 4193).
 const PRIVATE_PREFIX_V6: u32 = 48;
-/// The lowest port that is guessed. NATs do not assign well-known ports (RFC 4787, REQ-3).
+/// The lowest port to try when guessing. NATs do not assign well-known ports (RFC 4787, REQ-3).
 const FIRST_PORT: u16 = 1_024;
 
 impl Broker {
     /// Sets the private networks that can reach each other.
     ///
-    /// If the list is empty, two private addresses are assumed to be able to reach each other when
-    /// they share a prefix.
+    /// If the list is empty, private addresses that share a prefix are assumed to be mutually
+    /// reachable.
     #[must_use]
     pub fn with_private_networks(self, private_networks: Vec<RangeInclusive<IpAddr>>) -> Self {
         Self { private_networks, ..self }
@@ -89,8 +88,9 @@ impl Broker {
         if is_same_site || (node.is_inside && recipient.is_inside && !candidates.is_empty()) {
             candidates.extend(local_hosts.map(host));
         } else if !candidates.is_empty() || !node.relays.is_empty() || node.relay_allocation.is_some() {
-            // A route to these addresses is only a guess, so they must not be enough to trigger an
-            // introduction by themselves.
+            // The recipient may not actually have a route to these addresses, so they are only
+            // added if the node has another candidate or a relay. They must not trigger an
+            // introduction on their own.
             candidates.extend(local_hosts.filter(|addr| self.may_have_route(recipient, addr.ip())).map(host));
         }
 
@@ -103,8 +103,8 @@ impl Broker {
     fn may_have_route(&self, from: &Presence, ip: IpAddr) -> bool {
         let mut own_ips = from.hosts.iter().map(SocketAddr::ip);
 
-        // An address that both nodes have cannot lead to the peer. For example, every Docker host
-        // has 172.17.0.1.
+        // If both nodes have the same address, packets sent to it never reach the peer. For
+        // example, every Docker host has 172.17.0.1.
         if ip.is_loopback() || own_ips.clone().any(|own| own == ip) {
             return false;
         }
@@ -145,7 +145,8 @@ pub(crate) fn window(effective: EffectiveNetwork, node: &Presence) -> Option<Por
         Allocator::Sequential { delta, newest } => {
             (newest.checked_add(delta)?, newest.saturating_add(delta.saturating_mul(MAX_GUESSED_PORTS)))
         }
-        // The node has only seen part of the block, so extend the range in both directions.
+        // The node has only seen part of the NAT's port block, so extend the range in both
+        // directions.
         Allocator::Block { first, last } => {
             let margin = MAX_GUESSED_PORTS.saturating_sub(last.saturating_sub(first)) / 2;
             (first.saturating_sub(margin).max(FIRST_PORT), last.saturating_add(margin))

@@ -1,7 +1,7 @@
 //! Handles the creation, reconfiguration and removal of clusters.
 //!
-//! When adding or deleting a seed changes a cluster's effective network type, this module reapplies
-//! the admission rules to the members that are already connected.
+//! Adding or deleting a seed can change a cluster's effective network type (PUBLIC or PRIVATE).
+//! When that happens, this module reapplies the admission rules to all connected members.
 
 use std::time::Instant;
 
@@ -16,7 +16,7 @@ impl Broker {
     /// Adds a cluster or updates its configuration.
     ///
     /// If the effective network type changes, all members are reevaluated. If only `admit_relayed`
-    /// changes, just the members that are affected by that setting are reevaluated.
+    /// changes, reevaluation is limited to the members it affects.
     pub(crate) fn set_cluster(&mut self, now: Instant, config: ClusterConfig) {
         let Some(cluster) = self.clusters.get_mut(&config.name) else {
             let mut cluster = Cluster::new(config);

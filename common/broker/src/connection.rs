@@ -1,7 +1,7 @@
 //! The lifecycle of a control connection.
 //!
-//! This module checks which messages are allowed in each phase of a connection, and cleans up when
-//! the connection closes.
+//! This module checks which messages are allowed in each phase of a connection and cleans up when
+//! it closes.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -4,14 +4,15 @@
 //! When a second process joins with the key of a connected member, it is usually the same machine
 //! after a restart. However, it can also be a different machine with a cloned disk, in which case
 //! the two would keep replacing each other forever. The broker therefore pings the existing member
-//! first. If the member responds, it stays and the second process is rejected. If it does not
-//! respond, its machine has crashed or lost connectivity, and the second process is admitted.
+//! first. If the member responds, it keeps its session and the second process is rejected.
+//! Otherwise, the broker assumes that the member has crashed or lost connectivity and admits the
+//! second process.
 //!
 //! A process that is merely reconnecting replaces its previous connection immediately. It is
 //! recognized by its instance ID or, if it runs an older Meetpoint version, by its resume token.
 //!
-//! The same check applies to the name of an ephemeral member. Because its key does not outlive its
-//! process, such a member keeps its name only for as long as it responds.
+//! Name conflicts with an ephemeral member are resolved the same way. An ephemeral member's key is
+//! lost when its process exits, so its name is only reserved while it responds to pings.
 
 use std::time::{Duration, Instant};
 

@@ -1,12 +1,12 @@
-//! The peer directory, which is the list of online members that is sent to every member.
+//! The peer directory: the list of online members that every member receives.
 //!
 //! The size of the directory is limited by
 //! [`Limits::announced_peers`](crate::Limits::announced_peers). Members that are not listed can
 //! still be looked up by name or ID.
 //!
-//! Changes are pushed immediately to a limited number of subscribers, and the remaining members
-//! receive them later (see [`lagging`]). The number of messages per join is therefore bounded,
-//! regardless of the size of the cluster. A message that goes to many members is encoded only once.
+//! Changes are pushed immediately to a limited number of members, called *subscribers*. The rest
+//! receive them later (see [`lagging`]). This bounds the number of messages per join, regardless of
+//! cluster size. A message that goes to many members is encoded only once.
 
 mod lagging;
 

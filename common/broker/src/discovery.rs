@@ -1,9 +1,10 @@
 //! Classifies a member using STUN.
 //!
-//! The broker waits until the member's address has been observed, requests dial-backs to test
-//! whether it is reachable, and derives the class from the results.
+//! Once the member's address has been observed, the broker tests whether it is reachable by
+//! requesting *dial-backs*: nonces sent from an address that the member has never contacted. The
+//! results determine the member's network class.
 //!
-//! A proof of reachability applies to an address, not to a node, so the nonce of each dial-back is
+//! Reachability is proven for an address rather than a node, so the nonce of each dial-back is
 //! stored together with its destination. If the address changes, the class is downgraded
 //! immediately, and reachability must be proven again for the new address.
 

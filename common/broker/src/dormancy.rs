@@ -1,8 +1,9 @@
 //! Handling of dormant members, which are asleep and maintain only their control connection.
 //!
-//! A dormant member keeps its class. It receives no introductions, dial-backs or directory updates,
-//! and is not used as a witness for dial-backs. Admission deadlines keep running during dormancy,
-//! so the broker wakes a member that still has to complete its classification.
+//! A dormant member keeps its network class. It receives no introductions, directory updates or
+//! dial-backs (reachability tests), and is never asked to send a dial-back to another node.
+//! Admission deadlines keep running during dormancy, so the broker wakes any member that has not
+//! finished classification.
 
 use std::time::Instant;
 

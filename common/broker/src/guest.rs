@@ -1,7 +1,8 @@
-//! Admission of the guests of a peer introducer.
+//! Admits guests to a peer introducer.
 //!
-//! While no server is reachable, guests become members of the introducer's broker without going
-//! through the join handshake.
+//! When no server is reachable, a publicly reachable node can introduce its peers to each other.
+//! These peers are its *guests*. They become members of that node's broker without going through
+//! the join handshake.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -6,10 +6,10 @@
 //! because its signature identifies it. Once the registry has stored the join, the broker sends
 //! `welcome` and starts the session.
 //!
-//! A foreign server only knows the cluster's public key, so it admits a node based on the node's
-//! membership certificate. Such a node is called a *visitor*. A foreign server never receives
-//! proofs of tokens or secrets and does not issue certificates. It closes a visitor's session when
-//! the certificate expires.
+//! A *foreign server* has the cluster's public key but not its private key. It only admits nodes
+//! that already have a membership certificate, which are called *visitors*. A foreign server never
+//! receives proofs for join tokens or cluster secrets and does not issue certificates. It closes a
+//! visitor's session when the certificate expires.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -36,7 +36,7 @@ use crate::passes::check_length;
 use crate::state::{Cluster, Joining, Phase, Presence, Rights, Timer};
 use crate::{Broker, millis};
 
-/// How long a node that is waiting for approval should wait before it tries again.
+/// The retry delay for a node that is awaiting approval.
 const APPROVAL_RETRY_MS: u64 = 5_000;
 
 impl Broker {
@@ -97,10 +97,10 @@ impl Broker {
         }
     }
 
-    /// Returns the registered spelling of a cluster name, or `text` itself if no cluster matches.
+    /// Returns a cluster's name with its registered casing, or `text` itself if no cluster matches.
     ///
-    /// The result is only used in the error. A different spelling cannot be accepted, because nodes
-    /// sign the name and derive secrets from it.
+    /// The result is only used in the error detail. A name with different casing cannot simply be
+    /// accepted, because nodes sign the exact name and derive keys from it.
     fn registered_cluster_name<'a>(&'a self, text: &'a str) -> &'a str {
         let mut names = self.clusters.keys().map(ClusterName::as_str);
         names.find(|name| is_same_name(name, text)).unwrap_or(text)
@@ -145,7 +145,7 @@ impl Broker {
         }
     }
 
-    /// Handles a `proof` message, and continues with admission if it is valid.
+    /// Handles a `proof` message. If the proof is valid, admission continues.
     pub(crate) fn proof(&mut self, now: Instant, conn: ConnId, proof: Proof) {
         let Some(state) = self.conns.get_mut(&conn) else { return };
         let Phase::Challenged(mut joining) = std::mem::replace(&mut state.phase, Phase::Greeting) else {
@@ -208,8 +208,8 @@ impl Broker {
         self.outputs.push_back(Output::Admit(Box::new(request)));
     }
 
-    /// Runs the checks on a proof that do not need the registry, and returns the credentials that
-    /// the node has presented.
+    /// Verifies as much of a proof as possible without the registry and returns the credentials the
+    /// node presented.
     fn check_proof(
         &self,
         now: Instant,
@@ -230,7 +230,8 @@ impl Broker {
             return Err(Refusal::new(Code::Removed));
         }
 
-        // A node that is already online only replaces its session, so the limits do not apply.
+        // The limits do not apply to a node that is already online, since it is only replacing its
+        // own session.
         let is_online = cluster.members.contains_key(&node);
         if self.is_full() && !is_online {
             return Err(self.full_refusal());
@@ -287,8 +288,7 @@ impl Broker {
         }
     }
 
-    /// Overrides the name that a joining node requested with the name assigned by the registry, if
-    /// any.
+    /// Replaces a joining node's requested name if the registry has assigned it one.
     pub(crate) fn assign_name(&mut self, conn: ConnId, name: Option<NodeName>) {
         let phase = self.conns.get_mut(&conn).map(|state| &mut state.phase);
         if let (Some(Phase::Admitting(joining)), Some(name)) = (phase, name) {
@@ -296,7 +296,7 @@ impl Broker {
         }
     }
 
-    /// Handles a join that the registry has stored, by sending `welcome` and starting the session.
+    /// Sends `welcome` and starts the session once the registry has stored the join.
     pub(crate) fn admitted(
         &mut self,
         now: Instant,
@@ -380,8 +380,8 @@ impl Broker {
         let Some(cluster) = self.clusters.get(&joining.cluster) else { return };
 
         let same_node = cluster.members.get(&joining.hello.node_id).copied();
-        // The registry has just assigned the name to this node, so any other node that is still
-        // using it has lost it.
+        // The registry has just assigned the name to this node, so any other node still using that
+        // name must be disconnected.
         let same_name = cluster.names.holder(&joining.name);
         for old in [same_node, same_name].into_iter().flatten() {
             self.close(now, old, Refusal::new(Code::Replaced));
@@ -439,7 +439,7 @@ impl Broker {
         self.send_directory(conn);
         self.plan_lag_search(now, &name);
 
-        // If the class is already known, applying the ruling announces the node together with it.
+        // If the class is already known, `apply_ruling` announces the node along with its class.
         if ruling.class().is_none() {
             self.announce(conn);
         }
@@ -494,7 +494,7 @@ fn admission_proof(joining: &Joining, proof: Proof) -> Result<Option<AdmissionPr
     Ok(Some(AdmissionProof { transcript, resume: *resume, token, secrets }))
 }
 
-/// Verifies a visitor's membership certificate, and returns its expiry time in Unix seconds.
+/// Verifies a visitor's membership certificate and returns its expiry time in Unix seconds.
 fn check_visitor(joining: &Joining, home: &PublicKey, now_unix_s: u64) -> Result<u64, Refusal> {
     let text = joining.hello.certificate.as_ref().ok_or_else(|| Refusal::new(Code::NotHome))?;
     let certificate = Certificate::verify(text, home, now_unix_s).map_err(|error| {

@@ -3,9 +3,9 @@
 //! A node's `welcome` message includes the behavior that was last reported from the same address in
 //! the same cluster. The node can then test for the most likely behavior first.
 //!
-//! Hints are not reliable, because carriers put many customers with different routers behind one
-//! address, and because a node may lie. They therefore never affect a class or a ticket. An
-//! incorrect hint only costs the node one extra round trip.
+//! Hints are unreliable: carriers put many customers with different routers behind one address, and
+//! nodes can lie. For that reason, hints never affect classification or introductions. A wrong hint
+//! only costs the node one extra round trip.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -4,10 +4,12 @@
 //! for each direction, so a node's own checks cannot be reflected back to it. Each half includes a
 //! start delay that makes both nodes begin hole punching at the same time.
 //!
-//! A target that is proven to be reachable stays passive and only responds to checks. It has no NAT
-//! to open, and staying silent lets it discover whether unsolicited packets reach it. A reachable
-//! requester still sends checks, which saves half a round trip, unless those checks could come from
-//! a port that the server has not observed.
+//! The node that asks for the connection is the *requester*, and the other is the *target*. A
+//! target that is known to be publicly reachable stays passive and only responds to checks. It does
+//! not need to create a NAT mapping, and staying silent reveals whether unsolicited packets reach
+//! it. A publicly reachable requester normally still sends checks, which saves half a round trip.
+//! It only stays passive if the target is active and its own checks might come from a port that the
+//! server has not observed.
 
 use std::time::{Duration, Instant};
 
@@ -21,14 +23,14 @@ use crate::candidates::window;
 use crate::state::{Presence, Ticket, Timer};
 use crate::{Broker, millis};
 
-/// The maximum time that a node waits before its first check. A longer delay would cost more than
-/// losing that check.
+/// The longest a node waits before sending its first connectivity check. Waiting any longer would
+/// waste more time than having that check dropped.
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
 
 /// The reason for an introduction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// One node sent the connect request with this number.
+    /// A node sent a connect request with this request number.
     Request(u32),
     /// The broker has learned more about the nodes' NATs or addresses since their last
     /// introduction.
@@ -116,7 +118,7 @@ impl Broker {
         self.send(target_conn, ServerMessage::Introduction(Box::new(for_target)));
         self.send(requester_conn, ServerMessage::Introduction(Box::new(for_requester)));
 
-        // Relayed addresses refer to the ticket, so they have to follow the introductions.
+        // Relayed addresses refer to the ticket, so they must be sent after the introductions.
         self.show_relays(now, requester_conn, target_conn, ticket);
         self.show_relays(now, target_conn, requester_conn, ticket);
         self.outputs.push_back(Output::Event(event));

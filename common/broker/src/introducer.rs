@@ -1,13 +1,15 @@
 //! The peer introducer, which lets a publicly reachable node introduce its peers to each other
 //! while no server is reachable.
 //!
-//! The introducer wraps a [`Broker`] and adds its guests to it as members. A guest is a peer that
-//! has proven ownership of its key by connecting, and has presented a valid membership certificate.
-//! The broker tracks sessions, names and pending requests, and limits the number of tickets.
+//! A *guest* is a peer that has connected to the introducer, proving ownership of its key, and
+//! presented a valid membership certificate. The introducer wraps a [`Broker`] in which each guest
+//! is a member. The broker tracks sessions, names and pending requests, and limits the number of
+//! tickets.
 //!
-//! Guests do not trust the introducer (see [`meetpoint_proto::meet`]), so it cannot tell them where
-//! to send packets. It only notifies two guests of each other, and forwards the ticket halves that
-//! they sign. It does not verify these signatures, since only the two guests rely on them.
+//! Guests do not trust the introducer (see [`meetpoint_proto::meet`]), so it cannot dictate where
+//! they send packets. It only tells two guests about each other and forwards each guest's signed
+//! half of the ticket to the other. It does not verify the signatures, since only the guests rely
+//! on them.
 //!
 //! The node's agent (`meetpoint-agent`) decides whether the node may act as an introducer.
 

@@ -1,10 +1,11 @@
-//! Applies the admission table, which decides whether a node's network is allowed in its cluster.
+//! Applies the admission table, which decides whether a node may be in a cluster based on the
+//! node's address and network type.
 //!
 //! The table is evaluated when a node joins, when the cluster's effective network changes, and when
-//! the node's observed address changes. A joining node that fails the check is rejected
+//! the node's observed address changes. A joining node that does not qualify is rejected
 //! immediately. An existing member is instead put on *probation*, a grace period during which it
-//! stays connected and keeps its paths and requests. If it still fails when the probation expires,
-//! it is rejected with the error code of the matching row.
+//! stays connected and keeps its paths and requests. If it still does not qualify when probation
+//! ends, it is rejected with the error code of the matching row.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -83,12 +84,13 @@ impl Ruling {
     }
 }
 
-/// The time from which a probation is measured.
+/// When a member's probation period starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProbationStart {
-    /// The probation starts over, because the cluster has changed.
+    /// Probation restarts because the cluster has changed.
     Now,
-    /// A running probation continues, so that a member cannot extend it by changing its address.
+    /// A member that is already on probation keeps its deadline, so it cannot gain time by changing
+    /// its address.
     FirstFailure,
 }
 
@@ -167,7 +169,8 @@ impl Broker {
     }
 
     /// Sends a member's classification again if its reachability has changed but its class has not.
-    /// This is skipped during a dial-back, which results in a new classification anyway.
+    /// This is skipped while a dial-back is in progress, since the member is reclassified when it
+    /// completes.
     fn report_reachability(&mut self, conn: ConnId, row: &'static str) {
         let Some(presence) = self.presence(conn) else { return };
         let Some(found) = presence.class else { return };
@@ -201,8 +204,8 @@ impl Broker {
         let observed_ip = observed_ip_of(presence, state.source.ip());
 
         let mut claims = Claims::from(presence);
-        // A private `--node-addr` that matches the source of the control connection does not
-        // conflict with the public address of the node's NAT.
+        // Ignore a private `--node-addr` that matches the control connection's source address.
+        // Otherwise, it would be treated as conflicting with the public address of the node's NAT.
         if let Some(node_addr) = claims.node_addr
             && node_addr.ip() == state.source.ip()
             && addr::classify(node_addr.ip()) == AddressClass::Private
@@ -222,7 +225,8 @@ impl Broker {
 
         let judge = |conn: &ConnId| {
             let presence = self.presence(*conn)?;
-            // The change would discard all observed addresses, so use the source of the connection.
+            // The change would discard all observed addresses, so use the connection's source
+            // address.
             let observed_ip = self.conns.get(conn)?.source.ip();
             let rejection = match Ruling::new(&config, observed_ip, &Claims::from(presence)).verdict {
                 Admission::Reject(code) => Some(code),
@@ -239,7 +243,7 @@ impl Broker {
         Some(self.clusters.get(&self.presence(conn)?.cluster)?.config.effective)
     }
 
-    /// Puts a member on probation, and wakes it if it is dormant.
+    /// Puts a member on probation and wakes it if it is dormant.
     fn begin_probation(&mut self, now: Instant, conn: ConnId, start: ProbationStart) {
         let until = now + self.limits.probation;
         let Some(presence) = self.presence_mut(conn) else { return };
@@ -254,7 +258,8 @@ impl Broker {
         self.wake(now, conn);
     }
 
-    /// Emits an event when a member on probation first fails the check, or when the reason changes.
+    /// Emits an event when a member on probation first fails the admission rules, or when the
+    /// reason changes.
     pub(crate) fn report_probation(&mut self, conn: ConnId, (code, row): (Code, &'static str)) {
         let Some(presence) = self.presence_mut(conn) else { return };
         let Some(probation) = &mut presence.probation else { return };
@@ -266,12 +271,12 @@ impl Broker {
         }
     }
 
-    /// Starts the probation within which a member must prove that it is reachable.
+    /// Puts a member on probation until it proves that it is reachable.
     pub(crate) fn must_prove(&mut self, now: Instant, conn: ConnId) {
         self.begin_probation(now, conn, ProbationStart::FirstFailure);
     }
 
-    /// Clears the probation of a member that has passed the check.
+    /// Takes a member off probation once it satisfies the admission rules.
     pub(crate) fn passed(&mut self, conn: ConnId) {
         if let Some(presence) = self.presence_mut(conn) {
             presence.probation = None;
@@ -279,7 +284,7 @@ impl Broker {
         }
     }
 
-    /// Handles an expired probation by either accepting or rejecting the member.
+    /// Accepts or rejects a member when its probation period ends.
     pub(crate) fn probation_timeout(&mut self, now: Instant, conn: ConnId) {
         let Some(ruling) = self.ruling(conn) else { return };
 

@@ -1,8 +1,8 @@
 //! Keepalive logic for a single control connection.
 //!
 //! This module decides when to send a ping and when to close the connection, and measures the
-//! round-trip time. The broker uses it for its own connections. A server that terminates
-//! connections on behalf of the broker runs the same logic for them.
+//! round-trip time. The broker uses it for its own connections. When a node is connected through
+//! another server, that server runs the same logic on the broker's behalf.
 
 use std::time::{Duration, Instant};
 

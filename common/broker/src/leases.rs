@@ -1,14 +1,14 @@
 //! Grants, renews, releases and expires leases.
 //!
-//! A lease is a name that at most one node can hold at a time. It belongs to the node, not to a
-//! connection, so it survives a disconnect.
+//! A lease is a named, expiring lock that at most one node can hold at a time. It belongs to the
+//! node, not to a connection, so it survives a disconnect.
 //!
 //! The registry records which node holds a lease, and the broker tracks when it expires. If the
 //! holder does not renew the lease within its TTL, the broker asks the registry to release it. The
 //! lease is only granted to the next node after the registry has confirmed that it is free.
 //!
-//! Expiry does not depend on the wall clock. When a server starts, it restarts the full TTL of
-//! every lease in the registry. A lease can therefore last longer than its holder expects, but
+//! Expiry does not depend on the wall clock. On startup, the server resets every lease in the
+//! registry to its full TTL. As a result, a lease may last longer than its holder expects, but
 //! never expires early.
 
 use std::time::{Duration, Instant};

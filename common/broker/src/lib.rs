@@ -1,29 +1,28 @@
 //! The sans-I/O state machine at the core of a rendezvous server.
 //!
-//! The broker tracks which nodes are online and the addresses at which they were observed, and
-//! introduces nodes to each other by issuing tickets.
+//! The broker tracks which nodes are online and their observed addresses. It introduces nodes to
+//! each other by issuing tickets.
 //!
 //! # Concepts
 //!
 //! * A **connection** goes through the phases `Greeting`, `Challenged`, `Admitting` and `Member`,
 //!   and is closed if the handshake takes too long. Each join makes one request to the registry
-//!   ([`Output::Admit`]), and the node is welcomed only after the registry has stored it.
+//!   ([`Output::Admit`]), and the node is sent `welcome` only after the join has been stored.
 //! * A **session** (called a presence in the code) is the period that a node spends on one
 //!   connection. If the node reconnects, the new connection replaces the old one. A second process
 //!   with the same key is only admitted if the first one no longer responds.
-//! * If a connection terminates at another server, the broker of the next leader can **resume** it
-//!   without a new join.
-//! * Public candidates must be **observed**: the STUN server must have authenticated a Binding
-//!   request from that address for the same session. Self-reported addresses are only accepted if
-//!   they belong to the node's local network. They are shared only with peers at the same site, or
-//!   within an effectively PRIVATE cluster.
+//! * With replicated servers, a node may be connected through a follower. If the leader changes,
+//!   the new leader's broker can **resume** the session, so the node does not have to rejoin.
+//! * A public address must be **observed** before it is shared with peers: the STUN server must
+//!   have authenticated a Binding request from that address for the same session. Self-reported
+//!   addresses are only accepted if they belong to the node's local network. They are shared only
+//!   with peers on the same network or within an effectively PRIVATE cluster.
 //! * A node without a control connection counts as online for as long as it sends
-//!   **announcements**. It is not a member of the broker, and is never introduced.
+//!   **announcements**. It is not a member of the broker and is never introduced.
 //! * A member that no longer satisfies the admission rules, because its cluster or its network has
-//!   changed, is put on **probation**. It stays connected, and has one minute to satisfy them
-//!   again.
-//! * A **lease** is a name that at most one node in a cluster can hold. The registry records the
-//!   holder, and the broker tracks the expiry.
+//!   changed, is put on **probation**. It stays connected and has one minute to satisfy them again.
+//! * A **lease** is a named, expiring lock that at most one node in a cluster can hold. The
+//!   registry records the holder, and the broker tracks the expiry.
 //! * A **permit** specifies which actions two nodes may perform on each other. If access rules
 //!   prevent a member from reaching a node, that node appears not to exist.
 //! * A **ticket** is the only way to make two nodes send packets to each other. It is issued once,
@@ -31,8 +30,8 @@
 //!
 //! # Scope
 //!
-//! The broker has no sockets or storage, and takes the current time as an argument. Rate limiting
-//! by address is left to the I/O layer, which knows about proxies.
+//! The broker has no sockets or storage and takes the current time as an argument. Rate limiting by
+//! address is left to the I/O layer, which knows about proxies.
 //!
 //! The broker is a separate crate because publicly reachable nodes use it too, to introduce their
 //! peers while no server is reachable (see [`Introducer`]).

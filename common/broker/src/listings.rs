@@ -2,8 +2,8 @@
 //!
 //! A member's view is called its *listing*. It is drawn from two sets: the nodes in the directory,
 //! and the nodes that have the same owner as the member. A node is listed only if the rules allow
-//! the member to reach it without sharing a room. Both sets are bounded in size, so a change never
-//! requires evaluating every pair of nodes.
+//! the member to reach it even when the two are not in the same room. Both sets are bounded in
+//! size, so a change never requires evaluating every pair of nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

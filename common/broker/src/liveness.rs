@@ -1,8 +1,9 @@
 //! Handles the periodic traffic from members: pings and repeated STUN Binding requests.
 //!
-//! If another server terminates a member's connection, that server takes over both after the
-//! member's first pong. An idle member then causes no work for the broker. If that server fails,
-//! its link to the broker closes, which ends the sessions of all its members.
+//! If a member is connected through another server, that server handles its pings and Binding
+//! requests after the first pong. From then on, an idle member puts no load on the broker. If that
+//! server fails, its link to the broker closes, which ends the session of every member connected
+//! through it.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -13,8 +13,8 @@ use crate::Broker;
 use crate::api::{ConnId, Output, StunCredential};
 use crate::state::Timer;
 
-/// The upper limit on the lifetime of a certificate when its timer is set. Adding an unbounded
-/// duration to an `Instant` could overflow.
+/// Caps the certificate lifetime used to set the expiry timer. Adding an unbounded duration to an
+/// `Instant` could overflow.
 const MAX_LIFETIME_S: u64 = 365 * 24 * 60 * 60;
 
 impl Broker {
@@ -40,8 +40,8 @@ impl Broker {
         self.outputs.push_back(Output::Renew { conn, presence: id, cluster, node });
     }
 
-    /// Handles a renewal that the registry has approved, by issuing a new certificate and sending
-    /// it to the member.
+    /// Issues a new certificate and sends it to the member once the registry has approved the
+    /// renewal.
     pub(crate) fn renewed(
         &mut self,
         now: Instant,
@@ -51,8 +51,9 @@ impl Broker {
     ) {
         let now_unix_s = self.unix_ms(now) / 1000;
         if not_after_unix_s <= now_unix_s {
-            // The clock jumped while the request was in flight, which has already triggered a new
-            // request. Alternatively, the node's pass has expired, and the session must be closed.
+            // The renewal has already expired. Either the clock jumped while the request was in
+            // flight, in which case a new request has already been sent, or the node's pass has
+            // expired and the session must be closed.
             if self.pass_end(conn).is_some() {
                 self.membership_due(now, conn);
             }
@@ -89,7 +90,7 @@ impl Broker {
         }
     }
 
-    /// Handles a renewal that has failed in the registry.
+    /// Handles the registry's failure to renew a certificate.
     pub(crate) fn handle_renewal_failure(&mut self, now: Instant, conn: ConnId, code: Code) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.renewing = false;
@@ -155,7 +156,8 @@ impl Broker {
         cluster.revocations.insert((until_unix_s, node), text.clone());
 
         let conn = cluster.members.get(&node).copied();
-        // Collect the watchers first, because closing the session may remove them.
+        // Collect the peers that are watching this node first, because closing its session may
+        // clear that list.
         let peers = cluster.access.watchers(node);
         let is_revoked = |conn: &ConnId| {
             let presence = self.presence(*conn);

@@ -1,9 +1,10 @@
 //! Tracks each member's observed addresses, which are the source addresses of its authenticated
 //! STUN requests.
 //!
-//! A node can be observed both by this server, at any of its addresses, and by linked seeds. The
-//! broker keeps one address per address family, and generally does not let a weaker [`Observation`]
-//! replace a stronger one. When the address changes, the member is classified again.
+//! An observation can come from any of this server's STUN addresses or from a linked seed. The
+//! broker keeps one address per address family and generally does not let a less reliable kind of
+//! [`Observation`] replace a more reliable one. When the address changes, the member is
+//! reclassified.
 //!
 //! A server cannot observe the public address of a node that is behind the same NAT. In that case,
 //! the broker combines the server's own public IP address with the node's source port, because most
@@ -27,7 +28,7 @@ impl Broker {
         self.udp_proxy
     }
 
-    /// Handles a Binding request from `source` that this server has authenticated for a session.
+    /// Handles a session's Binding request from `source` after this server has authenticated it.
     pub(crate) fn observed(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
         let Some(&conn) = self.presences.get(&presence) else { return };
         let mappings = |broker: &Self| broker.presence(conn).map(|member| member.observed.clone());
@@ -141,12 +142,12 @@ impl Broker {
         presence.forget_openness();
         presence.forget_elsewhere();
 
-        // An address that replaces a weaker kind counts as a first observation. For this purpose,
-        // observations by a seed and by this server are equivalent.
+        // Replacing a weaker observation with a stronger one counts as a first observation. For
+        // this purpose, observations by a seed and by this server are equivalent.
         let is_first = previous_strength < Some(strength.min(Observation::BySeed));
         if is_first && previous_addr.is_some() {
-            // Reset the rate limit, so that a dial-back to the old address does not delay the
-            // member's upgrade.
+            // Reset the rate limit, so that a dial-back to the old address does not delay testing
+            // the new one.
             presence.last_dial_back = None;
         }
 
@@ -158,7 +159,7 @@ impl Broker {
             self.handle_address_change(now, conn);
         }
 
-        // Pending requests from or for this member may be able to proceed now.
+        // Pending requests to or from this member may be able to proceed now.
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
     }

@@ -1,8 +1,8 @@
 //! A history of the recent introductions between each pair of nodes, and their outcomes.
 //!
 //! The history is used to explain why two nodes have no direct path. It is based on the nodes' own
-//! reports, and does not affect any decision. It is kept in memory, is bounded in size, and covers
-//! the last hour.
+//! reports and is purely informational. It is kept in memory, is bounded in size, and covers the
+//! last hour.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};

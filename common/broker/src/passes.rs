@@ -1,4 +1,4 @@
-//! Renewal and expiry of passes (JWTs), and lockout of node owners.
+//! Handles the renewal and expiry of passes (JWTs that admit a node), and locks users out.
 
 use std::time::Instant;
 

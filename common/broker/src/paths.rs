@@ -1,10 +1,10 @@
 //! Tracks the paths that online members report, for the cluster graph that is shown to operators.
 //!
-//! A member sends a report once per ticket, and again when it abandons the path. If the path
-//! changes in between, the server does not find out until the two nodes are introduced again. A
-//! report is discarded when the session of either node ends.
+//! A member reports its path once per introduction and again when it stops using the path. If the
+//! path changes in between, the server does not find out until the two nodes are introduced again.
+//! A report is discarded when either node's session ends.
 //!
-//! The reports are purely informational, and do not affect any decision.
+//! The reports are purely informational.
 
 use std::ops::Bound;
 use std::time::{Duration, Instant};

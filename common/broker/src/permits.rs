@@ -1,7 +1,7 @@
-//! Keeps the permits of members up to date.
+//! Keeps members' permits up to date.
 //!
-//! Each member *watches* the peers to which it has a path. When something changes, only the watched
-//! pairs are reevaluated.
+//! A permit lists the actions that two nodes may perform on each other. Each member *watches* the
+//! peers it has a path to. When something changes, only the watched pairs are reevaluated.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Instant;

@@ -4,8 +4,8 @@
 //! off.
 //!
 //! Many rejections happen before the node has proven ownership of its key, so anyone who knows the
-//! ID of an offline node can cause it to be listed here. The list is therefore purely
-//! informational, and does not affect any decision.
+//! ID of an offline node can cause it to be listed here. For that reason, the list is purely
+//! informational.
 
 use std::net::IpAddr;
 use std::ops::Bound;

@@ -3,9 +3,9 @@
 //! The primary relay is the one that minimizes the sum of the two nodes' round-trip times, and the
 //! second-best relay serves as a standby.
 //!
-//! A pair is only considered after both nodes have reported it, so a node cannot learn anything
-//! about an unrelated node. The reports include the current selection, which allows it to survive a
-//! leader change.
+//! The broker only selects relays once both nodes have reported that they are relaying to each
+//! other. This keeps a node from learning anything about an unrelated node. Each report includes
+//! the relays currently in use, so the selection survives a leader change.
 
 use std::net::IpAddr;
 use std::time::Instant;

@@ -1,8 +1,9 @@
-//! Tracks the relayed addresses of members, and forwards them to their peers.
+//! Tracks each member's relayed (TURN) addresses and forwards them to its peers.
 //!
 //! An address is only accepted if it belongs to a relay that the server has advertised to the node.
-//! Peers with an active ticket receive new addresses immediately in a separate `candidates`
-//! message, so an introduction never has to wait for an allocation.
+//! If the node gets a new address while a connection attempt is in progress, the peer receives it
+//! immediately in a separate `candidates` message. An introduction therefore never has to wait for
+//! an allocation.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -6,8 +6,8 @@
 //!   has introduced to the removed node.
 //! * Other members that have at least one peer are notified in batches. They may have a path to the
 //!   removed node from before a failover, or one of their peers may introduce them to it later.
-//! * A member without peers cannot connect to anyone without a server, so it is not notified until
-//!   just before its first introduction.
+//! * A member that has no peers can only connect to other nodes through a server introduction, so
+//!   it is notified just before its first one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

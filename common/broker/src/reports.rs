@@ -1,10 +1,11 @@
-//! Merges the health reports that members of the cluster layer send about each other.
+//! Merges the health reports that nodes running the cluster layer (`meetpoint-cluster`) send about
+//! each other.
 //!
-//! The result is shown to the operator, and does not affect any decision. A report is discarded
-//! when its sender's session ends.
+//! The result is only used for display to the operator. A report is discarded when its sender's
+//! session ends.
 //!
-//! Reports identify nodes only by ID, and may refer to nodes that are no longer connected. The
-//! broker therefore remembers the names of the most recently lost members.
+//! Reports identify nodes only by ID and may refer to nodes that are no longer connected, so the
+//! broker remembers the names of the members that disconnected most recently.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Handles connect requests, from a node's `connect` message until the two nodes are introduced or
 //! the request fails.
 //!
-//! A request can wait for two things: for an offline peer to join, if the requester set `wait`, and
-//! briefly for both nodes to have an address at which they can be reached. A waiting request is
+//! A request may have to wait. If the requester set `wait`, it waits for an offline peer to join.
+//! It also waits briefly if either node does not have a usable address yet. A waiting request is
 //! retried on every event that could unblock it, such as a join or a new observed or relayed
 //! address.
 //!
@@ -24,8 +24,8 @@ use crate::{Broker, millis};
 /// The maximum length of a peer's name or ID in a request. IDs are 52 characters long, and names
 /// are at most 63.
 const MAX_PEER_LEN: usize = 64;
-/// The number of round trips that a node without UDP needs to create an allocation through a proxy
-/// and a WebSocket.
+/// The number of round trips it takes a node without UDP to create a relay allocation over a
+/// proxied WebSocket.
 const ALLOCATION_ROUND_TRIPS: u32 = 10;
 
 /// The reason why a request cannot be granted right now.
@@ -111,8 +111,8 @@ impl Broker {
         }
         let target = self.presence(target_conn).ok_or(Obstacle::Unavailable)?;
 
-        // Older builds, which send no instance ID, reject an introduction unless the peer's name is
-        // spelled exactly as in their request.
+        // Older builds, which send no instance ID, reject an introduction unless the peer's name
+        // exactly matches the requested name, including case.
         let is_other_spelling = is_same_name(peer, target.name.as_str()) && peer != target.name.as_str();
         if (requester.instance.is_none() && is_other_spelling) || !cluster.may_ask(requester, target) {
             return Err(Obstacle::Unavailable);
@@ -134,7 +134,7 @@ impl Broker {
         Ok(target_conn)
     }
 
-    /// Notifies a member that has no candidates that a peer wants to connect to it.
+    /// Sends `wanted` to a member without candidates to tell it that a peer is trying to connect.
     ///
     /// The member then creates an allocation over TCP or TLS immediately, instead of waiting until
     /// it is certain that UDP is blocked.
@@ -253,7 +253,7 @@ impl Broker {
         let Some(node) = self.only_node_without_address(now, conn, peer) else { return refusal };
 
         let has_relay = self.relays(conn).any(|relay| !relay.ips.is_empty());
-        let alternative = if has_relay { "allow it to reach the relay" } else { "start a relay" };
+        let alternative = if has_relay { "make sure the node can reach the relay" } else { "start a relay" };
         let hint = format!(
             "the server has not observed an address for {}; allow UDP from that node to the server's STUN \
              port, or {alternative}",
@@ -263,7 +263,7 @@ impl Broker {
         Refusal { hint, ..refusal }
     }
 
-    /// Returns the node that has no address, if this applies to exactly one of the two.
+    /// If exactly one of the two nodes has no address, returns that node.
     fn only_node_without_address(&self, now: Instant, conn: ConnId, peer: &str) -> Option<&Presence> {
         let cluster = self.cluster_of(conn)?;
         let requester = self.presence(conn)?;
@@ -331,8 +331,8 @@ impl Broker {
         }
     }
 
-    /// Retries the requests that were waiting for a member's candidates when its connection was
-    /// interrupted, so that they wait for it to reconnect instead.
+    /// Retries the requests that were waiting for a member's candidates when the member lost its
+    /// connection. They then wait for the member to reconnect instead.
     pub(crate) fn retry_waiting_for_absent(&mut self, now: Instant, presence: &Presence) {
         for (requester, request) in self.waiting_for(presence) {
             self.timers.set(Timer::Request(requester, request), None);

@@ -1,17 +1,16 @@
 //! Resumes sessions on a new broker after a leader change.
 //!
-//! A connection that terminates at a follower can outlive the leader's broker. The follower stores
-//! the member's [`PresenceRecord`], and hands it to the broker of the next leader. The record
-//! replaces the join handshake, because the node has already proven ownership of its key on this
-//! connection, and the servers trust each other.
+//! A node that is connected through a follower can stay connected when the leader goes away. The
+//! follower stores the member's [`PresenceRecord`] and hands it to the new leader's broker. The
+//! record replaces the join handshake, because the node has already proven ownership of its key on
+//! this connection, and the servers trust each other.
 //!
 //! The broker still checks the registry, since the previous broker may have stopped after the node
 //! was removed but before its connection was closed. Once the session is resumed, the node resends
 //! everything that it normally sends after `welcome`.
 //!
-//! A resumption never results in an error message, and never replaces an existing session. If any
-//! check fails, the connection is simply closed. The node then joins again, and is evaluated with
-//! its full credentials.
+//! Resumption never sends the node an error or replaces an existing session. If any check fails,
+//! the connection is simply closed. The node then rejoins through the full handshake.
 
 use std::time::Instant;
 

@@ -1,15 +1,15 @@
 //! Holds connect requests for peers that are expected to reconnect soon.
 //!
 //! After a restart or a leader change, nodes reconnect one by one, and the first to arrive may
-//! request peers that are not back yet. During the initial
-//! [`Limits::return_timeout`](crate::Limits::return_timeout), a request for a registered node
-//! therefore waits instead of failing, unless this broker has seen the node leave. Requests also
-//! wait for a node that was disconnected because a seed, server or proxy failed.
+//! request peers that are not back yet. To allow for this, a request for a registered node waits
+//! instead of failing until [`Limits::return_timeout`](crate::Limits::return_timeout) has elapsed
+//! since the broker started. This does not apply if the broker has seen the node leave. Requests
+//! also wait for a node that was disconnected because a seed, server or proxy failed.
 //!
-//! When a leader fails, all of its nodes rejoin at the same time, including those that requests are
-//! waiting for. To give these nodes priority, the broker defers the challenges of the other nodes
-//! for as long as awaited nodes keep arriving. It then sends the deferred challenges in small
-//! batches.
+//! When a leader fails, all of its nodes rejoin at once, and the broker gives priority to those
+//! that a request is waiting for. As long as such nodes keep arriving, it holds back the
+//! handshake's `challenge` message for everyone else. It then sends the deferred challenges in
+//! small batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -1,6 +1,6 @@
 //! Rooms, which are named groups of nodes that are notified when others enter or leave.
 //!
-//! Rooms are kept only in memory, so a node enters its rooms again at the start of each session.
+//! Rooms are kept only in memory, so a node re-enters its rooms at the start of each session.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Moving averages of the round-trip times that nodes measure to each relay.
 //!
-//! The averages are provided to operators, and to clients that do not take their own measurements.
+//! The averages are provided to operators and to clients that do not take their own measurements.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

@@ -1,9 +1,10 @@
 //! Determines which STUN servers and relays are advertised to each member.
 //!
-//! A site is a machine with STUN servers and, optionally, a relay. A member of an effectively
-//! public cluster receives the site of the server that it is connected to, this server's public
-//! addresses, and the sites of all linked seeds. When a seed is added or removed, members receive
-//! the new list over their existing control connections.
+//! A *site* is a machine that runs STUN servers and, optionally, a relay. In an effectively PUBLIC
+//! cluster, each member is given the addresses of the server it is connected through, this server's
+//! public addresses, and the addresses of all linked seeds (`meetpoint seed` processes that are
+//! connected to the server). When a seed is added or removed, members receive the new list over
+//! their existing control connections.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -27,12 +28,12 @@ impl Broker {
         }
     }
 
-    /// Updates the addresses of a cluster's seeds, and notifies the members if they have changed.
+    /// Updates the addresses of a cluster's seeds and notifies the members of any changes.
     pub(crate) fn set_seeds(&mut self, now: Instant, name: &ClusterName, seeds: Seeds) {
         let Some(cluster) = self.clusters.get_mut(name) else { return };
 
-        // This machine's subnets change whenever a container starts or stops, and members do not
-        // need them. Copy them first, so that they do not count as a change.
+        // This machine's subnets change whenever a container starts or stops, but they are
+        // irrelevant to members. Copy them before comparing so that they do not count as a change.
         cluster.seeds.lans.clone_from(&seeds.lans);
         if cluster.seeds == seeds {
             return;
@@ -98,7 +99,8 @@ impl Broker {
         let own = own.iter().filter_map(|ip| access_at(ip, own_relay));
         let unverified = unverified.iter().filter_map(|ip| access_at(ip, &no_relay));
 
-        // Older nodes use the first relay that responds, so list the open ones first.
+        // Older nodes use the first relay that responds, so list the relays in the `Open` state
+        // first.
         let mut linked: Vec<&LinkedSeed> = linked.iter().collect();
         linked.sort_by_key(|seed| seed.state != RelayState::Open);
         let seed_sites = linked.iter().map(|seed| seed_access(seed, &credential));
@@ -153,7 +155,7 @@ impl Broker {
             .take(MAX_OTHER_SITES)
     }
 
-    /// Updates the sites of the other replicated servers that are up.
+    /// Updates the list of sites for the other replicated servers that are currently up.
     pub(crate) fn set_servers(&mut self, now: Instant, servers: Vec<Arc<Site>>) {
         if self.servers != servers {
             self.servers = servers;
@@ -192,7 +194,7 @@ impl Broker {
         }
     }
 
-    /// Sends a member the other servers and the closed relays, if either list has changed since it
+    /// Sends a member the lists of other servers and closed relays if either has changed since it
     /// was last sent.
     ///
     /// Idle members are not updated until their next introduction.
@@ -227,7 +229,7 @@ impl Broker {
     }
 }
 
-/// Returns the STUN listener of `ip`'s address family, with its address replaced by `ip`.
+/// Returns the STUN listener in the same address family as `ip`, with its address replaced by `ip`.
 ///
 /// Returns `None` if there is no such listener, or if it already has a public address.
 fn listener_at(listeners: &[StunServer], ip: IpAddr) -> Option<StunServer> {

@@ -1,8 +1,9 @@
-//! Tracks tickets from the introduction until they succeed or expire.
+//! Tracks each ticket (the authorization for one connection attempt) until the attempt succeeds or
+//! the ticket expires.
 //!
-//! The broker introduces two nodes without waiting for complete information about them. If it later
-//! learns a node's NAT behavior or a new address while the ticket is still active and no direct
-//! path has been found, it introduces the nodes again with a new ticket.
+//! The broker introduces two nodes without waiting for complete information about them. It may
+//! learn a node's NAT behavior or a new address later. If the ticket is still active at that point
+//! and no direct path has been found, the broker reintroduces the nodes with a new ticket.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -59,10 +60,10 @@ impl Broker {
         }
     }
 
-    /// Handles the first observation of a member in an address family.
+    /// Handles a member's first observed address in an address family.
     ///
-    /// The member's active tickets do not include the new address, so it is introduced again to
-    /// those peers that also have an address in this family.
+    /// The member's active tickets do not include the new address, so the member is reintroduced to
+    /// peers that also have an address in this family.
     pub(crate) fn handle_first_observation(&mut self, now: Instant, conn: ConnId, is_ipv4: bool) {
         let Some(presence) = self.presence(conn) else { return };
 
@@ -85,10 +86,10 @@ impl Broker {
         }
     }
 
-    /// Handles a change of a member's observed address.
+    /// Handles a change to a member's observed address.
     ///
-    /// The tickets that the member requested just before the change still list its old address, so
-    /// it is introduced to their targets again.
+    /// Tickets that the member requested just before the change still list its old address, so the
+    /// member is reintroduced to those peers.
     pub(crate) fn handle_address_change(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
 

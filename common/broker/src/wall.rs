@@ -1,4 +1,4 @@
-//! Detects jumps in the wall clock, and renews all certificates when one occurs.
+//! Detects jumps in the wall clock and renews all certificates when one occurs.
 //!
 //! Certificates, STUN credentials and resume tokens expire according to the server's wall clock,
 //! and a node validates its peers' certificates against the time that it received from the server.
@@ -6,9 +6,9 @@
 //! a board without a battery-backed clock synchronizes a minute after booting. Nodes that joined
 //! before the jump and nodes that joined after it would then reject each other's certificates.
 //!
-//! To prevent this, the broker issues a new certificate to every member, which also gives it the
-//! new time. A member that cannot get the time this way has to rejoin. This applies to nodes with
-//! protocol revision 0, and to nodes with a certificate issued by another server.
+//! To prevent this, the broker issues every member a new certificate, which also carries the new
+//! time. Two kinds of members cannot get the time this way and have to rejoin instead: nodes that
+//! use protocol revision 0, and nodes whose certificate was issued by another server.
 
 use std::time::Instant;
 

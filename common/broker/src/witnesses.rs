@@ -1,12 +1,13 @@
-//! Selects the sender of a dial-back.
+//! Selects the sender of a dial-back, the packet that tests whether a node is publicly reachable.
 //!
 //! A dial-back only proves reachability if it comes from an address that the node has never
 //! contacted. If the server has a second address, the dial-back is sent from there. Otherwise, it
 //! is sent by *witnesses*: the other seeds or, if none of them has a suitable address, publicly
 //! reachable members.
 //!
-//! The node may already have contacted a witness, in which case it must ignore the dial-back.
-//! Witnesses are therefore only used for nodes with a protocol revision that implements this check.
+//! If the node has already contacted a witness, a dial-back from that witness proves nothing and
+//! the node must ignore it. Witnesses are only used for nodes whose protocol revision implements
+//! this rule.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;

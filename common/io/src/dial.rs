@@ -1,8 +1,9 @@
 //! The dialer that servers, nodes and CLI commands use for outbound TCP connections.
 //!
 //! A [`Dial`] resolves the host, translates its addresses if the machine is behind NAT64, and races
-//! connection attempts to them. If a proxy is configured, it tunnels through the proxy. All network
-//! access goes through a [`Gate`], which lets the SDK apply its egress filter to every step.
+//! connection attempts to those addresses. If a proxy is configured, it tunnels through the proxy.
+//! All network access goes through a [`Gate`], which lets the SDK apply its egress filter to every
+//! step.
 
 mod gate;
 mod race;

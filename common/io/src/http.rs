@@ -2,7 +2,7 @@
 //!
 //! The client sends one request at a time over a stream provided by the caller. It does not support
 //! timeouts, redirects, connection pooling or streaming request bodies. It exists to keep the SDK
-//! small, since a full-featured client was found to pull in 65 crates.
+//! small, since a full-featured client would pull in 65 crates.
 
 mod decoder;
 mod request;

@@ -1,7 +1,7 @@
 //! Support for outbound connections through a proxy.
 //!
-//! This module selects the proxy for a host from environment variables, following the same rules as
-//! curl, and opens a tunnel through it.
+//! This module selects a proxy based on environment variables, following the same rules as curl,
+//! and opens a tunnel through that proxy.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

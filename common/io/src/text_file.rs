@@ -1,4 +1,4 @@
-//! Reading of user-edited text files, such as token files passed on the command line.
+//! Reads user-edited text files, such as token files passed on the command line.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;

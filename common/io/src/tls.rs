@@ -1,8 +1,8 @@
 //! TLS client configuration with custom certificate verification, and helpers for inspecting
 //! certificates.
 //!
-//! The caller decides which server certificates to accept. Regardless of that decision, the server
-//! must still prove during the handshake that it holds the certificate's private key.
+//! The caller decides which server certificates to accept. The server must always prove during the
+//! handshake that it holds the certificate's private key.
 
 use std::fmt;
 use std::sync::Arc;

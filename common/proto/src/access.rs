@@ -1,10 +1,10 @@
 //! Access control within a cluster.
 //!
-//! The server attests the [`Attributes`] of each node, and evaluates the operator's [`Rules`] to
-//! produce a [`Permit`] for a pair of nodes.
+//! The server attests the [`Attributes`] of each node and evaluates the operator's [`Rules`] to
+//! produce a [`Permit`], which lists the actions that two nodes may perform on each other.
 //!
-//! Only servers evaluate rules. A node receives and enforces one permit per peer, because a copy of
-//! the rules would reveal the names and owners of unrelated nodes.
+//! Only servers evaluate rules. Nodes never receive them, because the rules would reveal the names
+//! and owners of unrelated nodes. Instead, a node receives and enforces one permit per peer.
 
 mod action;
 mod attributes;

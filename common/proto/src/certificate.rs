@@ -4,13 +4,13 @@
 //! name, and a revocation states that the node is no longer a member.
 //!
 //! Peers verify each other's certificates in every introduction. As a result, a server without the
-//! cluster key cannot pass off an outsider as a member, and a foreign server can admit a member
-//! without contacting the home server.
+//! cluster key cannot pass off an outsider as a member, but it can still admit existing members
+//! without contacting the cluster's home server.
 //!
 //! A revocation applies to all certificates that expire no later than its `until` time. A
 //! certificate with a later expiry must have been issued after the removal, which means that the
-//! cluster has readmitted the node. There is therefore no need to notify anyone when a revocation
-//! is lifted.
+//! cluster has readmitted the node. This is why nobody needs to be notified when a revocation is
+//! lifted.
 
 use std::fmt;
 use std::str::FromStr;

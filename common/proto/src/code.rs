@@ -74,8 +74,8 @@ codes! {
          node retries automatically";
     /// The connection was idle for too long, or the node did not read its messages fast enough.
     TooSlow = "too_slow",
-        "the connection was idle for too long or could not keep up with the server; the node reconnects \
-         automatically";
+        "the connection was idle for too long, or the node could not keep up with the server; the node \
+         reconnects automatically";
     /// The name is invalid.
     BadName = "bad_name",
         "the name is invalid; use 1 to 63 letters, digits, '.', '_' or '-', starting with a letter or digit";
@@ -102,8 +102,8 @@ codes! {
     /// The join token has the wrong scope, for example because it was issued for a seed.
     TokenScope = "token_scope",
         "the join token has the wrong scope (node, seed or invitation); ask the operator for a token with \
-         the correct scope (`meetpoint tokens create`). If it is an invitation, use it with `meetpoint \
-         login`, running the same Meetpoint version as the server";
+         the correct scope (`meetpoint tokens create`). If the token is an invitation, use it with \
+         `meetpoint login` and make sure your Meetpoint version matches the server's";
     /// The join token does not allow the requested node name.
     NameNotAllowed = "name_not_allowed",
         "the join token does not allow this node name; choose an allowed name, or ask the operator for a \
@@ -111,7 +111,7 @@ codes! {
     /// The server does not accept any of the node's cluster secrets.
     BadSecret = "bad_secret",
         "the server does not accept any of the node's cluster secrets; ask the operator for the current \
-         secret, and list it first";
+         secret and put it first in the node's list of secrets";
     /// The operator revoked the node's session.
     SessionRevoked = "session_revoked",
         "the operator revoked the node's session; the node rejoins using its join token or cluster secret";
@@ -144,9 +144,9 @@ codes! {
          and name";
     /// Another running process is already connected with this node's key.
     KeyInUse = "key_in_use",
-        "another machine is already connected with this node's key, possibly because a disk was cloned; make \
-         sure that one machine keeps the key file. On the other machine, move the key file away so that a \
-         new key is generated, and choose a different node name";
+        "another machine is already connected with this node's key, possibly because a disk was cloned; keep \
+         the key file on only one machine. On the other, move the key file away to generate a new key, and \
+         choose a different node name";
     /// The join token requires the operator to approve new nodes, and this node has not been
     /// approved yet.
     ApprovalPending = "approval_pending",
@@ -196,11 +196,11 @@ codes! {
          (`admit-relayed` and `relay-ip`)";
     /// The node's configured address does not match the address that the server sees.
     NodeAddrMismatch = "node_addr_mismatch",
-        "the configured node address does not match the IP address that the server sees; use the address \
-         that the server sees, or leave it unset";
+        "the configured node address does not match the IP address the server observes; set it to the \
+         observed address or leave it unset";
     /// The cluster's network type differs from the type that the node requires.
     ClusterTypeMismatch = "cluster_type_mismatch",
-        "the cluster's network type differs from the one that the node requires; remove the requirement, or \
+        "the cluster's network type does not match the type the node requires; remove the requirement, or \
          join a different cluster";
     /// The seed is public, but the cluster is PRIVATE.
     PublicSeedInPrivateCluster = "public_seed_in_private_cluster",
@@ -221,17 +221,18 @@ codes! {
          effectively PUBLIC, or a private address if it is PRIVATE";
     /// The server could not reach the seed to verify it.
     SeedUnreachable = "seed_unreachable",
-        "this server cannot reach the seed at its address; if the seed is another machine, start it and \
+        "this server cannot reach the seed at its address; if the seed runs on another machine, start it and \
          allow inbound TCP to its HTTP port. If the address points to this server and the router does not \
-         support hairpinning, connect a node from outside once, or set `external-ip` to that address";
+         support hairpinning, connect one node from outside your network to verify the address, or set \
+         `external-ip` to that address";
     /// The server at the seed's address presented a key that differs from the pinned key.
     SeedWrongKey = "seed_wrong_key",
         "the server at the seed's address presented an unexpected key; compare the configured key with \
          `seed_key` in that server's /v1/status, and update the seed if its key has changed";
     /// The server at the seed's address does not recognize that address as its own.
     SeedNotHere = "seed_not_here",
-        "the server at the seed's address does not recognize that address as its own; configure it on that \
-         server as the external address or as a seed (`external-ip`, `seed`)";
+        "the server at the seed's address does not recognize that address as its own; on that server, \
+         configure the address as its external IP or as a seed (`external-ip`, `seed`)";
     /// The server at the seed's address does not serve this cluster.
     SeedOtherCluster = "seed_other_cluster",
         "the server at the seed's address serves a different cluster; on that machine, run the command \
@@ -266,16 +267,16 @@ codes! {
          server; upgrade it, or connect to the home server";
     /// The node no longer holds the lease, because it expired or was revoked.
     LeaseLost = "lease_lost",
-        "the lease was lost because it was not renewed in time or the operator revoked it; stop the work \
-         that it protects, then acquire it again";
+        "the lease was lost because it was not renewed in time or the operator revoked it; stop any work \
+         that depends on the lease, then reacquire it";
     /// The node or the cluster has reached its lease limit.
     TooManyLeases = "too_many_leases",
         "a lease limit was reached (64 leases or 128 pending requests per node, 4,096 leases per cluster); \
          release some leases";
     /// The cluster has reached its limit on stored decisions.
     TooManyDecisions = "too_many_decisions",
-        "the cluster has reached its limit of 100,000 unreleased decisions; wait for some to expire \
-         (decisions are kept for one week)";
+        "the cluster has reached its limit of 100,000 stored decisions (write-once values); wait for some to \
+         expire (decisions are kept for one week)";
     /// The membership certificate belongs to a different node, or is not signed by the cluster key.
     BadCertificate = "bad_certificate",
         "the membership certificate belongs to a different node or is not signed by the cluster key; check \
@@ -283,8 +284,8 @@ codes! {
     /// No path to the peer could be established, either directly or through a relay.
     NoPath = "no_path",
         "the peer did not respond directly or through a relay; check that it is still online. The operator \
-         can run `meetpoint status` to see whether a seed is down or no relay is configured (`relay-ip`). \
-         Otherwise, check the relay's ports and quotas";
+         can run `meetpoint status` to see whether a seed is down or no relay is configured (`relay-ip`). If \
+         neither is the case, check the relay's ports and quotas";
     /// The pass (JWT) is not valid for this node and cluster.
     BadPass = "bad_pass",
         "the pass (JWT) is not valid for this node and cluster; check its claims, and make sure that its \

@@ -1,8 +1,7 @@
 //! Human-readable explanations of how two nodes are connected, and why.
 //!
 //! A single function builds the explanation from the available evidence, so the server, the nodes
-//! and the CLI all use the same wording. The result is purely informational and does not affect any
-//! decision.
+//! and the CLI all use the same wording. The result is purely informational.
 //!
 //! [`prospect`] predicts what kind of connection the two NATs allow. It relies on the NAT behavior
 //! that the nodes report, which is not verified.
@@ -311,8 +310,8 @@ fn reason(evidence: &Evidence<'_>, failed: usize) -> Option<&'static str> {
              guess ports on both sides",
         ),
         Prospect::TooFewPorts => Some(
-            "both NATs use a different port for each destination, and one would run out of ports before hole \
-             punching guesses the right one, so a relay is required",
+            "both NATs use a different port for each destination, and one NAT would run out of ports before \
+             a guess succeeds, so a relay is required",
         ),
         Prospect::Relay => Some(
             "both NATs use a different port for each destination and the ports cannot be predicted, so a \

@@ -1,17 +1,17 @@
 //! Builds, signs and verifies the transcript of a join handshake.
 //!
-//! The transcript covers the `hello` and `challenge` messages, and therefore both nonces and all
-//! keys. Each kind of signature uses a separate [`Domain`], so a signature cannot be reused for
-//! another purpose.
+//! The transcript covers the `hello` and `challenge` messages, including both nonces and all keys.
+//! Each kind of signature uses a separate [`Domain`], so a signature cannot be reused for another
+//! purpose.
 //!
 //! The transcript has two formats. The protocol revisions ([`REVISION`]) in the two messages
 //! determine which one is used:
 //!
 //! * If both sides support revision 1 or later, the transcript covers the exact bytes of both
-//!   frames, including any fields that the receiver does not know. Tampering with such a field in
-//!   transit invalidates the signatures.
-//! * Otherwise, the transcript covers only the fields that exist in revision 0. Implementations of
-//!   that revision serialize the parsed `hello` again, which drops all unknown fields, so newer
+//!   frames, including any fields that the receiver does not recognize. Tampering with such a field
+//!   in transit invalidates the signatures.
+//! * Otherwise, the transcript covers only the fields that exist in revision 0. Revision 0
+//!   implementations reserialize the parsed `hello`, which drops all unknown fields, so newer
 //!   implementations must leave those fields out too.
 //!
 //! If an attacker strips the revision from both messages, both sides use the second format, and

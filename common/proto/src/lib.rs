@@ -16,11 +16,11 @@
 //!   permission to join.
 //! * [`access`] defines owners, tags, access rules and permits.
 //! * [`vouch`] defines the messages that a seed signs.
-//! * [`meet`] defines the protocol that a peer uses to introduce two nodes while no server is
+//! * [`meet`] defines the protocol that lets a node introduce two of its peers when no server is
 //!   reachable.
 //! * [`wire`] defines the messages of the control channel.
 //! * [`directory`] defines the types of the block directory, and [`logs`] defines the types for
-//!   logs and kept messages.
+//!   logs and stored messages.
 //! * [`explain`] describes how two nodes are connected, and why.
 //! * [`text`] normalizes text entered by users, and [`number`] parses numbers produced by clients
 //!   in other languages.

@@ -1,11 +1,11 @@
-//! The login request, which a machine sends to obtain its own join token.
+//! The request that `meetpoint login` sends to obtain a join token for a machine.
 //!
-//! In exchange, the machine presents an invitation or a join token that requires approval. It
-//! generates the new token locally and sends only the public key, so no secret is transmitted and
-//! the request is safe to retry.
+//! The machine authorizes the request with an existing token, which is either an invitation or a
+//! join token that requires approval. It generates the new token locally and sends only the public
+//! key, so no secret is transmitted and the request is safe to retry.
 //!
-//! The request is signed with both tokens. The first signature proves that the machine is
-//! authorized, and the second proves that it owns the new key.
+//! The request is signed with both the existing token and the new one. The first signature proves
+//! that the machine is authorized, and the second proves that it owns the new key.
 
 use ed25519_dalek::Signer as _;
 

@@ -1,11 +1,12 @@
-//! The protocol that nodes use to access logs and kept messages on their server.
+//! The protocol that nodes use to access logs and stored messages on their server.
 //!
 //! A *log* is a numbered sequence of entries that the servers store on disk. A *mailbox* is a log
-//! that holds the kept messages for one member and one message name. A node accesses both through a
-//! single *session*, which is a WebSocket connection to [`session_path`] that carries [`frames`].
+//! that holds one member's stored messages with a given message name. A node accesses both through
+//! a single *session*, which is a WebSocket connection to [`session_path`] that carries [`frames`].
 //!
-//! These types are sent in postcard format, and [`Change`] is also stored in that format. To stay
-//! compatible, never change existing fields, and only add new variants at the end of an enum.
+//! These types are sent in postcard format, and [`Change`] is also stored in that format. To
+//! preserve compatibility, never change existing fields and only add new variants at the end of an
+//! enum.
 
 mod change;
 pub mod frames;

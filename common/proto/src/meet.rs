@@ -27,19 +27,18 @@
 //! # Trust model
 //!
 //! **The guests do not trust the introducer.** Each node signs its own [`Half`], which specifies
-//! the intended peer, the node's addresses, the expiry time, the ticket and the introducer. The
-//! introducer therefore cannot forge an introduction, alter an address or replay an old
+//! the intended peer, the node's addresses, the expiry time, the ticket and the introducer. This
+//! means the introducer cannot forge an introduction, alter an address or replay an old
 //! introduction. No packets are sent unless one of the two nodes requested the connection
 //! ([`Half::asks`]).
 //!
 //! The keys for the connectivity checks are derived from an X25519 key agreement between the two
-//! nodes, so the introducer can neither forge a check nor respond to one. When the introducer
-//! reports the address at which it observes a node, the node uses the port but does not trust the
-//! IP address.
+//! nodes, so the introducer can neither forge a check nor respond to one. When the introducer tells
+//! a node its observed address, the node uses the port but does not trust the IP address.
 //!
 //! **The introducer does not trust its guests.** It verifies their certificates and rate-limits
-//! their requests. It only forwards a half if all addresses in it match the IP address at which it
-//! observes that guest.
+//! their requests. It only forwards a half if every address in the half matches the sender's
+//! observed IP address.
 
 use std::net::SocketAddr;
 

@@ -1,6 +1,6 @@
 //! Token bucket and fixed-window rate limiters.
 //!
-//! Both take the current time as an argument, and limit a single stream of events. Limiting per key
+//! Both take the current time as an argument and limit a single stream of events. Limiting per key
 //! requires a bounded table of limiters. That table is left to the caller, because only the caller
 //! knows which entry to evict.
 

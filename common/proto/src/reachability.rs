@@ -1,8 +1,9 @@
 //! The reachability of a node from outside its private network.
 //!
 //! Reachability is derived from the node's classification. The server and the node each compute it
-//! with this module, so it is never sent to the node. The computation does not need the cluster's
-//! effective network, because no addresses are observed in an effectively PRIVATE cluster.
+//! with this module, so it is never sent to the node. The cluster's effective network is not an
+//! input: in an effectively PRIVATE cluster, nodes have no observed addresses, which already yields
+//! the right result.
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -3,8 +3,8 @@
 //! A node proves that it knows the secret by computing an HMAC-SHA256 over the join transcript,
 //! using a key derived from the secret and the cluster name. HMAC is used because it requires
 //! nothing but a shared value. The drawback is that the server has to store the derived key, and
-//! anyone who can read it there can join this cluster. (For a join token, the server stores only a
-//! public key.) The secret itself is never transmitted, and cannot be recovered from the key.
+//! anyone who obtains that key can join the cluster. (For a join token, the server stores only a
+//! public key.) The secret itself is never transmitted and cannot be recovered from the key.
 //!
 //! Servers and nodes can hold several secrets at the same time, and a node sends a proof for each
 //! of its secrets. This allows a secret to be rotated without downtime: add the new secret,

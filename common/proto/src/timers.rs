@@ -1,6 +1,6 @@
 //! An ordered timer queue with at most one deadline per key.
 //!
-//! The state machines use it to implement `poll_timeout` without scanning all of their state.
+//! The state machines use it to implement `poll_timeout` without scanning their entire state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

@@ -4,8 +4,8 @@
 //! and to authenticate its link to the cluster's home server.
 //!
 //! Because a seed is identified by its signature and not by its TLS certificate, it needs neither a
-//! domain name nor a certificate authority. It can also be verified behind a proxy that terminates
-//! TLS.
+//! domain name nor a certificate authority. Verification also works when the seed is behind a
+//! TLS-terminating proxy.
 //!
 //! A seed uses the same key in all clusters. Each type of message has its own domain separator, so
 //! a signature cannot be reused for a different purpose.

@@ -1,7 +1,7 @@
 //! The messages of the control channel between a node and its server.
 //!
-//! Each message is encoded as JSON, and is sent either in one WebSocket text frame or via HTTP long
-//! [`polling`].
+//! Each message is encoded as JSON and sent either in a single WebSocket text frame or via HTTP
+//! long [`polling`].
 //!
 //! A connection starts with a handshake: the node sends `hello`, the server responds with
 //! `challenge`, the node sends `proof`, and the server responds with `welcome`. After that, either

@@ -1,6 +1,6 @@
 //! SRV queries that are sent directly to the name servers.
 //!
-//! The high-level resolver of the DNS library is bypassed because it discards SRV records that are
+//! The DNS library's high-level resolver is bypassed because it discards SRV records that are
 //! reached through an alias (CNAME).
 
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! STUN attribute types from the IANA "STUN Attributes" registry.
 //!
-//! Each constant refers to the RFC section that defines it. Types below `0x8000` are
+//! Each constant's documentation cites the RFC section that defines it. Types below `0x8000` are
 //! comprehension-required: if a request contains one that the server does not understand, the
 //! server responds with error 420 (RFC 8489, section 14).
 

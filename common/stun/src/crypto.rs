@@ -1,8 +1,8 @@
 //! Message integrity (HMAC-SHA1 and HMAC-SHA256) and fingerprints (CRC-32) for STUN messages.
 //!
 //! All three are computed as if the attribute that carries the result were the last one in the
-//! message, which affects the length field in the header (RFC 8489, sections 14.5 to 14.7). The
-//! functions therefore take the bytes that precede the attribute, and adjust the length themselves.
+//! message, which affects the length field in the header (RFC 8489, sections 14.5 to 14.7). These
+//! functions take the bytes that precede the attribute and adjust the length themselves.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;

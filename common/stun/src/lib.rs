@@ -1,6 +1,6 @@
 //! The STUN codec shared by Meetpoint servers and nodes.
 //!
-//! It implements RFC 8489, and also defines the constants of RFC 8656 (TURN) and RFC 5780 (NAT
+//! It implements RFC 8489 and also defines the constants of RFC 8656 (TURN) and RFC 5780 (NAT
 //! behavior discovery).
 //!
 //! * [`message`] parses a message from a borrowed byte slice.

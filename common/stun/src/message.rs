@@ -1,6 +1,6 @@
 //! A zero-copy parser for STUN messages (RFC 8489, section 5).
 //!
-//! [`Message::parse`] validates the datagram as a whole (the header, the lengths and FINGERPRINT),
+//! [`Message::parse`] validates the datagram as a whole (the header, the lengths and FINGERPRINT)
 //! and records where the integrity-protected part ends. The caller then looks up and interprets the
 //! attributes that it needs. Parsing never allocates.
 //!
@@ -11,7 +11,7 @@
 //! * Attributes that follow MESSAGE-INTEGRITY are not returned.
 //! * Nothing is logged, even if parsing fails, so untrusted senders cannot write to the server's
 //!   log.
-//! * The HMAC key schedule is computed once, and is used for both the request and its response
+//! * The HMAC key schedule is computed once and reused for both the request and its response
 //!   without locking.
 
 use thiserror::Error;

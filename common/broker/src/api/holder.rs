@@ -1,7 +1,8 @@
-//! Messages for delegating periodic work to the server that terminates a node's control connection.
+//! Messages for delegating periodic work to the server that a node is connected through.
 //!
-//! That server is called the *holding server*. It can handle pings and filter out repeated STUN
-//! observations on behalf of the broker.
+//! With replicated servers, the broker runs on the leader, but a node's control connection may be
+//! held by another server, called the *holding server*. That server can handle pings and filter out
+//! duplicate STUN observations on the broker's behalf.
 
 use std::net::SocketAddr;
 use std::time::Duration;

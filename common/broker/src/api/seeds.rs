@@ -1,4 +1,4 @@
-//! The addresses of a cluster's seeds, as determined by the I/O layer.
+//! The addresses of a cluster's seeds, which the I/O layer supplies to the broker.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;

@@ -1,9 +1,9 @@
-//! Delayed updates of the peer directory for members that are not subscribed to it.
+//! Deferred peer directory updates for members that are not subscribers.
 //!
-//! The broker sends such a member the accumulated changes when it next receives a message from it,
-//! because the device's radio is already awake at that point. Keepalives therefore spread the work
-//! out over time. If the connection of an out-of-date member terminates at another server, the
-//! broker asks that server to report the member's next keepalive.
+//! The broker accumulates changes and sends them the next time it hears from the member, when the
+//! device's radio is already awake. Since members send their keepalives at different times, this
+//! also spreads out the work. If a member with pending changes is connected through another server,
+//! the broker asks that server to report the member's next keepalive.
 
 use std::ops::Bound;
 use std::sync::Arc;

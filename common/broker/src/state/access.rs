@@ -1,7 +1,7 @@
-//! The state that is used for access control decisions.
+//! Access control state.
 //!
 //! It includes the attributes, passes and rooms of both online and offline nodes, and records which
-//! members watch the permits for which peers.
+//! peers each member needs permission updates for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Member counts per network class, which let metrics be collected without iterating over all
-//! members.
+//! Member counts per network class, maintained so that metrics can be collected without iterating
+//! over all members.
 
 use meetpoint_proto::rules::Found;
 

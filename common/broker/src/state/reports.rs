@@ -1,6 +1,6 @@
 //! Storage for the health reports that members send about each other.
 //!
-//! Reports identify nodes only by ID, so this module also stores the names of recently lost
+//! Reports identify nodes only by ID, so this module also stores the names of recently disconnected
 //! members.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,11 +1,11 @@
 //! Replay protection for a node's signed messages.
 //!
-//! Each message is accepted only once, and is rejected if a newer one has already been accepted.
+//! Each message is accepted only once and is rejected if a newer one has already been accepted.
 //!
-//! A node's clock may be wrong and later be corrected. To allow for this, the signing time of a
-//! message is capped at its arrival time, so a node with a clock that was running ahead is accepted
-//! again as soon as the clock is fixed. Because the cap alone would let such a message be replayed,
-//! the timestamps of accepted messages are also remembered.
+//! If a node's clock runs ahead and is then corrected, its new messages look older than the ones
+//! already accepted. To avoid rejecting them, each message's timestamp is capped at its arrival
+//! time. On its own, that cap would allow a future-dated message to be replayed, so the original
+//! timestamps of accepted messages are remembered as well.
 
 use crate::api::Stamp;
 

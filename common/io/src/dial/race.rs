@@ -1,4 +1,4 @@
-//! Races TCP connection attempts to the addresses of a host, and returns the first that succeeds.
+//! Races TCP connection attempts to a host's addresses and returns the first that succeeds.
 //!
 //! This is a simplified version of Happy Eyeballs (RFC 8305). If IPv6 is broken, the connection is
 //! delayed by only 250 ms instead of a full timeout.

@@ -1,11 +1,11 @@
 //! Private files and directories on Windows.
 //!
 //! The access control list (ACL) of a private file grants access only to the current user and the
-//! SYSTEM account, and inherits nothing from the parent directory.
+//! SYSTEM account and inherits nothing from the parent directory.
 //!
-//! A Windows service runs as SYSTEM. In that case, access is granted to the owner of the parent
-//! directory instead of the current user. This matches how files created by root are handled on
-//! Unix.
+//! When the process itself runs as SYSTEM, as a Windows service does, access is granted to the
+//! owner of the parent directory instead of the current user. This matches how files created by
+//! root are handled on Unix.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};

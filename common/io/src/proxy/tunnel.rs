@@ -77,7 +77,7 @@ impl Proxy {
         let failed = |error| {
             io::Error::other(format!(
                 "TLS handshake failed: {error}; most proxies require an http:// URL. For an https:// proxy, \
-                 this machine must trust its certificate"
+                 this machine must trust the proxy's certificate"
             ))
         };
         Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(failed)?))

@@ -1,5 +1,5 @@
-//! The attributes that the server attests for a node, and the permit that it issues for a pair of
-//! nodes.
+//! The attributes that the server attests for a node, and the permit that lists what two nodes are
+//! allowed to do with each other.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;

@@ -1,4 +1,4 @@
-//! The format and validation of the access rules document that an operator writes.
+//! Defines and validates the document in which an operator writes access rules.
 
 use std::collections::BTreeSet;
 
@@ -107,8 +107,8 @@ impl Document {
         if at_peers.iter().map(|action| action.len() + r#""","#.len()).sum::<usize>() > MAX_PEER_ACTION_BYTES
         {
             let reason = format!(
-                "the distinct peer actions exceed {MAX_PEER_ACTION_BYTES} bytes in total; combine some of \
-                 them using a trailing *"
+                "the actions in rules that have a `to` field exceed {MAX_PEER_ACTION_BYTES} bytes in total \
+                 (not counting duplicates); combine some of them using a trailing *"
             );
             return Err(DocumentError::new("rules", reason));
         }

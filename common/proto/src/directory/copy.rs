@@ -1,4 +1,5 @@
-//! Replication of block metadata and temperatures from the directory to a client's local copy.
+//! Replicates block metadata and temperatures (how heavily each block is used) from the directory
+//! to a client's local copy.
 //!
 //! Every change to a block's metadata is assigned a monotonically increasing [`Version`], and a
 //! client requests the changes since the last version that it has seen. If the server can no longer
@@ -34,7 +35,7 @@ pub struct Version(pub u64);
 
 /// A text that has another form than the server's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("expected a value from an earlier server response")]
+#[error("expected a value previously returned by the server")]
 pub struct NotFromServer;
 
 impl From<Version> for String {

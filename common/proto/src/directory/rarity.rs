@@ -1,8 +1,8 @@
 //! Change detection for the list of under-replicated ("rare") blocks.
 //!
 //! A block is rare if too few online nodes store it. A watcher polls the server's list of rare
-//! blocks, and calls [`changes`] to compare it with the previous list. The server always returns
-//! the list in the same order.
+//! blocks and calls [`changes`] to compare it with the previous list. The server always returns the
+//! list in the same order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,8 +4,8 @@
 //! split into short messages, so that each side keeps receiving traffic while a large value is
 //! transferred over a slow network.
 //!
-//! An empty message is a ping. If the server receives a message that does not complete a request,
-//! it responds with an empty message.
+//! An empty message is a ping. The server responds with an empty message whenever it receives a
+//! ping or any other message that does not complete a request.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! The errors that the server returns for requests on logs and kept messages.
+//! The errors that the server returns for requests on logs and stored messages.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -49,8 +49,8 @@ pub enum Refusal {
     },
     /// A conditional append failed, because the entry would not have received the expected number.
     #[error(
-        "append conflict: the next entry number is {next}, not the expected one; read the new entries and \
-         try again"
+        "append conflict: the next entry number is {next}, which does not match the expected number; read \
+         the new entries and try again"
     )]
     Conflict {
         /// The number that will be assigned to the next entry.
@@ -96,7 +96,7 @@ pub enum Limit {
     )]
     Member(u64),
     /// The maximum number of distinct message names that can be stored for one member.
-    #[error("too many distinct message names are stored for the member (limit {0}); use fewer names")]
+    #[error("the member's stored messages use too many different message names (limit {0}); use fewer names")]
     Names(u64),
     /// The maximum total size of all logs and kept messages in the cluster, in bytes.
     #[error(

@@ -9,9 +9,9 @@
 //! on the other.
 //!
 //! * Each direction uses a different label, so a proof cannot be reflected back to its sender.
-//! * The HMAC key is derived from both the secret and the cluster name, which ensures that the two
-//!   sides refer to the same cluster. The node does not send its name or key until the server has
-//!   been authenticated.
+//! * The HMAC key is derived from both the secret and the cluster name, which ensures that both
+//!   sides agree on the cluster. The node does not reveal its name or public key until the server
+//!   has been authenticated.
 //! * The server only sends its proof after it has received a valid one, so an unauthenticated
 //!   client learns nothing from it.
 //! * A node sends its proof to any server that it connects to, so an attacker who impersonates the

@@ -1,4 +1,4 @@
-//! Digests of the handshake frames that the signatures in a join cover.
+//! Digests of the handshake frames, which are signed as part of the join transcript.
 
 use sha2::{Digest, Sha256};
 

@@ -1,8 +1,8 @@
 //! URL paths and limits for running the control channel over HTTP long polling (RFC 6202).
 //!
 //! Long polling is the fallback for networks that block or break WebSockets. It carries the same
-//! messages, but wraps each one in a JSON string, because the join transcript covers their exact
-//! text.
+//! messages, but wraps each one in a JSON string to preserve its exact text, which the join
+//! handshake signs.
 //!
 //! Each side numbers its messages starting from 0, so every request except the first can be retried
 //! without losing or duplicating a message.

@@ -1,7 +1,7 @@
 //! Messages for resuming a member's session after a leader change.
 //!
-//! A follower terminates the control connections of its nodes, and stores a [`PresenceRecord`] from
-//! the leader for each one. It hands these records to the next leader, which sends each node a
+//! For each node that is connected through a follower, the leader gives that follower a
+//! [`PresenceRecord`]. The follower hands these records to the next leader, which sends each node a
 //! [`Resumption`]. No signature is required, because the node has already proven ownership of its
 //! key on this connection.
 
