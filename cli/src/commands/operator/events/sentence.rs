@@ -145,7 +145,8 @@ fn sentence(event: &Event, names: &Names) -> String {
         }
         Known::SeedRelay { name, state } => format!("seed {name} is {state}"),
         Known::ClusterState { effective, reason } => {
-            format!("effective cluster type is {effective}{}", because(reason))
+            let reason = reason.map(|reason| format!(" (reason: {reason})")).unwrap_or_default();
+            format!("effective cluster type is {effective}{reason}")
         }
         Known::SystemGap { from, to, reason } => {
             format!("events {from} to {to} are missing{}", because(reason))
@@ -181,6 +182,12 @@ mod tests {
                 json!({ "nodes": ["a1", "b2"], "path": "relay", "rtt_ms": 12.4 }),
                 "home and laptop are connected via the relay (RTT 12 ms)",
             ),
+            (
+                "cluster:state",
+                json!({ "effective": "PUBLIC", "reason": "seeds" }),
+                "effective cluster type is PUBLIC (reason: seeds)",
+            ),
+            ("cluster:state", json!({ "effective": "PRIVATE" }), "effective cluster type is PRIVATE"),
             (
                 "system:gap",
                 json!({ "from": 3, "to": 8, "reason": "expired" }),
