@@ -1,20 +1,20 @@
 //! The node's coordinator, which routes inputs to the state machines and acts on their outputs.
 //!
-//! Decisions are made by independent state machines that do not know about each other:
+//! The logic lives in independent state machines that know nothing about each other:
 //! [`crate::control`] (the connection to the server), [`crate::nat`] (NAT behavior),
 //! [`crate::relay`] (relay allocations), [`crate::leases`], and one [`crate::path`] per peer. The
 //! submodules connect them:
 //!
 //! * `membership` applies the server's welcome message and gathers the node's candidates.
-//! * `access` tracks permits, and how passes (JWTs) and rooms affect them.
+//! * `access` tracks each peer's permissions and how passes (JWTs) and rooms affect them.
 //! * `sites` orders the STUN servers and relays by preference.
 //! * `peers` handles introductions and the outputs of the path state machines.
-//! * `requests` handles connect requests, including those that the agent issues itself.
+//! * `requests` handles connect requests, including the agent's own.
 //! * `relays` reacts to changes in relay allocations.
 //! * `relay_choice` helps the server choose between several relays.
 //! * `rendezvous` obtains introductions from peers while the server is offline.
 //! * `detours` selects the peers that may forward traffic to other peers.
-//! * `offers` reports what the node offers to other nodes, so that the operator can see it.
+//! * `offers` reports the node's services to the server for the operator to see.
 //! * `recovery` restores paths after an outage.
 //! * `power` saves power while the node is idle, dormant or suspended.
 

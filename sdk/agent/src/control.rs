@@ -1,14 +1,15 @@
 //! The state machine that joins a server, keeps the session alive and reconnects.
 //!
-//! Authentication is mutual. The node signs the join transcript with its own key and its join
-//! token, and the home server must sign the same transcript with the cluster key in its `welcome`
-//! message. The cluster key from the first `welcome` is pinned for the lifetime of the process. If
-//! a server presents a different key, the node does not join but keeps retrying, because an
-//! attacker who can only impersonate the server must not be able to shut the node down.
+//! Authentication is mutual. The node signs the handshake transcript with its own key and its join
+//! token. The home server (the one that holds the cluster key) signs the same transcript with that
+//! key and returns the signature in `welcome`. The cluster key from the first `welcome` is pinned
+//! for the lifetime of the process. If a server presents a different key, the node refuses to join.
+//! It keeps retrying rather than stopping, so an attacker cannot shut it down just by impersonating
+//! the server.
 //!
 //! [`servers`] chooses which server to try next. A permanent rejection from any server stops the
 //! node, unless the rejection is specific to that server (see [`refusals`]). In that case, the node
-//! tries the other servers, and only stops if all of them reject it in the same round.
+//! tries the other servers and only stops if all of them reject it in the same round.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -53,29 +54,29 @@ const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_secs(3);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
 /// The timeout for the response to `leave`. It is short because the process is about to exit.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a session must last before the backoff is reset. This is short, so that a node that has
-/// just recovered from a long outage also recovers quickly from the next failure.
+/// How long a session must last before the backoff is reset. It is kept short so that a node coming
+/// out of a long outage can still recover quickly from the next failure.
 const STABLE_SESSION_TIME: Duration = Duration::from_secs(5);
 /// The range to which the server's idle timeout is clamped.
 const IDLE_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
 /// The delay between attempts behind a captive portal. It can be short because the attempts never
 /// reach the server.
 const PORTAL_RETRY_DELAY: Duration = Duration::from_secs(3);
-/// How long to keep retrying quickly while the user signs in to a captive portal. The limit is
-/// needed because a server that was reinstalled with new keys looks like a portal to its former
-/// nodes, and they should not flood it with attempts forever.
+/// How long to keep retrying quickly while the user signs in to a captive portal. A server that was
+/// reinstalled with new keys also looks like a portal to its former nodes. Without this limit, they
+/// would hammer it forever.
 const PORTAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// The base delay of the backoff is divided by this to get the maximum jitter that is added to a
-/// retry delay from the server.
+/// Limits the jitter added to a server-requested retry delay. The maximum is the backoff's base
+/// delay divided by this value.
 const RETRY_AFTER_JITTER_DIVISOR: u32 = 4;
-/// If a busy server requests a retry sooner than this, the node waits instead of trying other
-/// servers. Servers that share the registry would reject the node too, and each rejection makes the
-/// queue longer for everyone.
+/// If a busy server asks for a retry delay shorter than this, the node waits instead of trying
+/// other servers. Servers that share the same registry would reject the node too, and each
+/// rejection makes the queue longer for everyone.
 const MAX_BUSY_WAIT: Duration = Duration::from_secs(5);
 /// The upper limit on a retry delay requested by the server.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
 
-/// The information from a verified `welcome` message that the rest of the agent needs.
+/// What the rest of the agent needs from a verified `welcome` message.
 #[derive(Debug, Clone)]
 pub(crate) struct Welcomed {
     pub(crate) kind: ClusterNetwork,
@@ -92,7 +93,7 @@ pub(crate) struct Welcomed {
     /// The node's address as observed by the server.
     pub(crate) observed: IpAddr,
     /// The STUN servers and credential. This is `None` if the cluster is effectively PRIVATE or the
-    /// node is private-only.
+    /// node is configured to require a PRIVATE cluster.
     pub(crate) stun: Option<StunAccess>,
     /// How long the certificate and the STUN credential are valid.
     pub(crate) lifetime: Duration,
@@ -107,7 +108,7 @@ pub(crate) struct Welcomed {
     pub(crate) revision: u16,
     /// Whether the server manages leases.
     pub(crate) leases: bool,
-    /// Whether the server is running without a leader.
+    /// Whether the server currently has no Raft leader.
     pub(crate) leaderless: bool,
     /// Whether the cluster had access rules when the session started.
     pub(crate) has_rules: bool,
@@ -115,7 +116,7 @@ pub(crate) struct Welcomed {
     pub(crate) again: bool,
 }
 
-/// The result of passing an input to [`Control`], which the rest of the agent acts on.
+/// Tells the rest of the agent what to do after [`Control`] has handled an input.
 #[derive(Debug)]
 pub(crate) enum Step {
     /// No action is needed.
@@ -124,13 +125,13 @@ pub(crate) enum Step {
     Joined(Box<Welcomed>),
     /// The membership certificate was renewed.
     Renewed(Box<Renewal>),
-    /// A new leader has taken over, and has started a new session on the same connection.
+    /// A new leader has taken over and started a new session on the same connection.
     Resumed(Box<Resumption>),
     /// An attempt to replace the node's pass (JWT) has failed.
     NoPass,
     /// The session was lost.
     Lost,
-    /// A message was received that the rest of the agent must handle.
+    /// A message has arrived for the rest of the agent to handle.
     Deliver(Box<ServerMessage>),
 }
 
@@ -145,17 +146,18 @@ enum State {
         /// A trial connection to this server has just opened, so further trials to it are ignored.
         is_confirmed: bool,
     },
-    /// The node has sent `hello`, and is waiting for `challenge` or `welcome`.
+    /// The node has sent `hello` and is waiting for `challenge` or `welcome`.
     Handshake { give_up: Instant, handshake: Box<Handshake> },
     /// The node has joined and has an active session.
     Member(Presence),
     /// The node is waiting before its next attempt.
     Waiting {
         until: Instant,
-        /// Whether the delay may be skipped. This is the case if other servers are known, and the
-        /// delay only serves to stagger the reconnects after a server failure.
+        /// Whether the delay may be skipped. This is the case if other servers are known and the
+        /// delay only serves to stagger reconnects after a server failure.
         is_optional: bool,
-        /// Whether the server rejected the node, in which case urgency does not shorten the delay.
+        /// Whether the server rejected the node, in which case the delay applies even if the
+        /// application is waiting.
         is_ordered: bool,
     },
     /// The node is suspended and makes no attempts to connect.
@@ -163,7 +165,7 @@ enum State {
         /// When the next attempt was due, if the node was waiting when it was suspended.
         retry_at: Option<Instant>,
     },
-    /// The node has sent `leave`, and is waiting for the confirmation.
+    /// The node has sent `leave` and is waiting for confirmation.
     Leaving { give_up: Instant },
     /// The node has stopped permanently.
     Ended,
@@ -191,7 +193,7 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// Creates the state machine, and requests the first connection from the driver.
+    /// Creates the state machine and asks the driver to open the first connection.
     pub(crate) fn new(env: &mut Env, ranks: Vec<ServerRank>) -> Self {
         let mut servers = Servers::new(ranks, env.config.backoff);
         let server = servers.begin(None, &mut env.rng);
@@ -239,7 +241,7 @@ impl Control {
         Some(self.give_up_at().map_or(next, |at| at.min(next)))
     }
 
-    /// Returns when the node gives up if no server has admitted it by then.
+    /// Returns the deadline for joining a server, after which the node gives up.
     fn give_up_at(&self) -> Option<Instant> {
         match self.state {
             State::Opening { .. } | State::Handshake { .. } | State::Waiting { .. } => {
@@ -249,7 +251,7 @@ impl Control {
         }
     }
 
-    /// Returns the earliest timer of the current state.
+    /// Returns the current state's earliest deadline.
     fn next_state_timeout(&self) -> Option<Instant> {
         match &self.state {
             State::Opening { give_up, race_at, .. } => [*race_at, *give_up].into_iter().flatten().min(),
@@ -301,8 +303,8 @@ impl Control {
 
     /// Handles a network becoming available.
     ///
-    /// An attempt in progress is restarted. Otherwise, it would have to wait for TCP to retransmit
-    /// its first packet, and that delay grows with each retransmission.
+    /// Any attempt in progress is restarted rather than left waiting for TCP to retransmit its SYN,
+    /// which takes longer with each retry.
     pub(crate) fn network_gained(&mut self, env: &mut Env, now: Instant) -> Step {
         // The earlier failures may have been caused by the missing network rather than by the
         // servers.
@@ -375,13 +377,13 @@ impl Control {
     /// Handles an attempt that failed because something other than the server responded.
     ///
     /// If the node has joined before, this is assumed to be a captive portal. The server should
-    /// then become reachable as soon as the user signs in.
+    /// become reachable as soon as the user signs in.
     pub(crate) fn intercepted(&mut self, env: &mut Env, now: Instant) -> Step {
         self.is_intercepted = self.was_member;
         self.closed(env, now)
     }
 
-    /// Leaves the cluster, and notifies the server if there is a session.
+    /// Leaves the cluster, notifying the server if there is a session.
     pub(crate) fn leave(&mut self, env: &mut Env, now: Instant) -> Step {
         match self.state {
             State::Member(_) => {
@@ -603,7 +605,7 @@ impl Control {
     /// After a failed attempt, the node moves on to the next server in the current round. At the
     /// end of a round, or after a lost session, it waits before starting a new round.
     fn handle_disconnect(&mut self, env: &mut Env, now: Instant, refusal: Option<Refusal>) -> Step {
-        // Time that was spent waiting for the connection to open counts toward the backoff delay.
+        // Time spent waiting for the connection to open counts toward the backoff delay.
         let spent = match &self.state {
             State::Opening { give_up: Some(give_up), .. } => {
                 OPEN_TIMEOUT.saturating_sub(give_up.saturating_duration_since(now))
@@ -691,7 +693,7 @@ impl Control {
 
         match &mut self.state {
             State::Opening { .. } | State::Waiting { .. } => env.push(Output::TryServer { server }),
-            // Until now, there may have been no other server to try.
+            // This may be the first alternative server, so schedule a trial connection.
             State::Member(Presence { trial_at: None, .. }) => self.plan_trial(env, now),
             State::Handshake { .. }
             | State::Member(_)

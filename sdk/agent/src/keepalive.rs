@@ -1,12 +1,12 @@
 //! Chooses the keepalive interval that prevents an idle NAT mapping from expiring.
 //!
 //! If the interval is too long, peers can no longer reach the node. If it is too short, an idle
-//! node sends unnecessary traffic. The interval is therefore derived from the mapping lifetime that
-//! `nat::lifetime` measures.
+//! node sends unnecessary traffic. To strike a balance, the interval is derived from the mapping
+//! lifetime measured by `nat::lifetime`.
 //!
-//! A default applies until that measurement is available. If the mapping changes after consecutive
-//! idle periods, the default is too long and the interval is shortened. A single change is ignored,
-//! because the NAT may simply have restarted.
+//! A default applies until that measurement is available. If the mapping is lost in consecutive
+//! idle periods, the default is evidently too long and the interval is shortened. A single loss is
+//! ignored, because the NAT may simply have restarted.
 
 use std::time::{Duration, Instant};
 

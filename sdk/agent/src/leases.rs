@@ -1,15 +1,16 @@
 //! Acquires, renews and releases the application's leases, and stores their state on the server.
 //!
-//! Requests for cluster-wide decisions (see `decisions`) use the same mechanism.
+//! The same mechanism handles *decisions*, which are cluster-wide, write-once values (see
+//! `decisions`).
 //!
 //! The node always considers a lease lost before the server can expire it. It counts the TTL from
-//! the time at which it *sent* the last acknowledged renewal, which is earlier than the time at
-//! which the server started counting. It also subtracts a tenth of the TTL, which gives the
-//! application time to stop the work that the lease protects.
+//! when it *sent* the last acknowledged renewal, which is before the server started counting. It
+//! also subtracts a tenth of the TTL to give the application time to stop any work protected by the
+//! lease.
 //!
-//! Requests survive the loss of the control connection. Pending requests are sent again after the
-//! node rejoins, even if it joins a different server. A repeated acquire request keeps its request
-//! ID, so the server returns the same grant.
+//! Requests survive the loss of the control connection. Pending requests are resent after the node
+//! rejoins, even if it joins a different server. A repeated acquire request keeps its request ID,
+//! so the server returns the same grant.
 
 mod decisions;
 

@@ -2,21 +2,20 @@
 //!
 //! # Driving an agent
 //!
-//! An [`Agent`] owns no sockets, never reads a clock, and derives all randomness from the seed that
-//! it was given. All I/O is done by a driver. The driver owns the control connection (a WebSocket)
-//! and the main UDP socket. It also opens a short-lived probe socket from time to time, and a
-//! stream to the relay if UDP is blocked. The driver must:
+//! An [`Agent`] owns no sockets, never reads a clock, and derives all randomness from the RNG seed
+//! it was given. All I/O is left to the caller, known as the *driver*, which owns the control
+//! connection (a WebSocket) and the main UDP socket. The driver also opens the occasional
+//! short-lived probe socket and, if UDP is blocked, a stream to the relay. The driver must:
 //!
 //! 1. Pass each input to [`Agent::handle`].
 //! 2. Call [`Agent::handle_timeout`] when the deadline returned by [`Agent::poll_timeout`] is
 //!    reached.
-//! 3. Call [`Agent::poll_output`] until it returns `None`, and execute each output. This is
-//!    required after each of the calls above, and after [`Agent::new`].
+//! 3. Call [`Agent::poll_output`] until it returns `None`, executing each output. Do this after
+//!    each of the calls above and after [`Agent::new`].
 //! 4. Send application data on the candidate pair from the most recent [`Output::Path`]. If that
-//!    pair uses a relay allocation, the data goes on the channel from [`Output::Channel`].
+//!    pair uses a relay allocation, send the data on the TURN channel given by [`Output::Channel`].
 //!
-//! This design lets a simulator run the real agent in virtual time, and the same seed always
-//! produces the same run.
+//! This design lets a simulator run the real agent deterministically in virtual time.
 //!
 //! # Components
 //!
@@ -28,29 +27,30 @@
 //!   exponential backoff and jitter, possibly to another server (see `control/servers`). Paths to
 //!   peers keep working in the meantime.
 //! * `nat` discovers the behavior of the node's NATs. The main socket learns its mapping from the
-//!   server's primary address, and never sends to the server's other addresses. The server then
-//!   dials back from one of those other addresses. If the dial-back arrives, the node is proven to
-//!   be reachable. In parallel, a probe socket on another port runs the tests of RFC 5780. The node
-//!   only reports their results, and the server decides how to classify it.
-//! * `path` manages the path to one peer. A ticket provides the peer's candidates and a key for
-//!   each direction. Connectivity checks find the candidate pairs that work, consent checks keep
-//!   them alive, and the best pair carries the data.
+//!   server's primary address and never contacts its other addresses. The server then sends a
+//!   packet (a *dial-back*) from one of those addresses. If it arrives, the node is publicly
+//!   reachable. In parallel, a probe socket on another port runs the RFC 5780 tests. The node just
+//!   reports the results; the server classifies the node.
+//! * `path` manages the path to one peer. When the server introduces two nodes, each receives a
+//!   single-use *ticket* with the peer's candidates and a key for each direction. Connectivity
+//!   checks find the candidate pairs that work, consent checks keep them alive, and the best pair
+//!   carries the data.
 //! * `relay` manages allocations on the server's relay, over UDP or over a stream. Relayed pairs
-//!   are checked along with direct ones. `connect` therefore completes on the first path that
-//!   works, and a relayed path is upgraded to a direct one later if possible.
-//! * `leases` manages the application's leases, and tracks how long each is guaranteed to be held.
-//! * `rooms` tracks the node's rooms and their members. This state survives the loss of the server.
+//!   are checked along with direct ones, so `connect` completes on the first path that works. A
+//!   relayed path is later upgraded to a direct one if possible.
+//! * `leases` manages the application's leases and tracks how long each is guaranteed to last.
+//! * `rooms` tracks the node's rooms and their members. This state survives a server outage.
 //! * `agent/rendezvous` handles introductions while the server is offline. Publicly reachable peers
 //!   then introduce the nodes that are connected to them. Both nodes sign the resulting ticket, so
 //!   the introducer does not have to be trusted.
 //!
 //! # Invariants
 //!
-//! * The main socket sends only to the server's primary address, to candidates of active tickets
-//!   that are allowed on the node's network (see `network`), and to the sources of checks that were
-//!   authenticated with an active ticket. No ticket can make it exceed the per-address rate limit
-//!   in `path/pace`.
-//! * A ticket is used once, and both the number and the duration of its checks are limited. Ports
+//! * The main socket sends to only three kinds of address: the server's primary address, an active
+//!   ticket's candidates (if `network` allows them), and the source of a connectivity check
+//!   authenticated with an active ticket. No ticket can make the socket exceed the per-address rate
+//!   limit in `path/pace`.
+//! * A ticket is used only once and allows a limited number of checks over a limited time. Ports
 //!   are guessed only at the address and within the port range specified in the ticket, for one
 //!   ticket at a time, and at no more than 667 guesses per second.
 //! * If the cluster is effectively PRIVATE, or the user requires it to be (`Config::expect`), no

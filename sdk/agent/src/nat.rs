@@ -1,10 +1,10 @@
 //! Tracks the node's NAT mappings and discovers how its NATs behave.
 //!
-//! * [`observer`] learns the main socket's mapping from a STUN server, and keeps the mapping alive.
+//! * [`observer`] learns the main socket's mapping from a STUN server and keeps the mapping alive.
 //!   [`failover`] chooses which server to use.
 //! * [`dial_back`] proves that the node can receive unsolicited traffic.
-//! * [`discovery`] runs the tests of RFC 5780 from separate sockets, and [`allocator`] infers from
-//!   the responses how the NAT allocates ports.
+//! * [`discovery`] runs the RFC 5780 tests from separate sockets, and [`allocator`] infers from the
+//!   responses how the NAT allocates ports.
 //! * [`lifetime`] measures how long the NAT keeps an idle mapping. [`crate::keepalive`] derives the
 //!   keepalive interval from the result.
 //! * [`crate::route`] estimates the number of NATs.

@@ -1,4 +1,4 @@
-//! Tracks the node's local addresses, and decides which of them to offer as candidates and which
+//! Tracks the node's local addresses. Decides which ones to advertise as candidates and which
 //! remote addresses the node may send to.
 
 use std::net::{IpAddr, SocketAddr};

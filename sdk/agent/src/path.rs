@@ -9,19 +9,19 @@
 //!
 //! # Lifecycle
 //!
-//! 1. A **ticket** ([`Introduced`]) provides the peer's candidates and a key for each direction.
-//!    Both nodes send connectivity checks to all candidates at the same time ([`punch`]), from the
-//!    main socket and through each allocation. If an authenticated check arrives from an address
-//!    that the peer did not advertise, the node responds and immediately checks that address too.
-//!    If a symmetric NAT is involved, the nodes follow complementary plans ([`plan`]) to predict or
-//!    guess its ports ([`guesses`]).
+//! 1. An introduction delivers a **ticket** ([`Introduced`]), which contains the peer's candidates
+//!    and a key for each direction. Both nodes send connectivity checks to all candidates at the
+//!    same time ([`punch`]), from the main socket and through each relay allocation. If an
+//!    authenticated check arrives from an address that the peer did not advertise, the node
+//!    responds and immediately checks that address too. If a symmetric NAT is involved, the nodes
+//!    follow complementary plans ([`plan`]) to predict or guess its ports ([`guesses`]).
 //! 2. A pair becomes **valid** when the peer responds to a check that this node sent on it. The
 //!    best valid pair is **selected** ([`pairs`]) and reported as [`Output::Path`]. Direct pairs
 //!    are preferred over relayed ones, and the fastest pair wins among those of the same kind.
-//! 3. **Consent checks** keep the pairs valid. If any pair may have broken, for example because a
+//! 3. **Consent checks** keep the pairs valid. If a pair may have broken, for example because a
 //!    local address changed or the peer sent from a new address, all pairs are checked immediately
 //!    ([`validation`]). Pairs that drop data are avoided ([`black_hole`]).
-//! 4. A **relayed** path periodically requests a new ticket to try to become direct. In the
+//! 4. A **relayed** path periodically requests a new ticket to try for a direct connection. In the
 //!    meantime, it moves to the best relay ([`relay_choice`]).
 //! 5. While data is flowing, the path measures routes through other peers. A route that is
 //!    consistently faster is used as a **detour** ([`detours`]).
@@ -30,11 +30,10 @@
 //!
 //! # Invariants
 //!
-//! * Datagrams are only sent to a peer with a ticket, and never exceed the per-address rate that
-//!   [`pace`] allows.
-//! * The node only responds to checks that are authenticated with a ticket's key. It only accepts a
-//!   response if it matches one of its own checks and arrives on the pair that the check was sent
-//!   on.
+//! * Nothing is sent to a peer without a ticket, and the per-address rate limit in [`pace`] is
+//!   never exceeded.
+//! * The node only responds to checks authenticated with a ticket's key. A response is only
+//!   accepted if it matches a check this node sent and arrives on the same pair.
 //! * Port guessing is limited to the IP address and port range in the ticket, and to one ticket per
 //!   node at a time.
 
@@ -80,8 +79,8 @@ use relay_choice::RelayChoice;
 use validation::{Cause, PathValidation};
 
 /// The backoff between attempts to upgrade a relayed path to a direct one. Each attempt costs a
-/// ticket and its checks, and NATs that prevent a direct path keep doing so until a network
-/// changes.
+/// ticket and its checks, and NATs that block a direct path will keep blocking it until one of the
+/// networks changes.
 const UPGRADE_BACKOFF: BackoffConfig =
     BackoffConfig { base: Duration::from_secs(15), max: Duration::from_secs(600), give_up_after: None };
 /// The interval between upgrade attempts if the known NAT behaviors rule out a direct path. A node
@@ -112,12 +111,12 @@ pub(crate) struct Introduced {
     pub(crate) expires_in: Duration,
     /// Whether this node initiates checks. A passive node waits for the peer's checks.
     pub(crate) is_active: bool,
-    /// Whether the server issued the ticket as a test, without a request from either node. Only
-    /// older servers do this.
+    /// Whether the server issued the ticket unprompted, as a connectivity test. Only older servers
+    /// do this.
     pub(crate) is_probe: bool,
     /// Whether this node requested the introduction.
     pub(crate) is_asked: bool,
-    /// The starting point for the connection setup time that is reported to the application.
+    /// When connection setup began. Used to report the setup time to the application.
     pub(crate) since: Instant,
 }
 
@@ -152,7 +151,7 @@ pub(crate) enum Input<'a> {
     /// longer allowed.
     Restrict,
     /// These peers, nearest first, can forward datagrams to this peer. A route through one of them
-    /// is used once it has been faster for the duration `after`.
+    /// is used once it has stayed faster for the time given by `after`.
     Carriers { carriers: &'a [NodeId], after: Duration },
     /// The server has chosen these relays for the path.
     RelayChoice(Vec<IpAddr>),
@@ -175,7 +174,7 @@ pub(crate) enum Input<'a> {
     Reused,
     /// The application no longer uses the path.
     Release,
-    /// The introduction that [`Output::Introduce`] requested for an upgrade was not granted.
+    /// An upgrade attempt's [`Output::Introduce`] request was not granted.
     NotIntroduced,
     /// The peer is no longer a member. Cancels all tickets and closes the path.
     Revoked,
@@ -207,8 +206,8 @@ pub(crate) enum Output {
     /// A check and its response have refreshed the NAT mappings, so the next check is not needed
     /// for another keepalive interval.
     KeptAlive,
-    /// This node's NAT mapping may have changed. Query the STUN server for it, unless that has
-    /// already been done after `since`.
+    /// This node's NAT mapping may have changed. Query the STUN server, unless the mapping has
+    /// already been confirmed later than `since`.
     Observe { since: Option<Instant> },
     /// The path may need an allocation.
     Allocate,
@@ -230,11 +229,11 @@ pub(crate) enum Output {
     Over { ticket: TicketId, plan: Plan },
     /// This node's NAT assigns ports sequentially, and the last known port is now out of date.
     PortsUsed,
-    /// The path was only created for a server's test and can be released.
+    /// The path only existed for a server-initiated connectivity test and can be released.
     Unused,
 }
 
-/// The reason why a path requests a new introduction.
+/// Why a path requests a new introduction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reason {
     /// One of the nodes has, or appears to have, a new address.
@@ -454,8 +453,8 @@ impl PathAgent {
         self.pairs.extra_sockets()
     }
 
-    /// Returns whether the path is using an allocation or may need one soon. Tickets for an idle
-    /// path do not count, because no data is waiting for them to find a pair.
+    /// Returns whether the path is using an allocation or may need one soon. An idle path's tickets
+    /// do not count, since no data is waiting on their outcome.
     pub(crate) fn needs_allocation(&self) -> bool {
         self.pairs.uses_any_allocation() || self.tickets.values().any(|punch| !punch.is_path_idle)
     }
@@ -505,7 +504,7 @@ impl PathAgent {
         }
     }
 
-    /// Sends the consent checks that are due, and handles pairs that have stopped responding.
+    /// Sends the consent checks that are due and handles pairs that have stopped responding.
     fn check_consent(&mut self, now: Instant, cx: &mut Context<'_>) {
         let mut selected_unanswered = 0;
         while let Some((pair, unanswered)) = self.pairs.next_consent(now) {
@@ -605,8 +604,7 @@ impl PathAgent {
 
     /// Schedules the next attempt to upgrade a relayed path to a direct one.
     ///
-    /// It is enough for one node to make these attempts, so only the node that requested the path
-    /// does.
+    /// Only one side needs to try, so this is left to the node that requested the path.
     fn schedule_upgrade(&mut self, now: Instant, cx: &mut Context<'_>) {
         if !self.is_held || !self.tickets.is_empty() || self.kind() != Some(PathKind::Relayed) {
             return;
@@ -619,8 +617,8 @@ impl PathAgent {
         self.timers.set(Timer::Upgrade, Some(now + delay));
     }
 
-    /// Records that data is flowing. A relayed path then attempts upgrades more often, because
-    /// neither node is notified when a firewall between them opens.
+    /// Records that data is flowing. A busy relayed path attempts upgrades more often, since
+    /// retrying is the only way to find out that a firewall has stopped blocking the direct route.
     fn on_busy(&mut self, now: Instant) {
         self.pairs.busy(now);
 

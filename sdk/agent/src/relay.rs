@@ -8,28 +8,28 @@
 //! # When allocations are requested
 //!
 //! A node that is likely to be relayed requests an allocation before it connects to any peer, and
-//! keeps it. This applies to nodes behind a symmetric NAT, nodes that cannot use UDP, and nodes
-//! without IPv4. An introduction that involves such a node already contains relayed addresses, and
-//! channels are requested along with the first checks. The relayed path therefore works one and a
-//! half relayed round trips after the connect call: half a round trip for the introduction, and one
-//! for a check and its response.
+//! holds on to it. This applies to nodes behind a symmetric NAT, nodes that cannot use UDP, and
+//! nodes without IPv4. An introduction that involves such a node already contains relayed
+//! addresses, and channels are requested along with the first checks. As a result, the relayed path
+//! is usable 1.5 relayed round trips after the connect call: half a round trip for the
+//! introduction, plus one for a check and its response.
 //!
-//! Because the server has a limited number of ports, all other nodes allocate on demand, which
-//! means on a connect call or an introduction. The request runs in parallel with hole punching, and
-//! the allocation is released after it has been unused for a while.
+//! Because the server has a limited number of ports, all other nodes allocate on demand, when they
+//! make a connect call or receive an introduction. The request runs in parallel with hole punching,
+//! and the allocation is released after it has been unused for a while.
 //!
 //! # Falling back from UDP
 //!
 //! If the STUN server does not respond to the node's Binding request within one and a half round
-//! trips, UDP is considered blocked and the allocation is requested over a [stream](streams). A
-//! node that starts connecting earlier, or learns that a peer is trying to reach it, does not wait
-//! for this timeout. It opens the stream in parallel, and closes it again if UDP turns out to work.
+//! trips, UDP is considered blocked and the allocation is requested over a [stream](streams). If
+//! the node starts connecting before this timeout expires, or learns that a peer is trying to reach
+//! it, it does not wait. It opens the stream in parallel and closes it if UDP turns out to work.
 //!
 //! # Lifetime
 //!
-//! An allocation outlives the control connection, because it expires with its own credential rather
-//! than with the session. A fresh credential from the same session extends the allocation. A
-//! credential from a different session cannot, so the allocation has to be replaced (see
+//! An allocation outlives the control connection, because its lifetime is tied to its credential
+//! rather than to the session. A fresh credential from the same session extends the allocation. A
+//! credential from a different session does not, so the allocation has to be replaced (see
 //! [`replace`]).
 
 mod client;
@@ -66,9 +66,9 @@ const MAX_ALLOCATIONS: usize = 4;
 const MAX_ALTERNATES: usize = 8;
 /// How long an unused allocation is kept, so that the next connect call can reuse it.
 const UNUSED_LIFETIME: Duration = Duration::from_secs(60);
-/// How long to wait for a Binding response before trying a stream, in round trips of the control
-/// connection. The response normally takes one round trip. If it was only delayed or lost, the
-/// stream is closed as soon as a response arrives.
+/// How long to wait for a Binding response before trying a stream, as a multiple of the control
+/// connection's round-trip time. The response normally takes one round trip. If UDP works and the
+/// response was merely delayed or lost, the stream is closed as soon as one arrives.
 const UDP_TIMEOUT_ROUND_TRIPS: f64 = 1.5;
 /// Lower bound on the UDP timeout.
 const MIN_UDP_TIMEOUT: Duration = Duration::from_millis(50);
@@ -109,7 +109,7 @@ pub(crate) struct Context<'a> {
 pub(crate) enum News {
     /// An allocation was granted, so its relayed addresses are available.
     Granted(AllocationId),
-    /// The relay works again after a failure. If it restarted, it has lost the active tickets.
+    /// The relay is working again after a failure. If it restarted, it has lost the active tickets.
     Restored,
     /// An allocation has moved to this node's new NAT mapping.
     Moved(AllocationId),
@@ -146,7 +146,7 @@ enum Udp {
 #[derive(Debug, Default)]
 pub(crate) struct Relays {
     server: Option<Server>,
-    /// Whether this relay is reserved for pairs that chose it. Only the home relay gets an
+    /// Whether this relay is reserved for the paths it was chosen for. Only the home relay gets an
     /// allocation in advance.
     is_reserved: bool,
     /// Whether a path or a request has recently needed an allocation.
@@ -155,7 +155,7 @@ pub(crate) struct Relays {
     /// stops allocating in advance.
     is_displaced: bool,
     clients: SmallMap<AllocationId, Client>,
-    /// The view of the allocations that is shared with the paths.
+    /// The paths' view of the allocations.
     allocations: Allocations,
     /// When to check whether the allocations are still needed.
     review: Option<Instant>,
@@ -171,7 +171,7 @@ pub(crate) struct Relays {
     suspect_until: Option<Instant>,
     /// The most recent value of [`Demand::needs_stream`].
     keeps_stream: bool,
-    /// Allocations that are being drained, and the time until which each still accepts packets.
+    /// Allocations that are being drained, and when each stops accepting packets.
     retiring: SmallMap<AllocationId, Instant>,
     /// When to run the next step of replacing an allocation.
     replace_at: Option<Instant>,
@@ -228,8 +228,8 @@ impl Relays {
 
     /// Records that a path or a request needs an allocation.
     ///
-    /// If the relay had only turned down an allocation that was requested in advance, this also
-    /// cancels the retry delay.
+    /// If the node is only backing off because the relay turned down an advance allocation, the
+    /// retry delay is canceled.
     pub(crate) fn need(&mut self) {
         self.is_needed = true;
         if std::mem::take(&mut self.is_displaced) {
@@ -397,8 +397,9 @@ impl Relays {
     /// likely to be relayed, at least initially.
     fn expects_relaying(&self, network: &Network) -> bool {
         let expects_relaying = self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false);
-        // A displaced node can wait for the server's `Wanted` message instead, but the server only
-        // sends that message if the relay has a TCP or TLS port.
+        // If the relay turned down or evicted its advance allocation, the node can instead wait for
+        // the server's `Wanted` message, which announces that a peer wants to connect. However, the
+        // server only sends that message if the relay has a TCP or TLS port.
         let can_be_wanted =
             self.server().is_some_and(|server| server.access.tcp.or(server.access.tls).is_some());
 
@@ -432,8 +433,8 @@ impl Relays {
         if self.udp == Udp::Blocked {
             self.udp = Udp::Unknown;
             if self.is_home() {
-                // If UDP is still blocked, the node has to detect that again. Otherwise it would
-                // release its allocation and become unreachable.
+                // Restart the UDP timeout. If UDP is still blocked and the node failed to notice,
+                // it would release its allocation and become unreachable.
                 self.await_udp(now);
             }
         }
@@ -462,7 +463,7 @@ impl Relays {
         self.settle();
     }
 
-    /// Switches the allocations of the current session to the latest credential.
+    /// Switches the current session's allocations to the latest credential.
     pub(crate) fn renew(&mut self) {
         let Some(Server { access, .. }) = &self.server else { return };
 
@@ -560,7 +561,7 @@ impl Relays {
         }
     }
 
-    /// Processes the clients' pending events, and removes clients that have closed.
+    /// Processes the clients' pending events and removes clients that have closed.
     fn process_client_events(&mut self, now: Instant, env: &mut Env) {
         for id in self.ids().collect::<Vec<AllocationId>>() {
             while let Some(news) = self.clients.get_mut(&id).and_then(Client::poll_news) {
@@ -678,8 +679,8 @@ impl Relays {
     }
 }
 
-/// Returns the addresses that a relay may redirect this node to, which are its relay addresses and
-/// those of its STUN servers.
+/// Returns the addresses a relay may redirect this node to: the relay's own addresses and those of
+/// its STUN servers.
 ///
 /// Addresses that send dial-backs are excluded, because the main socket must never send to them.
 fn redirect_targets(access: &StunAccess, servers: &[StunServer]) -> Vec<IpAddr> {

@@ -1,8 +1,8 @@
 //! The table of pending connect requests.
 //!
-//! It holds the application's requests, and those that the agent issues to repair a lost path. The
-//! table assigns its own request IDs for use on the wire, so the two kinds cannot collide. Requests
-//! survive the loss of the control connection, and are sent again after the node rejoins.
+//! The table holds both the application's requests and those the agent issues to repair a lost
+//! path. It assigns its own request IDs for use on the wire, so the two kinds cannot collide.
+//! Requests survive the loss of the control connection and are resent after the node rejoins.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

@@ -1,7 +1,7 @@
-//! Tracks the rooms that the node is in, and their members.
+//! Tracks the node's rooms and their members.
 //!
-//! The server forgets a node's rooms when its session closes, so the node enters them again each
-//! time it joins. Only the resulting changes in membership are reported to the application.
+//! The server forgets a node's rooms when its session closes, so the node re-enters them each time
+//! it joins. The application is only told about membership changes that happened in the meantime.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,14 +1,14 @@
 //! Estimates the number of NATs between the node and the internet by tracing the route.
 //!
 //! A router that drops a datagram because its TTL has expired sends an ICMP error (RFC 792) from
-//! the interface facing the sender. The source address of the error thus reveals which network is
-//! on the near side of that router. Every router with a private address may be another NAT, and the
-//! last NAT comes before the first router with a public address.
+//! the interface facing the sender. The error's source address reveals which network is on the near
+//! side of that router. Every router with a private address may be another NAT, and the last NAT
+//! comes before the first router with a public address.
 //!
-//! The result is probably an upper bound, but is not certain. A router with a private address might
-//! not translate at all, and a carrier might assign public addresses to routers inside its own NAT.
+//! The result is usually an upper bound, since a router with a private address might not be a NAT
+//! at all. It can also be too low if an ISP assigns public addresses to routers behind its own NAT.
 //! Only one case is conclusive: a router that responds from the node's external address is the last
-//! NAT. Apart from that case, there is no result if any router fails to respond.
+//! NAT. In all other cases, a router that fails to respond leaves the count unknown.
 //!
 //! The probes are STUN Binding requests addressed to the node's current server. The route is traced
 //! once per network, after the rest of NAT discovery, and nothing waits for the result.

@@ -1,4 +1,4 @@
-//! A map, a set, timers and a sort function for collections of at most a few hundred entries.
+//! Compact map, set, timer and sort implementations for up to a few hundred entries.
 //!
 //! `BTreeMap` and the standard library's sort functions add 10 to 25 KiB to the binary for each
 //! element type. These replacements add a fraction of that and produce the same order, but

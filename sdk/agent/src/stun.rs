@@ -1,9 +1,9 @@
-//! Encoding and decoding of the STUN and TURN messages that a node uses (RFC 8489, RFC 8656).
+//! Encoding and decoding of the STUN and TURN messages a node uses (RFC 8489, RFC 8656).
 //!
 //! This module is stricter than the underlying codec. It requires an untruncated
-//! MESSAGE-INTEGRITY-SHA256, and rejects any challenge that does not offer it. A node only talks to
-//! its own cluster's servers, which all support it, so such a challenge indicates a downgrade
-//! attack.
+//! MESSAGE-INTEGRITY-SHA256 attribute and rejects any challenge that does not offer SHA-256. A node
+//! only talks to its own cluster's servers, which all support SHA-256, so a challenge without it
+//! indicates a downgrade attack.
 //!
 //! Encoding cannot fail, because every attribute used here has a fixed or bounded length.
 

@@ -1,7 +1,7 @@
 //! Synthetic IPv6 addresses, derived from node IDs, that identify peers regardless of their path.
 //!
-//! QUIC addresses every peer by its synthetic address. The agent also uses one for a peer that it
-//! reaches through another peer.
+//! QUIC addresses every peer by its synthetic address. The agent itself only uses this address when
+//! it reaches a peer through a third node.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 

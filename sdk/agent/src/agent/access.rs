@@ -1,7 +1,8 @@
-//! Keeps the node's access control state up to date: peer permits, its pass (JWT) and its rooms.
+//! Keeps the node's access control state up to date: its per-peer permissions, its pass (JWT) and
+//! its rooms.
 //!
-//! A permit describes what this node and a peer are allowed to do with each other. The agent only
-//! tracks permits. The driver enforces them on each connection.
+//! A *permit* is the set of permissions that the access rules grant between this node and one peer.
+//! The agent only tracks permits; the driver enforces them on each connection.
 
 use std::time::Instant;
 

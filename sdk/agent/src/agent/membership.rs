@@ -1,8 +1,8 @@
 //! Updates the rest of the agent when the session, the cluster or the local network changes.
 //!
-//! After a join, the agent starts the activities that the cluster's effective network allows, such
-//! as NAT discovery and relaying. It also keeps the server informed of its candidates, which are
-//! the addresses at which peers may be able to reach the node.
+//! After joining, the agent starts NAT discovery, relaying and so on, depending on whether the
+//! cluster is effectively PUBLIC or PRIVATE (its *effective network*). It also keeps the server up
+//! to date with the node's candidates: the addresses where peers may be able to reach it.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -24,7 +24,7 @@ pub(super) type ReportedCandidates = [Vec<SocketAddr>; 3];
 
 impl Agent {
     /// Handles the start of a session. The server has no state from earlier sessions, so the node
-    /// sends its reports, offers and pending requests again.
+    /// resends its reports, offered services and pending requests.
     pub(super) fn joined(&mut self, now: Instant, mut membership: Welcomed) {
         let Welcomed { kind, effective, again, .. } = membership;
         let revoked = std::mem::take(&mut membership.revoked);
@@ -50,7 +50,7 @@ impl Agent {
             self.peer_revoked(now, text);
         }
 
-        // The peer may never have received a ticket that was issued to the previous connection.
+        // The peer may never have received a ticket issued during the previous session.
         self.requests.detach(|request| matches!(request.purpose, Purpose::Repair(_) | Purpose::Roam(_)));
         for number in self.requests.unanswered() {
             self.send_request(now, number);
@@ -66,7 +66,7 @@ impl Agent {
         }
     }
 
-    /// Handles the loss of the session, and stops the activities that depend on the server.
+    /// Handles the loss of the session by stopping everything that depends on the server.
     pub(super) fn session_ended(&mut self, now: Instant) {
         self.reset_power();
         self.nat.stop(&mut self.env);
@@ -80,8 +80,8 @@ impl Agent {
         }
     }
 
-    /// Handles a session that was resumed by a new leader. The leader knows nothing that the node
-    /// has sent so far, so this is treated as a disconnect followed by a join.
+    /// Handles a session that was resumed by a new leader. The new leader has none of the state the
+    /// node sent earlier, so this is treated as a disconnect followed by a join.
     pub(super) fn resumed(&mut self, now: Instant, resumption: Resumption) {
         let Some(previous) = self.membership.clone() else { return };
         let Resumption { effective, now_unix_ms, stun, revoked, leaderless, has_rules, .. } = resumption;
@@ -101,8 +101,8 @@ impl Agent {
 
     /// Returns whether the node can accept `effective` as the cluster's effective network.
     ///
-    /// Only a DYNAMIC cluster can change its effective network, and a correct server never reports
-    /// PUBLIC to a private-only node.
+    /// Only a DYNAMIC cluster can change its effective network, and a well-behaved server never
+    /// reports PUBLIC to a node that requires a PRIVATE cluster.
     fn is_acceptable_network(&self, membership: &Welcomed, effective: EffectiveNetwork) -> bool {
         let violates_private_only = self.env.is_private_only() && effective == EffectiveNetwork::Public;
         let changes_fixed_network =
@@ -110,7 +110,7 @@ impl Agent {
         !violates_private_only && !changes_fixed_network
     }
 
-    /// Stops the node because the server has reported an effective network that it cannot accept.
+    /// Stops the node because the server has reported an unacceptable effective network.
     fn reject_network_change(&mut self, now: Instant, membership: &Welcomed, effective: EffectiveNetwork) {
         let detail =
             format!("the server reported that a {} cluster is effectively {effective}", membership.kind);
@@ -118,10 +118,11 @@ impl Agent {
         self.control(now, |control, env| control.quit(env, refusal));
     }
 
-    /// Stores the membership, starts the activities that the cluster's effective network allows,
-    /// and stops all others.
+    /// Stores the membership, then starts whatever the cluster's effective network allows and stops
+    /// everything else.
     pub(super) fn apply_membership(&mut self, now: Instant, mut membership: Welcomed) {
-        // A resting node sends no STUN requests, so it sets the credential aside for later.
+        // A dormant or suspended node sends no STUN requests. Save the credential for when it
+        // wakes.
         self.power.stun = if self.env.is_resting { membership.stun.take() } else { None };
 
         self.sites = Sites::new(&membership, &self.network, &self.relay_list);
@@ -302,7 +303,7 @@ impl Agent {
 
     /// Returns the local addresses to advertise to peers.
     ///
-    /// The private address of a tunnel interface is only included if the node is restricted to the
+    /// A tunnel interface's private address is only included if the node is restricted to the
     /// private network, or if the tunnel leads to the server. Any other tunnel might itself run
     /// over the peer connection, and moving that connection into the tunnel would create a loop.
     pub(super) fn host_candidates(&self) -> Vec<SocketAddr> {
@@ -332,8 +333,8 @@ impl Agent {
         }
     }
 
-    /// Sends the server this node's view of the members in the cluster layer. The server discards
-    /// the report when the session ends.
+    /// Sends the server the member list as seen by this node's cluster layer add-on. The server
+    /// discards the report when the session ends.
     pub(super) fn send_member_report(&mut self) {
         if self.server_accepts_new_types()
             && let Some(report) = &self.member_report

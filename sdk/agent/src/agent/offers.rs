@@ -1,4 +1,4 @@
-//! Reports what this node offers to other nodes to the server, so that the operator can see it.
+//! Tells the server which services this node offers to its peers, so the operator can see them.
 
 use std::time::{Duration, Instant};
 

@@ -1,10 +1,11 @@
 //! Validates introductions and drives the path to each peer.
 //!
-//! The agent keeps one [`PathAgent`] per peer. This module passes tickets, connectivity checks and
-//! timeouts to these state machines, and carries out their outputs.
+//! The agent keeps one [`PathAgent`] per peer. This module passes introductions, connectivity
+//! checks and timeouts to these state machines and acts on their outputs.
 //!
-//! Nothing is sent to a peer without a ticket. Each ticket is accepted only once, and only together
-//! with a certificate that is signed by the cluster key.
+//! Each introduction carries a *ticket*: the keys and candidates for one hole punching attempt.
+//! Without a ticket, nothing is sent to a peer. A ticket is accepted only once, and only if it
+//! comes with a certificate signed by the cluster key.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -30,16 +31,16 @@ use crate::stun::{Datagram, Key};
 
 /// The maximum number of peers that have a path or a ticket.
 pub(super) const MAX_PEERS: usize = 1_024;
-/// The maximum number of tickets that are active at the same time.
+/// The maximum number of tickets that can be active at once.
 const MAX_TICKETS: usize = 256;
-/// The number of used tickets that are remembered to detect replays. Older tickets have long
-/// expired.
+/// The number of used tickets to remember for replay detection. Any older ticket will have long
+/// since expired.
 const MAX_USED_TICKETS: usize = 4_096;
-/// The maximum number of revocations that are remembered. When it is exceeded, the revocation that
-/// expires first is evicted.
+/// The maximum number of revocations to remember. Beyond this limit, the revocation that expires
+/// first is evicted.
 const MAX_REVOKED_PEERS: usize = 1_024;
-/// The maximum number of introductions that a node requests together after a network change. The
-/// server limits how many it grants.
+/// The maximum number of introductions a node requests at once after a network change. The server
+/// limits how many it grants.
 const MAX_REINTRODUCTIONS: usize = 32;
 /// The delay before retrying a request that failed because the peer's certificate was expired or
 /// not yet valid. It gives both nodes time to obtain new certificates.
@@ -54,7 +55,7 @@ pub(super) struct Peer {
     /// Whether the peer has stayed online since its introduction. Once it has left, its name may
     /// belong to another node.
     pub(super) is_present: bool,
-    /// The expiry of the peer's latest certificate, as a Unix timestamp in seconds.
+    /// When the peer's latest certificate expires, as a Unix timestamp in seconds.
     member_until_unix_s: u64,
     /// The time of the last introduction that this node did not request.
     pub(super) last_request: Option<Instant>,
@@ -127,8 +128,8 @@ impl Tickets {
 }
 
 impl Agent {
-    /// Handles an introduction. Starts hole punching if it is valid, and otherwise passes the error
-    /// to the requests that it responds to.
+    /// Handles an introduction. If it is valid, hole punching starts. Otherwise, the error is
+    /// passed to the connect requests it was meant to answer.
     pub(super) fn introduced(&mut self, now: Instant, introduction: Introduction) {
         match self.accept_introduction(now, &introduction) {
             Ok(certificate) => self.start_ticket(now, introduction, &certificate),
@@ -199,7 +200,7 @@ impl Agent {
         Ok(certificate)
     }
 
-    /// Starts hole punching with a ticket that has been accepted.
+    /// Starts hole punching with an accepted ticket.
     pub(super) fn start_ticket(
         &mut self,
         now: Instant,
@@ -211,7 +212,7 @@ impl Agent {
 
         for number in self.requests.strays(&introduction.requests, certificate) {
             let refusal = Refusal::new(Code::BadCertificate)
-                .detail("the server introduced a different node than the one requested");
+                .detail("the server introduced a node other than the one requested");
             self.fail_request(now, number, refusal);
         }
         let since = self.requests.answer(&introduction.requests, ticket, certificate).unwrap_or(now);
@@ -385,8 +386,8 @@ impl Agent {
             PathOutput::Path(path) => self.env.push(Output::Path { peer, path }),
             PathOutput::Hear(pair) => self.env.push(Output::Hear { peer, pair }),
             PathOutput::Lost { is_held } => {
-                // The most likely cause is a NAT restart, so refresh the address that the server
-                // has observed before requesting a new introduction.
+                // The most likely cause is a NAT restart, so refresh the node's server-observed
+                // address before requesting a new introduction.
                 self.nat.suspect(now);
                 self.relays.probe(now, &mut self.env);
                 if is_held {
@@ -421,8 +422,9 @@ impl Agent {
             PathOutput::Introduce(Reason::Roam) => self.ask_anew(now, peer),
             PathOutput::Introduce(Reason::Upgrade) => self.upgrade(now, peer),
             PathOutput::Unsolicited { ticket, from } => {
-                // The path only knows about this ticket. A packet that was sent to the same address
-                // earlier could also have opened the NAT.
+                // The path only knows what was sent for this ticket. An earlier packet to the same
+                // address could have opened the NAT, in which case the check was not really
+                // unsolicited.
                 if !self.env.may_have_sent(now, from) {
                     self.env.send(ClientMessage::Unsolicited { ticket });
                 }
@@ -434,7 +436,8 @@ impl Agent {
         }
     }
 
-    /// Fails the requests that a finished ticket did not fulfill, and closes its unused sockets.
+    /// Cleans up after a finished ticket: fails any requests still waiting on it and closes its
+    /// unused sockets.
     fn on_ticket_ended(&mut self, now: Instant, ticket: TicketId, plan: Plan) {
         self.tickets.active.remove(&ticket);
 
@@ -520,7 +523,7 @@ impl Agent {
         self.peers.values().flat_map(|peer| peer.path.extra_sockets()).collect()
     }
 
-    /// Closes the path to a peer that the application no longer uses, and stops trying to restore
+    /// Closes the path to a peer that the application no longer uses and stops trying to restore
     /// it.
     pub(super) fn release(&mut self, now: Instant, peer: NodeId) {
         if self.repairs.remove(&peer).is_some() {
@@ -571,8 +574,9 @@ impl Agent {
 
     /// Returns whether a peer's certificate with this expiry has been revoked.
     ///
-    /// A revocation covers all certificates up to the expiry of the last one that was issued before
-    /// the peer was removed. A certificate that expires later means that the peer has rejoined.
+    /// A revocation records the expiry time of the last certificate issued before the peer was
+    /// removed, and covers every certificate that expires by then. A later expiry means the peer
+    /// has since rejoined.
     fn is_revoked(&self, peer: &NodeId, not_after_unix_s: u64) -> bool {
         self.revoked.get(peer).is_some_and(|until_unix_s| not_after_unix_s <= *until_unix_s)
     }

@@ -1,12 +1,13 @@
 //! Power saving for idle, dormant and suspended nodes.
 //!
-//! The goal is to wake the device's radio less often. An idle node sends all of its periodic
-//! traffic at the same time. A dormant or suspended node also sets its list of STUN servers aside,
-//! so that none of the state machines has a server to send UDP traffic to.
+//! The goal is to wake the device's radio less often. An idle node batches its periodic traffic. A
+//! *dormant* node stays connected to the server but stops using UDP, and a *suspended* node
+//! disconnects altogether. In both states, the agent withholds the list of STUN servers from the
+//! state machines, leaving them nowhere to send UDP traffic.
 //!
 //! A node always starts a session awake, because the server needs STUN to classify it. When a node
-//! wakes up, it refreshes its NAT mapping before it notifies the server. This prevents peers from
-//! being sent to an expired mapping.
+//! wakes up, it refreshes its NAT mapping before notifying the server, so peers are not given an
+//! expired address.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

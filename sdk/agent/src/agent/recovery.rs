@@ -1,4 +1,4 @@
-//! Restores paths after an outage, and looks for better paths when the node gains an IP address.
+//! Restores paths after an outage and looks for better paths when the node gains an IP address.
 
 use std::time::{Duration, Instant};
 

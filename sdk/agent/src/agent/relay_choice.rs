@@ -1,5 +1,4 @@
-//! Schedules relay latency measurements and reports the results, so that the server can choose
-//! between several relays.
+//! Schedules relay latency measurements and reports the results to help the server choose a relay.
 
 use std::net::IpAddr;
 use std::time::Instant;

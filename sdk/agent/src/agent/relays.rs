@@ -72,10 +72,10 @@ impl Agent {
         }
     }
 
-    /// Switches to the next relay after the home relay rejected an allocation.
+    /// Switches to the next relay after the home (default) relay rejects an allocation.
     ///
-    /// The node cannot wait for the server to mark the relay as closed, because that happens with a
-    /// delay, and only if the relay is full for all nodes.
+    /// The node cannot rely on the server to mark the relay as closed. The server does so only
+    /// after a delay, and only if the relay is full for all nodes.
     fn try_next_relay(&mut self, now: Instant) {
         let Some(key) = self.relays.home.key() else { return };
         if self.sites.handle_relay_full(now, key, &self.relay_list.closed) {
@@ -110,7 +110,7 @@ impl Agent {
             && self.stranded.is_empty()
     }
 
-    /// Returns the peers for which the path satisfies `predicate`.
+    /// Returns the peers whose path satisfies `predicate`.
     fn peers_with_path(&self, predicate: impl Fn(&PathAgent) -> bool) -> Vec<NodeId> {
         self.peers.iter().filter(|(_, peer)| predicate(&peer.path)).map(|(peer, _)| *peer).collect()
     }
@@ -147,7 +147,7 @@ impl Agent {
         Demand { is_any: is_any || (!relays.is_home() && !uses.is_empty()), is_idle, needs_stream, uses }
     }
 
-    /// Runs `action` on each relay with its current demand, then drops relays that are unused.
+    /// Runs `action` on each relay with its current demand, then drops unused relays.
     fn for_each_relay(
         &mut self,
         now: Instant,
@@ -175,8 +175,8 @@ impl Agent {
 
     /// Prepares the relay fallback for a path that may have failed.
     ///
-    /// If the path is idle, the node only sets a deadline for the STUN request that it is sending
-    /// anyway.
+    /// If the path is idle, the node only sets a deadline for the STUN request it is already
+    /// sending.
     pub(super) fn path_in_doubt(&mut self, now: Instant, peer: NodeId) {
         if self.peers.get(&peer).is_some_and(|peer| peer.path.is_busy(now)) {
             self.want_relay(now);
@@ -186,7 +186,7 @@ impl Agent {
         }
     }
 
-    /// Requests allocations at the relays that were chosen for a peer.
+    /// Requests allocations at the relays chosen for a peer.
     pub(super) fn want_chosen_relays(&mut self, now: Instant, peer: NodeId) {
         let chosen = self.peers.get(&peer).into_iter().flat_map(|peer| peer.path.chosen_relays());
         let servers =
@@ -234,7 +234,7 @@ impl Agent {
     /// server is unresponsive.
     pub(super) fn udp_works(&mut self, now: Instant) {
         let stun_servers = self.relays.home.server().into_iter().flat_map(|relay| &relay.stun);
-        // `Some(false)` means that at least one of them was queried and none has responded.
+        // `Some(false)` means that at least one server was queried and none has responded.
         let any_responds = stun_servers.filter_map(|server| self.nat.answers(server.primary)).max();
         if any_responds == Some(false) {
             return;

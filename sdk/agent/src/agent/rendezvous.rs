@@ -1,10 +1,10 @@
 //! Connects to peers while the server is offline, by having a mutual peer make the introduction.
 //!
 //! [`meetpoint_proto::meet`] describes the protocol and its trust model. This module implements the
-//! guest, which is the node that wants to be introduced. The guest connects to a few peers that may
-//! act as introducers and sends them its connect requests. Each of the two nodes being introduced
-//! signs one half of a ticket. Once both halves are available, the ticket is handled like one
-//! issued by the server.
+//! *guest* role: the node asking to be introduced. The guest connects to a few peers that may act
+//! as introducers and sends them its connect requests. Each of the two nodes being introduced signs
+//! one half of a ticket (the keys and candidates for hole punching). Once both halves are
+//! available, the ticket is handled like one issued by the server.
 //!
 //! This module is inactive while the control connection is open.
 

@@ -1,4 +1,5 @@
-//! Routes connect requests to the server or to introducing peers, and reports their outcome.
+//! Routes connect requests to the server or to peers acting as introducers, and reports their
+//! outcome.
 //!
 //! Requests come from the application, or from the agent itself when it repairs or upgrades a path.
 

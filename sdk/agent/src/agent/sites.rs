@@ -1,11 +1,11 @@
-//! Orders the STUN servers and relays that the server advertises, and selects the relay to use.
+//! Orders the STUN servers and relays advertised by the server and selects the relay to use.
 //!
 //! Only a STUN server at a public address can reveal the node's public address, so those are tried
-//! first, starting with the one that the control connection uses.
+//! first, starting with the one at the control connection's address.
 //!
-//! If the node joined via a private address, that address is kept as a last resort. A seed may be
-//! down, and a router without hairpinning prevents a node from reaching the public address of a
-//! server on its own LAN.
+//! If the node joined via a private address, that address is kept as a last resort. The public
+//! addresses may all be unreachable: a remote seed may be down, and a node on the server's LAN
+//! cannot reach the server's public address unless the router supports hairpinning.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -19,7 +19,8 @@ use crate::network::Network;
 use crate::small;
 use crate::{nat, relay};
 
-/// The maximum number of STUN servers accepted per site. The protocol uses one per address family.
+/// The maximum number of STUN servers accepted per site (see [`Sites`]). The protocol uses one per
+/// address family.
 const MAX_STUN_SERVERS: usize = 2;
 /// How long a relay is avoided after it rejects an allocation. This keeps the node from cycling
 /// through the relays when all of them are full.
@@ -34,7 +35,8 @@ pub(super) struct Sites {
     pub(super) relays: Vec<relay::Server>,
     /// The addresses of each relay that could not be reached in the current round of attempts.
     unreachable: Vec<Vec<IpAddr>>,
-    /// The key of each relay that the node left because it was full, and the time of the rejection.
+    /// The relays the node left because they were full, each with its identifying IP address and
+    /// the time of the rejection.
     refusals: Vec<(IpAddr, Instant)>,
 }
 
@@ -43,12 +45,12 @@ pub(super) struct Sites {
 pub(super) struct RelayList {
     /// The other replicated servers that have a relay.
     pub(super) servers: Vec<StunAccess>,
-    /// The keys of the relays that are not accepting new clients.
+    /// The identifying IP addresses of relays that are not accepting new clients.
     pub(super) closed: Vec<IpAddr>,
 }
 
 impl Sites {
-    /// Collects the sites that the server has advertised, and sorts them by preference.
+    /// Collects the advertised sites and sorts them by preference.
     pub(super) fn new(membership: &Welcomed, network: &Network, list: &RelayList) -> Self {
         let Some(mut first) = membership.stun.clone() else { return Self::default() };
         let control_ip = membership.server;
@@ -160,7 +162,7 @@ impl Sites {
         self.unreachable.contains(&relay.access.relay)
     }
 
-    /// Marks a relay as unreachable, and returns whether there is another one to try.
+    /// Marks a relay as unreachable and returns whether there is another one to try.
     ///
     /// Once every relay has failed, the marks are cleared and a new round begins.
     pub(super) fn give_up(&mut self, relay: &relay::Server) -> bool {
@@ -178,8 +180,8 @@ impl Sites {
         self.refusals.iter().any(|(key, _)| relay.key() == Some(*key))
     }
 
-    /// Handles a rejection from a relay that is full, and returns whether there is another open
-    /// relay to try.
+    /// Handles a rejection from a full relay and returns whether there is another open relay to
+    /// try.
     ///
     /// If there is none, the node stays with this relay and retries later.
     pub(super) fn handle_relay_full(&mut self, now: Instant, key: IpAddr, closed: &[IpAddr]) -> bool {
@@ -211,7 +213,7 @@ impl Sites {
 }
 
 /// Builds the relay entry for another replicated server. The node uses that server only as a relay,
-/// and not to discover its address.
+/// not to discover its address.
 fn replica_relay(
     server: &StunAccess,
     credential: &StunAccess,
@@ -258,7 +260,7 @@ fn usable_stun_servers(access: &StunAccess, control_ip: IpAddr) -> Vec<StunServe
     access.servers.iter().take(MAX_STUN_SERVERS).filter_map(|server| normalize(*server, control_ip)).collect()
 }
 
-/// Validates an advertised STUN server, and replaces an unspecified address with `control_ip`, the
+/// Validates an advertised STUN server and replaces an unspecified address with `control_ip`, the
 /// address of the control connection. Returns `None` if the server is unusable.
 fn normalize(mut server: StunServer, control_ip: IpAddr) -> Option<StunServer> {
     server.primary = addr::unmap(server.primary);

@@ -1,4 +1,4 @@
-//! The room events that the agent reports to the application.
+//! Room events reported to the application.
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::wire::{Refusal, RoomMember};

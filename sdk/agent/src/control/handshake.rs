@@ -20,8 +20,8 @@ use meetpoint_proto::{
 use super::{IDLE_TIMEOUT_RANGE, Welcomed, passes};
 use crate::env::{Env, ServerClock};
 
-/// The upper limit on the lifetime of a certificate when timers are computed. Adding an unbounded
-/// duration to an `Instant` could overflow.
+/// The cap applied to a certificate's lifetime when computing timers. Adding an unbounded duration
+/// to an `Instant` could overflow.
 pub(super) const MAX_CERTIFICATE_LIFETIME_S: u64 = 365 * 24 * 60 * 60;
 
 /// A handshake in progress.
@@ -30,21 +30,22 @@ pub(super) struct Handshake {
     local: IpAddr,
     server: IpAddr,
     hello: Hello,
-    /// The cluster secrets that were listed in `hello`, in the same order. They are copied because
-    /// the application may replace its secrets during the handshake.
+    /// The cluster secrets listed in `hello`, in the same order. They are copied because the
+    /// application may replace its secrets during the handshake.
     secrets: Vec<ClusterSecret>,
     started_at: Instant,
     challenge: Option<Challenged>,
 }
 
-/// The state that is kept between receiving `challenge` and receiving `welcome`.
+/// The state kept between receiving `challenge` and receiving `welcome`.
 #[derive(Debug)]
 struct Challenged {
     /// The round-trip time to the server, including its processing time.
     round_trip: Duration,
     transcript: Transcript,
     cluster_key: PublicKey,
-    /// The key with which a foreign server signs `welcome`. This is `None` for the home server.
+    /// The key used to sign `welcome` if the server is foreign, meaning it does not hold the
+    /// cluster key. This is `None` for the home server.
     server_key: Option<PublicKey>,
     revision: u16,
 }
@@ -66,7 +67,7 @@ impl Handshake {
         Self { local, server, hello, secrets, started_at: now, challenge: None }
     }
 
-    /// Checks that the server has presented the expected cluster key, and sends the node's proof.
+    /// Checks that the server has presented the expected cluster key, then sends the node's proof.
     pub(super) fn handle_challenge(
         &mut self,
         env: &mut Env,
@@ -125,7 +126,7 @@ impl Handshake {
         self.challenge.as_ref().is_some_and(|challenged| challenged.server_key.is_some())
     }
 
-    /// Verifies a `welcome` message, and returns its contents together with the idle timeout.
+    /// Verifies a `welcome` message and returns its contents together with the idle timeout.
     pub(super) fn verify_welcome(
         &self,
         env: &Env,
@@ -190,7 +191,7 @@ fn offered_secrets(env: &Env) -> &[ClusterSecret] {
     &secrets[..secrets.len().min(MAX_SECRETS)]
 }
 
-/// Verifies a membership certificate, and checks that it was issued to this node.
+/// Verifies a membership certificate and checks that it was issued to this node.
 pub(super) fn verify_own_certificate(
     env: &Env,
     cluster_key: &PublicKey,
@@ -207,7 +208,7 @@ pub(super) fn verify_own_certificate(
     if is_own {
         Ok(certificate)
     } else {
-        let detail = "the membership certificate was not issued for this node";
+        let detail = "the membership certificate was not issued to this node";
         Err(Refusal::new(Code::BadSignature).detail(detail))
     }
 }
@@ -221,12 +222,12 @@ fn build_hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> 
     let random: [u8; Nonce::LEN] = env.random();
     let nonce = Nonce::from_bytes(random);
 
-    // The ID of this process is derived from its first nonce.
+    // The process's instance ID is derived from its first nonce.
     let instance = *env.instance.get_or_insert_with(|| InstanceId::from_bytes(*first_half(&random)));
 
     let config = &env.config;
-    // A node that only the home server may admit omits its certificate, so that foreign servers
-    // reject it.
+    // Only the home server can enforce access rules and passes. If either applies, omit the
+    // certificate so that foreign servers reject the node.
     let membership = if env.needs_home() { None } else { config.membership.as_ref() };
 
     Hello {

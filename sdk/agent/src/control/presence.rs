@@ -1,4 +1,4 @@
-//! Maintains the node's session with a server after it has joined.
+//! Maintains the node's session with a server once the handshake is complete.
 //!
 //! This module sends keepalive pings, decides when a silent connection is considered lost, and
 //! renews the membership certificate before it expires.
@@ -20,14 +20,14 @@ use crate::env::Env;
 const PINGS_PER_IDLE_TIMEOUT: u32 = 2;
 /// The fraction of a certificate's lifetime after which the node requests a renewal.
 const RENEW_AFTER_FRACTION: f64 = 0.6;
-/// The maximum jitter that is added to [`RENEW_AFTER_FRACTION`], so that nodes that joined together
-/// do not all renew together.
+/// The maximum jitter added to [`RENEW_AFTER_FRACTION`]. It keeps nodes that joined together from
+/// all renewing at once.
 const RENEW_JITTER_FRACTION: f64 = 0.1;
 /// The fraction of the lifetime after which a renewal request is repeated if there is no response.
 const RENEW_RETRY_FRACTION: f64 = 0.05;
 /// The fraction of the lifetime after which the node rejoins if renewal has not succeeded.
 const REJOIN_AFTER_FRACTION: f64 = 0.9;
-/// The minimum interval between renewal requests that are sent to check the clock.
+/// The minimum interval between renewal requests sent to check the clock.
 const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The minimum delay before a renewal, no matter how short the certificate's lifetime is.
 const MIN_RENEWAL_DELAY: Duration = Duration::from_secs(60);
@@ -44,21 +44,21 @@ pub(super) struct Presence {
     pub(super) renewal: Option<RenewalPlan>,
     /// When the node last requested a renewal to check the clock.
     pub(super) last_clock_check: Option<Instant>,
-    /// Whether the server is running without a leader, in which case the node's peers may be
+    /// Whether the server currently has no Raft leader, in which case the node's peers may be
     /// connected to other servers.
     pub(super) is_leaderless: bool,
     /// Whether the node must reconnect using a different address, because the cluster's effective
     /// network has changed and the current address is no longer allowed.
     pub(super) is_misplaced: bool,
-    /// When to probe another server next.
+    /// When to open the next trial connection to another server.
     pub(super) trial_at: Option<Instant>,
     /// When the last message from the server was received.
     pub(super) heard: Instant,
     /// When the last ping was sent.
     pub(super) last_ping: Instant,
     pub(super) outstanding: Box<Outstanding>,
-    /// When the connection came under suspicion. Any later message from the server clears the
-    /// suspicion.
+    /// When the connection was marked as suspect. Any later message from the server clears the
+    /// mark.
     pub(super) doubted: Option<Instant>,
     /// The ping interval if the node is dormant.
     pub(super) dormant_interval: Option<Duration>,
@@ -80,11 +80,11 @@ pub(super) struct RenewalPlan {
 }
 
 impl Control {
-    /// Requests a new certificate immediately in order to learn the server's current time.
+    /// Requests a new certificate immediately to learn the server's current time.
     ///
-    /// This is called when the machine wakes from sleep, when its clock is changed, or when the
-    /// validity period of a peer's certificate suggests that a clock is wrong. It does nothing
-    /// unless the node is connected to its home server.
+    /// This is called when the machine wakes from sleep, when its clock is changed, or when a
+    /// peer's certificate has a validity period that suggests that a clock is wrong. It does
+    /// nothing unless the node is connected to its home server.
     pub(crate) fn check_clock(&mut self, env: &mut Env, now: Instant) {
         if let State::Member(presence) = &mut self.state
             && presence.renewal.is_some()
@@ -127,13 +127,13 @@ impl Presence {
         self.outstanding.postpone(now);
     }
 
-    /// Returns when the connection came under suspicion, unless the server has sent a message
-    /// since.
+    /// Returns when the connection was marked as suspect, or `None` if the server has been heard
+    /// from since.
     fn unresolved_doubt(&self) -> Option<Instant> {
         self.doubted.filter(|at| self.heard < *at)
     }
 
-    /// Marks the connection as suspect, so that it is considered lost unless the server sends a
+    /// Marks the connection as suspect. It will be considered lost unless the server sends a
     /// message within [`DOUBT_TIMEOUT`].
     pub(super) fn doubt(&mut self, now: Instant) {
         self.doubted = self.unresolved_doubt().or(Some(now));
@@ -198,9 +198,8 @@ impl RenewalPlan {
     /// Creates the schedule for a certificate that is valid for `lifetime`.
     pub(super) fn new(env: &mut Env, now: Instant, lifetime: Duration) -> Self {
         if env.pass.is_some() {
-            // The certificate is renewed whenever the node presents a new pass. If that has not
-            // happened by the time the certificate expires, the node rejoins, because its current
-            // pass may still be valid.
+            // The certificate is renewed whenever the node presents a new pass. If the certificate
+            // expires first, the node rejoins with its current pass, which may still be valid.
             let expires_at = now + lifetime.max(MIN_RENEWAL_DELAY);
             return Self { renew_at: expires_at, retry_interval: MIN_RENEWAL_DELAY, rejoin_at: expires_at };
         }

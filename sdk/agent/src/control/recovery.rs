@@ -1,9 +1,9 @@
-//! Detects a control connection that has failed silently, and decides how quickly to reconnect.
+//! Detects a silently failed control connection and decides how quickly to reconnect.
 //!
-//! When a ping goes unanswered for too long, the node opens trial connections. It switches to the
-//! first server that accepts one, unless the pong has arrived in the meantime. A slow link does not
-//! cause a switch, because a trial connection takes several times as long as a ping. Neither does
-//! an outage of the node's own link, because the trial connections fail too.
+//! When a ping goes unanswered for too long, the node probes its servers by opening trial
+//! connections. It fails over to the first server that accepts one, unless the pong arrives first.
+//! A slow link does not trigger failover, because the pong arrives before a new connection can be
+//! established. Nor does an outage on the node's own link, since the trial connections fail too.
 //!
 //! An idle node sends no additional pings, so it only notices a failure at its next keepalive.
 

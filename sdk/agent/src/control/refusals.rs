@@ -11,10 +11,10 @@ use super::{Control, Step, passes};
 use crate::api::Ended;
 use crate::env::Env;
 
-/// The errors that retrying cannot fix, regardless of which message carries them.
+/// Errors that retrying cannot fix, regardless of which message carries them.
 ///
-/// All other errors are retried. Examples are a server that is full, restarting or out of disk
-/// space, and an unknown code from a newer server.
+/// All other errors are retried. These include a server being full, restarting or out of disk
+/// space, as well as unrecognized codes from a newer server.
 const FINAL_REFUSALS: &[Code] = &[
     Code::BadMessage,
     Code::FrameTooLarge,
@@ -46,14 +46,13 @@ const FINAL_REFUSALS: &[Code] = &[
     Code::ClusterTypeMismatch,
 ];
 
-/// The permanent errors that are specific to one server, so another server may still accept the
-/// node.
+/// Permanent errors that are specific to one server. Another server may still accept the node.
 ///
 /// The server may not serve this cluster, may require a certificate that the node does not have
 /// yet, or may use a different protocol version.
 const SERVER_REFUSALS: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion];
-/// The permanent errors that are specific to the address that the node connected from. The node may
-/// still be accepted if it reaches the cluster through another server address.
+/// Permanent errors that are specific to the node's source address. The node may still be accepted
+/// if it reaches the cluster through another server address.
 const ADDRESS_REFUSALS: &[Code] = &[Code::LoopbackInPublicCluster, Code::PublicNodeInPrivateCluster];
 
 impl Control {
@@ -92,7 +91,7 @@ impl Control {
         self.handle_disconnect(env, now, Some(refusal))
     }
 
-    /// Stops the node because it can no longer be a member after a change to the cluster.
+    /// Stops the node after a change to the cluster has made it ineligible for membership.
     pub(crate) fn quit(&mut self, env: &mut Env, refusal: Refusal) -> Step {
         self.terminate(env, Ended::Rejected(refusal))
     }

@@ -1,23 +1,24 @@
 //! Chooses which server the node connects to next.
 //!
-//! A node may know several servers of its cluster, and tries them in rounds. Each round starts with
-//! the server that last worked. The others follow in order of priority, and servers of equal
+//! If a node knows of several servers for its cluster, it tries them in rounds. Each round starts
+//! with the server that last worked. The others follow in order of priority, and servers of equal
 //! priority are picked at random by weight (see "Usage rules" in RFC 2782). There is no delay
-//! between the attempts of a round. If one server is slow to connect, the others are tried in
-//! parallel, and the node uses the first to respond. For the backoff, a round in which no server
-//! admits the node counts as a single failure. A server that has asked the node to retry later is
-//! skipped until that time.
+//! between attempts within a round. If one server is slow to connect, the others are tried in
+//! parallel, and the node uses the first to respond. For backoff purposes, a round in which no
+//! server admits the node counts as a single failure. A server that has asked the node to retry
+//! later is skipped until then.
 //!
-//! A server other than the cluster's home server admits the node as a visitor, based on the
-//! membership certificate that the home server issued. A visitor keeps probing the servers that
-//! could be its home server, with a separate backoff, and switches as soon as one accepts a
-//! connection. If that server then rejects the node, the node tries the previous server next.
+//! The *home* server is the one that holds the cluster key. Any other server admits the node as a
+//! *visitor*, based on the membership certificate issued by the home server. A visitor keeps
+//! probing for its home server, with a separate backoff, and moves as soon as a possible home
+//! server accepts a connection. If that server then rejects it, the node falls back to the server
+//! it just left.
 //!
 //! A resume token is only ever sent to the server that issued it.
 //!
-//! A server that was discovered through DNS is withdrawn when it disappears from the domain's
+//! A server discovered through DNS is marked as withdrawn when it disappears from the domain's
 //! records. An existing session with that server continues, but the node does not reconnect to it.
-//! The index of a withdrawn server may be reused for another server.
+//! A withdrawn server's index may be reused for another server.
 
 use std::time::{Duration, Instant};
 

@@ -1,16 +1,18 @@
-//! Trial connections, which probe other servers alongside the current connection or attempt.
+//! Trial connections, which probe other servers without interrupting the current connection or
+//! connection attempt.
 //!
 //! The node opens trial connections in these situations:
 //!
-//! * It is disconnected. It uses the first server that accepts a connection.
-//! * It is visiting a foreign server, and is looking for its home server.
-//! * Its server has no leader. It looks for a server that has one, because its peers are probably
-//!   connected there.
-//! * It connected over loopback and its cluster became PUBLIC, or it connected from a public
-//!   address and its cluster became PRIVATE. It looks for another address at which to reach the
-//!   server.
-//! * A ping has gone unanswered for too long. It switches to the first server that accepts a
-//!   connection (see [`recovery`](super::recovery)).
+//! * The node is disconnected. It joins the first server that accepts a connection.
+//! * The node is connected to a foreign server (one without the cluster key) and is looking for its
+//!   home server.
+//! * The current server has no Raft leader. The node looks for a server that does, since its peers
+//!   are probably connected there.
+//! * The node's address is no longer allowed: it connected over loopback and the cluster became
+//!   PUBLIC, or from a public address and the cluster became PRIVATE. It looks for another way to
+//!   reach the server.
+//! * A ping has gone unanswered for too long. The node fails over to the first server that accepts
+//!   a connection (see [`recovery`](super::recovery)).
 
 use std::time::Instant;
 

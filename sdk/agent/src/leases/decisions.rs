@@ -1,9 +1,7 @@
-//! Batches decision requests, which agree on one value per name across the cluster (first write
-//! wins).
+//! Batches requests for *decisions*: named, cluster-wide values where the first write wins.
 //!
 //! While one request is in flight, further decisions are queued and then sent together in the next
-//! request. As a result, a node needs only a few messages even for thousands of decisions per
-//! second.
+//! request. This keeps the message count low even at thousands of decisions per second.
 
 use std::collections::VecDeque;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Infers a NAT's port allocation strategy from a sequence of ports that it assigned.
+//! Infers a NAT's port allocation strategy from the sequence of ports it assigned.
 
 use meetpoint_proto::Allocator;
 

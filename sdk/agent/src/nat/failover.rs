@@ -1,9 +1,9 @@
-//! Selects the STUN server that observes the main socket in one address family.
+//! Selects which STUN server to query for the main socket's NAT mapping, per address family.
 //!
 //! The servers are queried in order of preference, with a short delay between them, until one
-//! reports a public mapping. Less preferred servers are then no longer contacted, so an idle node
-//! only refreshes one mapping regardless of the number of seeds. More preferred servers are retried
-//! periodically. A private mapping is only used while no public one is available.
+//! reports a public mapping. From then on, servers further down the list are not contacted, so an
+//! idle node only refreshes one mapping no matter how many servers there are. Servers higher up the
+//! list are retried periodically. A private mapping is only used while no public one is available.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ impl std::fmt::Debug for Endpoint {
     }
 }
 
-/// The STUN servers of one address family, and the observers for those in use.
+/// The STUN servers for one address family, and the observers for those in use.
 #[derive(Debug)]
 pub(super) struct Failover {
     /// All servers, in order of preference.
@@ -112,7 +112,7 @@ impl Failover {
         self.next_at = now + NEXT_SERVER_DELAY;
     }
 
-    /// Starts querying the next endpoint if it is due, and runs the timers of all observers.
+    /// Starts querying the next endpoint if it is due and runs every observer's timers.
     ///
     /// `any_server_responds` indicates whether any STUN server is responding to the node, in either
     /// address family.

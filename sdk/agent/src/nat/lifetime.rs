@@ -5,17 +5,18 @@
 //! arrives, the mapping still exists. Each trial narrows the bounds on the lifetime, until they are
 //! close enough or the maximum number of trials is reached.
 //!
-//! A missing response could also be caused by packet loss. It only counts as an expired mapping if
-//! the same request succeeds immediately afterward with a fresh mapping. If the server or the NAT
-//! does not support the test at all, there is no result.
+//! A missing response could also be caused by packet loss. To rule that out, the request is
+//! immediately repeated with a fresh mapping, and the old mapping only counts as expired if this
+//! second request succeeds. If the server or the NAT does not support the test at all, there is no
+//! result.
 //!
 //! A NAT can also lose a mapping for other reasons, for example because it restarted or reassigns
-//! mappings periodically. A trial is therefore repeated if the main socket's mapping changed during
-//! the idle period.
+//! mappings periodically. If the main socket's mapping also changed during the idle period, the
+//! trial is repeated.
 //!
 //! Many NATs, including Linux, use a longer timeout for mappings that have carried traffic in both
-//! directions for a few seconds. That applies to a node's real mappings, so the socket makes two
-//! exchanges, a few seconds apart, before it goes idle.
+//! directions for a few seconds. A node's real mappings get this longer timeout, so the test socket
+//! mimics them by completing two exchanges a few seconds apart before going idle.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -1,8 +1,9 @@
-//! Discovers the main socket's NAT mapping using one STUN server, and keeps the mapping alive.
+//! Discovers the main socket's NAT mapping using one STUN server and keeps the mapping alive.
 //!
 //! Binding requests are only sent to the server's primary address. Sending to the alternate address
-//! from the main socket would open an address-restricted NAT to the dial-back, which is meant to
-//! prove that the node accepts unsolicited traffic.
+//! from the main socket would open an address-restricted NAT for that address. That would defeat
+//! the dial-back test, in which the server sends from the alternate address to find out whether the
+//! node accepts unsolicited traffic.
 //!
 //! The first request contains only the username, and the server responds with a challenge (RFC
 //! 8489, section 9.2.4). Authenticated requests then include the nonce from that challenge, which
@@ -10,8 +11,8 @@
 //!
 //! Routine refreshes use plain Binding requests, which are a fifth of the size but get an
 //! unauthenticated response. If that response is lost or reports a different mapping, the node
-//! sends an authenticated request and trusts only its response. A nonce is only valid for the
-//! source address that it was issued to, so a new mapping requires a new challenge.
+//! sends an authenticated request and trusts only the response to that. A nonce is only valid for
+//! the source address it was issued to, so a new mapping requires a new challenge.
 //!
 //! A changed mapping means that the NAT has expired the old one or has restarted. Peers can then no
 //! longer reach the node at its previous address.
@@ -32,8 +33,8 @@ const FIRST_RTO: Duration = Duration::from_millis(200);
 /// timeout, even with 25% packet loss. With exponential backoff, one node in fifty would fail under
 /// those conditions.
 const MAX_RTO: Duration = Duration::from_millis(300);
-/// The maximum number of transmissions per request, which take 4.4 s in total. RFC 8489 calls this
-/// Rc and defaults to 7.
+/// The maximum number of transmissions per request, spanning 4.4 s in total. This is Rc in RFC
+/// 8489, where the default is 7.
 const MAX_SENDS: u32 = 15;
 /// The delay before retrying after a failed request. The node keeps trying because UDP may be
 /// unblocked later.
@@ -41,8 +42,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// The maximum retry delay. The delay doubles only while another server is responding, because this
 /// server may then be permanently unreachable from the node's network.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(160);
-/// The maximum number of consecutive challenges. Any more mean that the server does not accept the
-/// credential.
+/// The maximum number of consecutive challenges. Beyond this, the server is assumed to have
+/// rejected the credential.
 const MAX_CHALLENGES: u32 = 3;
 
 #[derive(Debug)]
@@ -67,7 +68,7 @@ enum Contact {
 /// The result of passing a datagram to an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handled {
-    /// The datagram is not for this observer, and may belong to another part of the agent.
+    /// The datagram is not for this observer but may belong to another part of the agent.
     Foreign,
     /// The observer consumed the datagram.
     Consumed,
@@ -89,7 +90,7 @@ pub(crate) struct Observer {
     is_nonce_stale: bool,
     state: State,
     contact: Contact,
-    /// The delay that was applied after the most recent request timed out.
+    /// The delay applied after the most recent request timed out.
     retry_delay: Duration,
     /// The mapped address, and when the server last reported it.
     mapped: Option<(SocketAddr, Instant)>,
@@ -256,18 +257,18 @@ impl Observer {
         Handled::Consumed
     }
 
-    /// Records the mapping from an accepted response, and schedules the next refresh.
+    /// Records the mapping from an accepted response and schedules the next refresh.
     fn handle_success(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Handled {
         let handled = self.update_mapping(env, now, datagram.mapped());
 
-        // Read the interval afterwards, because the update may have adjusted it.
+        // Read the interval afterward, because the update may have adjusted it.
         let interval = env.keepalive.interval();
         self.schedule_next(env, now, interval);
 
         handled
     }
 
-    /// Stores the mapped address, and reports to the keepalive timer whether the previous mapping
+    /// Stores the mapped address and tells the keepalive timer whether the previous mapping
     /// survived the idle period.
     fn update_mapping(&mut self, env: &mut Env, now: Instant, mapped: Option<SocketAddr>) -> Handled {
         let Some(mapped) = mapped else { return Handled::Consumed };
@@ -312,8 +313,8 @@ impl Observer {
         }
     }
 
-    /// Sends or retransmits a request that is not plain. `sent` is the number of earlier
-    /// transmissions.
+    /// Sends or retransmits a request that carries the username or full credential. `sent` is the
+    /// number of earlier transmissions.
     fn transmit(&mut self, env: &mut Env, now: Instant, id: TransactionId, sent: u32) {
         let payload = match &self.credential {
             Some(credential) if !self.is_nonce_stale => stun::binding_authenticated(id, credential),
@@ -329,13 +330,13 @@ impl Observer {
 
     /// Schedules the next request for approximately `delay` from now.
     fn schedule_next(&mut self, env: &mut Env, now: Instant, delay: Duration) {
-        // Send up to 10% early, so that nodes that joined together do not stay synchronized. An
-        // idle node aligns the request with its other keepalives instead.
+        // Send up to 10% early so that nodes that joined together do not stay synchronized. An idle
+        // node aligns the request with its other keepalives instead.
         let jittered = now + delay - scale(delay / 10, env.rng.next_u32());
         let mut until = env.keepalive.beat_for(now + delay).unwrap_or(jittered);
 
-        // Refresh ahead of a peer's next check, unless that would be too soon after this request.
-        // The time of the following check will be known shortly.
+        // Refresh just before a peer's next connectivity check. If that would be too soon after
+        // this request, skip it; the next refresh can be aligned with the check after that.
         if let Some(before_check) = self.before_check.take()
             && before_check > now + delay / 4
         {

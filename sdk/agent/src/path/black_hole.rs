@@ -8,8 +8,8 @@
 //! succeeds, so a slow or dead path is not mistaken for a black hole.
 //!
 //! Probes cannot detect a firewall that blocks QUIC specifically or throttles UDP. The driver
-//! reports that kind of loss instead. The path then avoids UDP entirely for a while, because UDP
-//! traffic to the relay would be affected in the same way.
+//! detects and reports that kind of loss. The path then avoids UDP entirely for a while, because
+//! UDP traffic to the relay would be affected in the same way.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
 //! Sends connectivity checks, responds to the peer's checks, and verifies responses.
 //!
-//! A check is a STUN Binding request that is authenticated with a ticket's key. Replayed checks and
-//! unexpected responses are counted and dropped.
+//! A check is a STUN Binding request authenticated with a key from the ticket the nodes received
+//! when they were introduced. Replayed checks and unexpected responses are counted and dropped.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -19,8 +19,8 @@ use super::{Output, PathAgent, Timer};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};
 use crate::stun::{self, Class, Datagram, TransactionId};
 
-/// The number of TURN channels per candidate list that are bound before any candidate has
-/// responded. This covers the peer's NAT mapping and its relayed address in each address family.
+/// The number of TURN channels to bind per candidate list before any candidate has responded. This
+/// covers the peer's NAT mapping and its relayed address in each address family.
 const EARLY_CHANNELS: usize = 3;
 
 impl PathAgent {
@@ -65,7 +65,7 @@ impl PathAgent {
         self.transmit_check(cx, check, ttl);
     }
 
-    /// Encodes and queues a check, and records it so that its response can be matched.
+    /// Encodes and queues a check, recording it so that its response can be matched.
     pub(super) fn transmit_check(&mut self, cx: &mut Context<'_>, check: SentCheck, ttl: Option<u8>) {
         let Some(keys) = self.keys.get(check.ticket) else { return };
 
@@ -108,8 +108,8 @@ impl PathAgent {
         }
     }
 
-    /// Handles an authenticated check from the peer. Responds to it, and sends a triggered check if
-    /// this node still has to verify the pair.
+    /// Responds to an authenticated check from the peer and sends a triggered check if this node
+    /// still has to verify the pair.
     pub(super) fn on_check(
         &mut self,
         now: Instant,
@@ -130,7 +130,8 @@ impl PathAgent {
         }
 
         if let Base::Carrier(_) = pair.base {
-            // Only accept the peer's data here. Each node chooses its own detours independently.
+            // This check came through a third peer. Accept data on that route, but do not start
+            // sending on it: each node chooses its own detours.
             if self.pairs.accept_from(pair) {
                 self.push(Output::Hear(pair));
             }
@@ -150,8 +151,8 @@ impl PathAgent {
             self.pairs.wants(now, pair) && (is_direct || !self.pairs.has_left(cx.allocations.via(pair)));
         let is_selected = self.pairs.selected() == Some(pair);
 
-        // A passive node has not sent anything with this ticket. Only the path's owner knows
-        // whether it sent to this address earlier.
+        // A passive node has not sent anything with this ticket, so the check may be unsolicited.
+        // Only the path's owner knows whether the node sent to this address earlier.
         if is_passive && is_direct {
             self.push(Output::Unsolicited { ticket, from: pair.remote.ip() });
         }
@@ -198,7 +199,7 @@ impl PathAgent {
     }
 
     /// Handles a response to one of this node's checks. The response is only accepted if it is
-    /// authenticated and arrives on the pair that the check was sent on.
+    /// authenticated and arrives on the same pair as the check.
     pub(super) fn on_check_response(
         &mut self,
         now: Instant,
@@ -237,7 +238,8 @@ impl PathAgent {
             random: cx.rng.next_u32(),
         };
 
-        // If another pair is a black hole, a new direct pair has to pass a full-size probe too.
+        // If another pair is a black hole, a new direct pair must also get a full-size probe
+        // through.
         if self.pairs.is_suspect(pair) && !sent.is_padded {
             self.send_probe(now, cx, pair);
         }
@@ -261,9 +263,9 @@ impl PathAgent {
         self.judge_size(now, cx, &sent);
     }
 
-    /// Records a successful check in its ticket, and reports the ticket's first direct pair.
+    /// Records a successful check in its ticket and reports the ticket's first direct pair.
     ///
-    /// Returns the starting point for the connection setup time that the application sees.
+    /// Returns when connection setup began, for the setup time reported to the application.
     fn record_ticket_success(&mut self, now: Instant, cx: &mut Context<'_>, sent: &SentCheck) -> Instant {
         let kind = self.pairs.kind_of(sent.to);
         let Some(punch) = self.tickets.get_mut(&sent.ticket) else { return now };

@@ -1,4 +1,4 @@
-//! The state shared by all paths of a node, and the information that they need about the node.
+//! State shared by all of a node's paths, plus what they need to know about the node itself.
 //!
 //! The agent owns this context and passes it in on each call.
 

@@ -1,7 +1,8 @@
-//! Routes traffic to a peer through a third peer when that is faster than the selected pair.
+//! Routes traffic to a peer through a third peer when that is faster than the selected candidate
+//! pair.
 //!
 //! The route between two sites can be slow even though a third site has fast routes to both. A peer
-//! at the third site, called the carrier, can then forward the datagrams. Each such route is
+//! at the third site, called the *carrier*, can then forward the datagrams. Each such route is
 //! checked like a candidate pair, and the response returns along the same route.
 //!
 //! Once a route has been faster for long enough, it is used as a *detour*. The detour is abandoned

@@ -1,13 +1,13 @@
-//! Schedules the port guesses of a hole punching [`super::plan`]: which socket sends to which port,
-//! and when.
+//! Schedules the port guesses that a hole punching plan ([`super::plan`]) calls for: which socket
+//! sends to which port, and when.
 //!
 //! A guess is an ordinary connectivity check, sent to a port at which the peer has not been
 //! observed. Guesses are sent at a constant rate to a single observed IP address, within the port
-//! range specified in the ticket. Ports are visited in a seeded pseudorandom order that covers
-//! every port before repeating any.
+//! range the server specified when it introduced the nodes. Ports are visited in a seeded
+//! pseudorandom order that covers every port before repeating any.
 //!
-//! This module only computes the schedule. The driver owns the sockets, and the checks belong to
-//! the ticket.
+//! This module only computes the schedule. The driver owns the sockets, and [`super::checks`] sends
+//! the packets.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};

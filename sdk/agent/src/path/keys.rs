@@ -1,4 +1,5 @@
-//! Authenticates connectivity checks between two nodes, using their tickets' per-direction keys.
+//! Authenticates connectivity checks between two nodes, using the per-direction keys in the ticket
+//! they received when they were introduced.
 //!
 //! The USERNAME attribute of a check contains both node IDs (`to:from`), which account for more
 //! than half of the packet. To save space, a node advertises support for a short form in its checks

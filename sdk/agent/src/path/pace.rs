@@ -1,7 +1,8 @@
 //! Rate limiting for connectivity checks, per destination address.
 //!
-//! Each ticket already limits its own checks. This limit applies across all tickets, so a malicious
-//! server cannot make nodes flood an address by issuing many tickets with the same candidate.
+//! Each ticket (the server's authorization for one hole punching attempt) already has its own limit
+//! on checks. The limit in this module applies across all tickets, so a malicious server cannot
+//! make nodes flood an address by issuing many tickets with the same candidate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

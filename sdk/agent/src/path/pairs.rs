@@ -1,16 +1,17 @@
 //! Tracks the valid candidate pairs to one peer and selects the one that carries data.
 //!
-//! A pair becomes valid when this node sends a check on it and receives a response that is
-//! authenticated with the peer's key and comes from the address that the check was sent to. Consent
-//! checks (RFC 7675) keep it valid. If they go unanswered, the peer is gone or no longer wants
-//! traffic from this node, and the pair must not be used.
+//! A pair becomes valid when this node sends a connectivity check on it and gets a response. The
+//! response must be authenticated with the peer's key and come from the address the check was sent
+//! to. Periodic consent checks (RFC 7675) then keep the pair valid. If they go unanswered, the peer
+//! is gone or no longer wants traffic from this node, and the pair must not be used.
 //!
 //! Selection applies these preferences in order:
 //!
 //! 1. A responsive pair over an unresponsive one.
 //! 2. A pair that neither node [avoids](avoidance).
 //! 3. A direct pair over a relayed one.
-//! 4. Among relayed pairs, the relay that the server ranks higher, then one relay over two.
+//! 4. Among relayed pairs, the relay the server ranks higher. After that, a pair that passes
+//!    through one allocation over a pair that passes through two.
 //! 5. The lowest round-trip time (RTT). A small improvement only changes the selection if it
 //!    persists.
 
@@ -37,12 +38,12 @@ pub(super) use standby::Via;
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval between consent checks while a check is unanswered.
 const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of consecutive unanswered checks after which a pair is dropped, at most 5 s after the
-/// first one. With 25% loss in each direction, this happens by chance once every few hours.
+/// The number of consecutive unanswered checks after which a pair is dropped. This takes at most 5
+/// s. With 25% loss in each direction, this happens by chance once every few hours.
 const MAX_UNANSWERED: u32 = 10;
-/// The number of consecutive unanswered checks after which another pair is selected if possible, at
-/// most 2 s after the first one. The unresponsive pair continues to be checked. With 25% loss in
-/// each direction, this happens by chance every few minutes and lasts until the next response.
+/// The number of consecutive unanswered checks after which another pair is selected if possible.
+/// This takes at most 2 s. The unresponsive pair continues to be checked. With 25% loss in each
+/// direction, this happens by chance every few minutes and lasts until the next response.
 pub(super) const DOUBTFUL_UNANSWERED: u32 = 4;
 /// The number of consecutive unanswered checks after which the node tests whether its own NAT
 /// mapping has changed.
@@ -57,11 +58,11 @@ const MAX_PAIRS: usize = 4;
 /// The pair limit while both nodes have a second allocation over a stream. It allows eight pairs
 /// per address family.
 const MAX_PAIRS_WITH_STREAMS: usize = 16;
-/// The pair limit once the server has chosen relays. A path that moves from two relays to two
-/// others needs three pairs per address family on each of the four.
+/// The pair limit once the server has chosen relays. While moving from two relays to two others, a
+/// path uses all four and needs three pairs per address family on each.
 const MAX_PAIRS_WITH_CHOICE: usize = 24;
-/// The maximum number of relayed addresses that are remembered for one peer. This covers two
-/// address families for an allocation and its replacement on each of four relays.
+/// The maximum number of relayed addresses to remember for one peer. This covers two address
+/// families for an allocation and its replacement on each of four relays.
 const MAX_RELAYS: usize = 16;
 /// The maximum number of pairs on which the peer's data is accepted in addition to the selected
 /// one. The peer may have selected any pair that it has recently checked.
@@ -71,9 +72,9 @@ const MAX_INBOUND_PAIRS: usize = 16;
 const CLEAR_RTT_GAIN: Duration = Duration::from_millis(5);
 /// How long a pair has to stay slightly faster (see [`is_worth_it`]) before it is selected.
 const MIN_STEADY_TIME: Duration = Duration::from_secs(60);
-/// The amount that is added to the RTT of IPv4 pairs, so that IPv6 wins a near tie.
+/// A penalty added to the RTT of IPv4 pairs so that IPv6 wins a near tie.
 const IPV4_HANDICAP: Duration = Duration::from_millis(1);
-/// The amount that is added to the RTT of pairs with a public remote address. Private addresses are
+/// A penalty added to the RTT of pairs with a public remote address. Private addresses are
 /// preferred because cloud providers charge for traffic between public ones.
 const PUBLIC_HANDICAP: Duration = Duration::from_millis(5);
 /// Gives each new sample a weight of 1/8 in the smoothed RTT, as in RFC 6298.
@@ -99,9 +100,9 @@ struct Valid {
     rtt_samples: u8,
     /// This node's source address on this pair, as the peer sees it.
     reflexive_addr: Option<SocketAddr>,
-    /// The number of consent checks that have been sent since the last response.
+    /// The number of consent checks sent since the last response.
     unanswered: u32,
-    /// The time since which this pair has been slightly faster than the selected one.
+    /// When this pair became slightly faster than the selected one, if it still is.
     faster_since: Option<Instant>,
     /// Whether the pair can carry data. A pair through an allocation needs a TURN channel first.
     is_ready: bool,
@@ -160,17 +161,17 @@ pub(super) struct CheckResponse {
 pub(super) struct Pairs {
     /// Whether this node's ID is lower than the peer's. Used as a tiebreaker.
     has_lower_id: bool,
-    /// Whether data was lost over UDP, so that only pairs over a stream are trusted.
+    /// Whether data was lost over UDP, in which case only pairs over a stream are trusted.
     avoids_udp: bool,
     valid: SmallMap<CandidatePair, Valid>,
     selected: Option<CandidatePair>,
     /// The path that was last reported to the owner.
     reported: Option<Path>,
-    /// The time that it took to establish the path.
+    /// How long it took to establish the path.
     elapsed: Duration,
-    /// The time since which the selected pair has been direct.
+    /// When the path became direct, if it still is.
     direct_since: Option<Instant>,
-    /// The time until which data is assumed to be flowing, based on the driver's last report.
+    /// When the driver's last report that data is flowing expires.
     busy_until: Option<Instant>,
     /// The peer's relayed addresses, oldest first.
     relays: Vec<SocketAddr>,
@@ -240,8 +241,8 @@ impl Pairs {
         self.relays.push(remote);
     }
 
-    /// Records the source of a check that came from a relay's IP address as a relayed address,
-    /// unless the peer has advertised it as a direct one.
+    /// Handles a check that came from a relay's IP address. Its source is assumed to be a relayed
+    /// address, unless the peer has advertised it as a direct one.
     pub(super) fn presume_relay(&mut self, remote: SocketAddr) {
         if !self.direct_at_relay_ip.contains(&remote) {
             self.add_relay(remote);
@@ -264,7 +265,7 @@ impl Pairs {
         self.valid.keys().copied()
     }
 
-    /// Returns whether a pair is not valid yet and is worth checking. Relayed pairs are no longer
+    /// Returns whether a pair is worth checking and not yet valid. Relayed pairs are no longer
     /// checked once the direct path is stable.
     pub(super) fn wants(&self, now: Instant, pair: CandidatePair) -> bool {
         !self.is_valid(pair) && (self.kind_of(pair) == PathKind::Direct || !self.is_direct_stable(now))
@@ -413,7 +414,7 @@ impl Pairs {
         }
     }
 
-    /// Records the source address that the peer sees for this node on a pair. Returns `true` if the
+    /// Records this node's source address on a pair, as seen by the peer. Returns `true` if the
     /// peer previously reported a different one.
     pub(super) fn update_reflexive_addr(&mut self, pair: CandidatePair, addr: Option<SocketAddr>) -> bool {
         let Some(valid) = self.valid.get_mut(&pair) else { return false };
@@ -427,8 +428,7 @@ impl Pairs {
         self.busy_until.is_some_and(|until| now < until)
     }
 
-    /// Records that data is flowing, and switches consent checks to the rate that RFC 7675
-    /// requires.
+    /// Records that data is flowing and switches consent checks to the rate that RFC 7675 requires.
     pub(super) fn busy(&mut self, now: Instant) {
         self.busy_until = Some(now + BUSY_TIMEOUT);
 
@@ -464,7 +464,8 @@ impl Pairs {
         }
     }
 
-    /// Schedules an immediate check of every pair that has none outstanding, if data is flowing.
+    /// If data is flowing, schedules an immediate check of every pair that has no check
+    /// outstanding.
     pub(super) fn check_responsive_pairs(&mut self, now: Instant) {
         if !self.is_busy(now) {
             return;
@@ -512,7 +513,7 @@ impl Pairs {
         true
     }
 
-    /// Marks a pair as ready to carry data, and updates the selection.
+    /// Marks a pair as ready to carry data and updates the selection.
     pub(super) fn ready(&mut self, pair: CandidatePair) -> Change {
         if let Some(valid) = self.valid.get_mut(&pair) {
             valid.is_ready = true;
@@ -521,7 +522,7 @@ impl Pairs {
         self.select()
     }
 
-    /// Drops all pairs that use a lost allocation, and updates the selection.
+    /// Drops all pairs that use a lost allocation and updates the selection.
     pub(super) fn allocation_lost(&mut self, id: AllocationId) -> Change {
         self.inbound.retain(|pair| pair.base != Base::Relay(id));
         self.retain(|pair| pair.base != Base::Relay(id))
@@ -561,9 +562,9 @@ impl Pairs {
     /// idle path also drops a pair in these cases:
     ///
     /// * The pair uses two allocations, and a better pair works on the same relay.
-    /// * The pair uses the allocation of the node with the lower ID, and an equivalent pair uses
-    ///   the other node's allocation. Both nodes apply this rule, so they keep the same pair
-    ///   without having to coordinate.
+    /// * The pair uses the lower-ID node's allocation, and an equivalent pair uses the other node's
+    ///   allocation. Both nodes apply this rule, so they keep the same pair without having to
+    ///   coordinate.
     fn is_redundant(&self, now: Instant, pair: CandidatePair) -> bool {
         let Some(valid) = self.valid.get(&pair) else { return false };
         if valid.kind == PathKind::Direct {
@@ -588,7 +589,7 @@ impl Pairs {
         })
     }
 
-    /// Selects the best pair, and returns the change that has to be reported.
+    /// Selects the best pair and returns the change to report.
     pub(super) fn select(&mut self) -> Change {
         self.update_avoidance();
 
@@ -700,7 +701,7 @@ fn should_switch(
     handicap(best) < handicap(current) || is_clearly_faster(best_valid, current_valid)
 }
 
-/// Returns the amount that is added to a pair's RTT for comparisons. It is zero for private IPv6
+/// Returns the penalty added to a pair's RTT for comparisons. It is zero for private IPv6
 /// addresses, which are the most preferred.
 fn handicap(pair: &CandidatePair) -> Duration {
     let family = if pair.remote.is_ipv4() { IPV4_HANDICAP } else { Duration::ZERO };
@@ -714,7 +715,8 @@ fn is_clearly_faster(best: &Valid, current: &Valid) -> bool {
 }
 
 /// Returns whether a path differs enough from the last reported one to be reported. That is the
-/// case if its pair or kind has changed, or its RTT has changed by more than both 20% and 1 ms.
+/// case if its pair or kind has changed, or its RTT has changed by more than 20% and more than 1
+/// ms.
 fn is_worth_reporting(reported: &Path, path: &Path) -> bool {
     let rtt_change = reported.rtt.abs_diff(path.rtt);
     let threshold = (reported.rtt / 5).max(Duration::from_millis(1));

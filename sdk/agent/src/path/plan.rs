@@ -1,10 +1,10 @@
 //! Chooses a hole punching strategy based on the behavior of both NATs.
 //!
-//! A node with an endpoint-independent mapping can be reached at the address that the server
-//! observed. A node behind a symmetric NAT sends from a port that the server has not seen, so a
-//! peer with a port-dependent filter only receives its packets after guessing that port. Whether
-//! guessing is feasible depends on how the NAT allocates ports. If it is not feasible for either
-//! node, they use a relay instead of spending the ticket's lifetime on guesses.
+//! A node with an endpoint-independent mapping can be reached at the address the server observed. A
+//! node behind a symmetric NAT, however, sends to its peer from a port the server has never seen.
+//! If the peer's NAT filters by port, the peer has to guess that port before any packets get
+//! through. Whether guessing is feasible depends on how the NAT allocates ports. When it is not,
+//! the nodes use a relay rather than waste time guessing.
 //!
 //! Both nodes receive the same two NAT behaviors, so they arrive at complementary plans without
 //! further coordination. This module only chooses the plan, and [`super::guesses`] carries it out.
@@ -17,16 +17,16 @@ use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
 /// guesses among all 64,512 ports, the peer hits one of them with a probability of 99.99%.
 const SOCKETS_RANDOM: u16 = 512;
 /// The number of sockets that a node opens if its NAT assigns ports from a block. One would be
-/// enough, but more are found faster: with 32 of 1,024 ports open, the first 140 guesses hit one
-/// with a probability of 99%.
+/// enough, but more sockets give the peer a hit sooner: with 32 of 1,024 ports open, the first 140
+/// guesses hit one with a probability of 99%.
 const SOCKETS_BLOCK: u16 = 32;
 /// The number of sockets that a node opens if its NAT assigns ports sequentially. One would be
 /// enough without packet loss.
 const SOCKETS_SEQUENCE: u16 = 8;
-/// The maximum number of distinct ports that are guessed per ticket.
+/// The maximum number of distinct ports to guess per ticket.
 pub(super) const GUESSED_PORTS: u16 = meetpoint_proto::wire::MAX_GUESSED_PORTS;
-/// The number of ports that are guessed on a sequential NAT. It allows for ports that other flows
-/// have used up since the latest observation.
+/// The number of ports to guess on a sequential NAT. This allows for ports taken by other flows
+/// since the NAT was last observed.
 const GUESSED_SEQUENCE_PORTS: u16 = 128;
 /// The number of sockets that each node opens if both NATs are sequential. Each node targets the
 /// port that the peer's NAT is expected to assign to the middle socket.
@@ -42,7 +42,7 @@ const SOCKETS_BLOCK_TO_SEQUENCE: u16 = 5;
 /// What a node does during hole punching, in addition to checking the peer's candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plan {
-    /// Do nothing else, because plain checks are sufficient or too little is known about the NATs.
+    /// Do nothing extra. Either plain checks are sufficient or too little is known about the NATs.
     Checks,
     /// Send from several sockets to the peer's observed address, while the peer guesses their
     /// external ports.
@@ -73,7 +73,7 @@ pub enum Plan {
     Relay(Forbidden),
 }
 
-/// The reason why two nodes cannot connect directly.
+/// Why two nodes cannot connect directly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Forbidden {
     /// Both NATs are symmetric and at least one assigns random ports, which leaves about four
@@ -92,8 +92,8 @@ impl fmt::Display for Forbidden {
                  predicted"
             }
             Self::TooFewPorts => {
-                "both NATs are symmetric, and one would exhaust its port block before hole punching guesses \
-                 the right port"
+                "both NATs are symmetric, and one would exhaust its port block before the right port \
+                 could be guessed"
             }
         })
     }
@@ -138,8 +138,8 @@ fn external_ports(behavior: &NatBehavior) -> Option<ExternalPorts> {
     }
 }
 
-/// Returns the plan for a node with the NAT behavior `own` to reach a peer with the NAT behavior
-/// `peer`.
+/// Returns this node's plan for reaching a peer, given the behavior of its `own` NAT and the
+/// `peer`'s.
 ///
 /// If either behavior is unknown, the result is [`Plan::Checks`].
 #[must_use]
@@ -182,9 +182,9 @@ pub fn plan(own: Option<&NatBehavior>, peer: Option<&NatBehavior>) -> Plan {
 
 /// Returns whether two nodes can connect without guessing ports.
 ///
-/// With plain checks, each node sends to the peer's observed address and to any address that the
-/// peer's checks come from. A node can therefore learn an unpredictable port, provided that its own
-/// NAT accepts the first packet from that port.
+/// With plain checks, each node sends to the peer's observed address and to any address the peer's
+/// checks come from. This lets a node learn an unpredictable port, provided its own NAT accepts the
+/// first packet from that port.
 fn plain_checks_suffice(
     own: &NatBehavior,
     own_ports: ExternalPorts,

@@ -1,4 +1,4 @@
-//! Applies a hole punching plan to a ticket.
+//! Applies a hole punching plan to one connection attempt (a *ticket*).
 //!
 //! The plan determines which candidates are checked, which node opens its NAT first, and which
 //! ports are guessed.

@@ -1,9 +1,9 @@
-//! Schedules the connectivity checks of one ticket.
+//! Schedules the connectivity checks for one ticket, that is, one hole punching attempt.
 //!
-//! Both nodes wait for their start delay so that they begin at the same time. Each then sends
-//! checks to every candidate at increasing intervals until it gets a response. The first checks are
-//! often lost, because a filtering NAT only accepts them after the node behind it has sent a packet
-//! in the opposite direction.
+//! Each node waits out the start delay in its ticket, so both begin at the same time. Each then
+//! sends checks to every candidate at increasing intervals until it gets a response. The first
+//! checks are often lost, because a filtering NAT only accepts them after the node behind it has
+//! sent a packet in the opposite direction.
 //!
 //! A check can also arrive from an address that the peer did not advertise, typically one that a
 //! symmetric NAT has just assigned. Such a peer-reflexive address is checked immediately, because
@@ -21,19 +21,19 @@ use super::plan::Plan;
 use crate::api::{CandidatePair, PathKind};
 use crate::small::{SmallMap, SmallTimers};
 
-/// The intervals between checks to one target. They are short while both nodes are opening their
-/// NATs, and later only have to compensate for packet loss. The last interval repeats until the
-/// ticket expires.
+/// The intervals between checks to one target (a candidate pair under test). They start short,
+/// while both nodes are opening their NATs. Later retries only have to cover packet loss. The last
+/// interval repeats until the ticket expires.
 const INTERVALS_MS: [u64; 7] = [20, 30, 50, 100, 200, 400, 800];
 /// The intervals between checks to a relayed address. The peer's request for a TURN permission
 /// reaches the relay at about the same time as the first check, so the first retry comes early.
 const RELAY_INTERVALS_MS: [u64; 8] = [5, 15, 30, 50, 100, 200, 400, 800];
-/// The number of initial intervals that are skipped when the path is idle.
+/// The number of initial intervals to skip when the path is idle.
 const IDLE_SKIPPED_INTERVALS: usize = 3;
-/// The delay between the first checks to consecutive candidates of a ticket. RFC 8445, section 14.2
+/// The delay between the first checks to a ticket's successive candidates. RFC 8445, section 14.2
 /// allows a minimum of 5 ms.
 const CANDIDATE_INTERVAL: Duration = Duration::from_millis(5);
-/// The maximum number of candidates that are used from one introduction.
+/// The maximum number of candidates to use from one introduction.
 pub(super) const MAX_CANDIDATES: usize = 16;
 /// The maximum number of peer-reflexive targets. A single symmetric NAT produces only one, but two
 /// symmetric NATs with open filters would keep creating new ones for each other indefinitely.
@@ -52,7 +52,7 @@ const MAX_CHECKS: u32 = 128;
 /// The maximum number of checks per ticket with port guessing, which allows a few for each
 /// successful guess.
 const MAX_CHECKS_GUESSING: u32 = 512;
-/// The maximum number of addresses that the peer can advertise across all messages of one ticket.
+/// The maximum number of addresses the peer can advertise for one ticket, across all messages.
 const MAX_ADVERTISED_ADDRESSES: usize = MAX_CANDIDATES + 8;
 /// How long checks continue after the first direct pair works. This leaves time to find a better
 /// pair, such as one on the local link instead of one that relies on NAT hairpinning.
@@ -77,19 +77,19 @@ struct Target {
 pub(super) struct Punch {
     /// The time at which the introduction arrived.
     pub(super) introduced: Instant,
-    /// The starting point for the connection setup time that is reported to the application. This
-    /// is the time of its `connect` call, or of the introduction if it made none.
+    /// When connection setup began, for the setup time reported to the application. This is when
+    /// the application called `connect` or, if it did not, when the introduction arrived.
     pub(super) since: Instant,
     /// Whether this node initiates checks. A passive node only sends responses and triggered
     /// checks.
     pub(super) is_active: bool,
-    /// Whether the server issued the ticket as a test, without a request from either node.
+    /// Whether the server issued the ticket unprompted, as a connectivity test.
     pub(super) is_probe: bool,
-    /// Whether the path was open and idle when the ticket arrived, so that no data is waiting for a
+    /// Whether the path was open and idle when the ticket arrived, meaning no data is waiting for a
     /// new pair.
     pub(super) is_path_idle: bool,
-    /// Whether the peer has to send first, even to a relay, because an early inbound packet would
-    /// change its NAT mapping.
+    /// Whether the peer must send first, even on relayed pairs. If a packet reached its NAT too
+    /// early, the NAT would change the peer's mapping.
     pub(super) is_peer_first: bool,
     /// Whether to skip reporting the outcome to the server. This is set if another ticket has
     /// replaced this one, or if the peer requested it to repair a direct path and will report the
@@ -119,7 +119,7 @@ pub(super) struct Punch {
     /// The time at which the openers are sent.
     opens_at: Instant,
     /// The targets whose first check is delayed. They are checked early if a check arrives from the
-    /// peer, because that shows that its NAT is open.
+    /// peer, since that shows its NAT is open.
     deferred: Vec<CandidatePair>,
 }
 
@@ -153,7 +153,7 @@ impl Punch {
         }
     }
 
-    /// Adds candidates as targets, and staggers their first checks beginning at `start`.
+    /// Adds candidates as targets and staggers their first checks beginning at `start`.
     pub(super) fn add_candidates(&mut self, start: Instant, candidates: &[CandidatePair]) {
         let mut at = start;
         for &candidate in candidates.iter().take(MAX_CANDIDATES) {
@@ -163,8 +163,8 @@ impl Punch {
         }
     }
 
-    /// Records that the known NAT behaviors rule out a direct path, so that the ticket finishes
-    /// soon after a relayed pair works.
+    /// Records that the known NAT behaviors rule out a direct path. The ticket will finish soon
+    /// after a relayed pair works.
     ///
     /// The `blocked` direct targets are still checked in case the prediction is wrong, but only
     /// once each if the path is idle.
@@ -178,7 +178,7 @@ impl Punch {
         }
     }
 
-    /// Schedules openers to these targets for `opens_at`, and defers their regular checks until a
+    /// Schedules openers to these targets for `opens_at` and defers their regular checks until a
     /// check arrives from the peer or until `checks_at`, whichever comes first.
     pub(super) fn open_first(&mut self, targets: &[CandidatePair], opens_at: Instant, checks_at: Instant) {
         let mut at = checks_at;
@@ -192,7 +192,7 @@ impl Punch {
         self.deferred = targets.to_vec();
     }
 
-    /// Prevents the peer's checks from releasing the deferred checks early.
+    /// Keeps deferred checks on their schedule even if a check arrives from the peer.
     pub(super) fn disable_early_release(&mut self) {
         self.deferred.clear();
     }
@@ -268,8 +268,8 @@ impl Punch {
         self.advertised.clone()
     }
 
-    /// Adds pairs that were discovered after the ticket started, and staggers their checks
-    /// beginning at `start`. Existing targets are rescheduled unless they are already verified.
+    /// Adds pairs that were discovered after the ticket started and staggers their checks beginning
+    /// at `start`. Existing targets are rescheduled unless they are already verified.
     pub(super) fn add_late(&mut self, start: Instant, pairs: &[CandidatePair]) {
         let mut at = start;
         for &pair in pairs {
@@ -295,8 +295,8 @@ impl Punch {
         }
     }
 
-    /// Returns whether this node is passive and has no direct targets yet, which means that it has
-    /// not sent anything directly to the peer with this ticket.
+    /// Returns whether this node is passive and has no direct targets yet, meaning it has not sent
+    /// anything directly to the peer with this ticket.
     pub(super) fn is_passive(&self) -> bool {
         !self.is_active && self.targets.values().all(|target| target.is_relay)
     }
@@ -345,7 +345,7 @@ impl Punch {
         self.checks_sent < limit
     }
 
-    /// Records that a check was sent, and schedules the next one unless a limit has been reached.
+    /// Records that a check was sent and schedules the next one unless a limit has been reached.
     pub(super) fn on_check_sent(&mut self, now: Instant, pair: CandidatePair) {
         self.checks_sent += 1;
         let Some(target) = self.targets.get_mut(&pair) else { return };
@@ -367,7 +367,7 @@ impl Punch {
 
     /// Schedules a triggered check after an authenticated check has arrived on this pair.
     ///
-    /// The incoming check shows that the peer's NAT is open, so the deferred checks are released
+    /// The incoming check shows that the peer's NAT is open, so any deferred checks are sent now
     /// too.
     pub(super) fn trigger(&mut self, now: Instant, pair: CandidatePair) {
         for deferred in std::mem::take(&mut self.deferred) {
@@ -430,7 +430,7 @@ mod tests {
         CandidatePair::main(SocketAddr::from(([20, 0, 0, n], 4000)))
     }
 
-    /// Runs the schedule, and returns the time in milliseconds and the target of each check.
+    /// Runs the schedule and returns each check's time (in milliseconds) and target.
     fn run(punch: &mut Punch, start: Instant, until_ms: u32) -> Vec<(u128, CandidatePair)> {
         let mut log = Vec::new();
         while punch.deadline() < start + MS * until_ms && !punch.is_finished(punch.deadline()) {

@@ -1,12 +1,12 @@
-//! Moves a relayed path to the relays that the server chooses for it.
+//! Moves a relayed path to the relays the server chooses for it.
 //!
 //! A path is only reported to the server if it is still relayed after one second, so paths that
-//! quickly become direct cause no extra work. Both nodes then create allocations on the chosen
-//! relays, and check the resulting pairs with a new ticket. Traffic moves over once one of these
-//! pairs is valid.
+//! quickly become direct add no load. Once the server has chosen relays, both nodes create
+//! allocations on them, get a new introduction, and check the resulting candidate pairs. Traffic
+//! moves over once one of these pairs is valid.
 //!
-//! If a relay yields no valid pair, or performs much worse than the standby relay, it is reported
-//! as failed and the server chooses another. A path that has no valid pair at all is also reported,
+//! If a relay yields no valid pair or performs much worse than the standby relay, it is reported as
+//! failed and the server chooses another. A path that has no valid pair at all is also reported,
 //! because its initial relay might be granting allocations but dropping their traffic.
 
 use std::net::IpAddr;

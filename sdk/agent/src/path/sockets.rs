@@ -1,7 +1,8 @@
-//! Tracks the additional sockets that are opened for port guessing during hole punching.
+//! Tracks the additional sockets opened for port guessing during hole punching.
 //!
-//! Only one ticket may guess ports at a time. However many tickets a server issues, the node never
-//! exceeds the packet rate or the number of file descriptors that a single ticket needs.
+//! Only one hole punching attempt may guess ports at a time. No matter how many attempts the server
+//! starts, port guessing never sends faster or uses more file descriptors than a single attempt
+//! would.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,7 +1,8 @@
-//! Drives each ticket from its introduction to its outcome.
+//! Drives each ticket (one hole punching attempt) from introduction to outcome.
 //!
 //! An introduction creates a [`Punch`], which decides when each packet is due. This module adds the
-//! peer's candidates to it, sends the due packets, and reports the result when the ticket finishes.
+//! peer's candidates to it, sends packets as they become due, and reports the result when the
+//! ticket finishes.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -30,7 +31,8 @@ impl PathAgent {
         let expires_at = now + introduced.expires_in.min(MAX_LIFETIME);
 
         // An idle direct path does not need a relay yet. If it fails and this ticket finds no
-        // replacement, the node requests another introduction and allocates a relay then.
+        // replacement, the node requests another introduction and allocates on a relay at that
+        // point.
         let is_idle = self.is_open() && !self.pairs.is_busy(now);
         let is_idle_direct = is_idle && self.kind() == Some(PathKind::Direct);
 
@@ -88,8 +90,8 @@ impl PathAgent {
         }
     }
 
-    /// Stops the scheduled checks of older tickets that no data is waiting for. They list the
-    /// peer's previous addresses, whereas a new ticket lists its current ones.
+    /// Cancels the scheduled checks for older tickets that arrived while the path was idle. Those
+    /// tickets list the peer's previous addresses; the new ticket has its current ones.
     fn supersede_idle_tickets(&mut self) {
         for (ticket, punch) in self.tickets.iter_mut().filter(|(_, punch)| punch.is_path_idle) {
             punch.supersede();
@@ -173,7 +175,8 @@ impl PathAgent {
         self.timers.set(Timer::Ticket(ticket), None);
         let Some(punch) = self.tickets.remove(&ticket) else { return };
 
-        // A direct outcome is reported as soon as the pair is verified, so only the others remain.
+        // A direct outcome is reported as soon as the pair is verified, so only relayed and failed
+        // outcomes are reported here.
         if !punch.is_direct() {
             let (outcome, rtt) = if self.kind() == Some(PathKind::Relayed) {
                 cx.counters.tickets_relayed += 1;
@@ -192,14 +195,15 @@ impl PathAgent {
 
         if !matches!(punch.plan, Plan::Checks | Plan::Relay(_)) {
             // After port guessing, the peer only keeps the sockets that received checks most
-            // recently. Many guesses may have arrived since the selected pair was last checked.
+            // recently. Many guesses may have arrived since the selected pair was last checked, so
+            // check it again to keep its socket open.
             self.pairs.check_selected(now);
         }
         if punch.has_sequential_ports {
             self.push(Output::PortsUsed);
         }
 
-        // Release a path that only existed for an older server's test, because keeping it open
+        // Release a path that only existed for an older server's connectivity test. Keeping it open
         // would cost a check every few seconds.
         if punch.is_probe && !self.is_held && self.keys.len() <= 1 {
             return self.push(Output::Unused);
@@ -208,7 +212,7 @@ impl PathAgent {
         self.schedule_upgrade(now, cx);
     }
 
-    /// Creates TURN permissions for the peer's addresses, and checks them through this node's
+    /// Creates TURN permissions for the peer's addresses and checks them through this node's
     /// allocations. If `only` is set, all other allocations are ignored.
     pub(super) fn add_relayed_pairs(
         &mut self,

@@ -1,4 +1,4 @@
-//! Rechecks all valid pairs of a path when the address of either node may have changed.
+//! Rechecks all of a path's valid candidate pairs when either node's address may have changed.
 //!
 //! A node gets no notification when a pair breaks, for example because an uplink went down. Consent
 //! checks ([`super::pairs`]) take several seconds to notice. Validation is faster: it sends a few
@@ -11,19 +11,19 @@
 //! * This machine's source address or router changes.
 //! * The server observes a new NAT mapping for this node.
 //! * An authenticated check from the peer arrives on a pair other than the selected one.
-//! * A peer that already has an open path is introduced again, which means that it is validating
-//!   its own pairs.
+//! * A new introduction arrives for a peer that already has an open path. This means the peer is
+//!   validating its own pairs.
 //! * The application opens a new connection over an existing path. If no pair responds, the nodes
 //!   are introduced again.
 //!
-//! On an idle path, checks that cannot succeed are skipped. These are checks from a new mapping to
-//! a peer whose NAT only admits the old mapping, and checks to an address that the peer has left
-//! according to the latest introduction. If an introduction shows that the peer's address is
-//! unchanged, this node rechecks its own mapping.
+//! An idle path skips checks that cannot succeed. It does not send from a new mapping if the peer's
+//! NAT only admits the old one, and it does not send to the peer's old address once an introduction
+//! has shown that the peer moved. If the introduction shows that the peer has not moved, this node
+//! rechecks its own mapping instead.
 //!
 //! If two nodes can only communicate through a relay, a new mapping does not trigger another
-//! introduction. An allocation follows its client to the new address (RFC 8016), and the relay's
-//! permissions are based on the IP address alone.
+//! introduction. None is needed: an allocation follows its client to the new address (RFC 8016),
+//! and the relay's permissions are based on the IP address alone.
 
 use std::time::{Duration, Instant};
 

@@ -54,7 +54,7 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 /// It also applies after an alternate server has failed. RFC 8489, section 10 requires a client to
 /// ignore redirects to the same server for this long, which prevents redirect loops.
 const REFUSED_RETRY_DELAY: Duration = Duration::from_secs(300);
-/// Verification is skipped if the server has responded within this interval.
+/// [`Client::verify`] is skipped if the server has responded within this interval.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(1);
 /// Used in place of a STUN error code when a request times out.
 const TIMED_OUT: u16 = 0;
@@ -66,7 +66,7 @@ pub(crate) enum News {
     Granted,
     /// The allocation has moved to this node's new address.
     Followed,
-    /// A channel was bound, and now carries the data to and from this peer.
+    /// A channel was bound and now carries the data to and from this peer.
     Bound { remote: SocketAddr },
     /// This peer was idle, so it was removed along with its channel.
     Forgotten { remote: SocketAddr },
@@ -84,7 +84,7 @@ pub(crate) enum News {
 enum Phase {
     /// Waiting for the response to Allocate.
     Allocating,
-    /// Deleting a stale allocation on the same socket, which caused error 437.
+    /// Deleting the stale allocation on this socket that caused error 437.
     Clearing,
     Granted,
     /// Waiting for the server to confirm that the allocation is deleted.
@@ -241,7 +241,7 @@ impl Client {
         matches!(self.phase, Phase::Closing | Phase::Closed)
     }
 
-    /// Returns whether the server failed the last [verification](Self::verify) and has not
+    /// Returns whether the last [verification](Self::verify) timed out and the server has not
     /// responded since.
     pub(crate) fn is_silent(&self) -> bool {
         self.is_silent
@@ -300,7 +300,7 @@ impl Client {
         password.clone_into(&mut self.access.password);
     }
 
-    /// Closes the client, and deletes the allocation on the server if possible.
+    /// Closes the client and deletes the allocation on the server if possible.
     pub(crate) fn end(&mut self, env: &mut Env, now: Instant) {
         if self.is_ending() {
             return;
@@ -324,8 +324,8 @@ impl Client {
         self.fail(if self.is_granted() { RECONNECT_DELAY } else { RETRY_DELAY });
     }
 
-    /// Checks that the allocation still exists on the server, and moves it to this node's current
-    /// address if there is a mobility ticket.
+    /// Checks that the allocation still exists on the server. If there is a mobility ticket, this
+    /// also moves the allocation to the node's current address.
     pub(crate) fn probe(&mut self, env: &mut Env, now: Instant) {
         if !self.is_granted() || self.transactions.values().any(Transaction::is_refresh) {
             return;
@@ -363,11 +363,11 @@ impl Client {
         }
     }
 
-    /// Handles a change of the node's NAT mapping. `challenged` is the credential from the server's
+    /// Handles a change in the node's NAT mapping. `challenged` is the credential from the server's
     /// challenge to the new address.
     ///
-    /// The allocation is only moved if `is_needed`, because for an idle node the traffic is not
-    /// worth it.
+    /// The allocation is only moved if `is_needed` is set. On an idle node, moving it is not worth
+    /// the traffic.
     pub(crate) fn moved(
         &mut self,
         env: &mut Env,

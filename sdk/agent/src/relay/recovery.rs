@@ -1,14 +1,15 @@
 //! Restores a relay allocation quickly while the application is waiting for it.
 //!
-//! The regular timeouts are long, so that a node without connections sends little traffic. When a
+//! The regular timeouts are long to minimize traffic from nodes that have no connections. When a
 //! path or a connect request needs the relay, the node switches to more aggressive timing, which
 //! the code calls *hurrying*:
 //!
-//! * Each allocation must respond within about a second. Otherwise it is considered unresponsive,
-//!   and another one is requested over a new stream. The unresponsive allocation stays in use until
-//!   it has been [replaced](super::replace), because it may recover first.
-//! * Streams that have not connected are redialed every few seconds, so that the node does not wait
-//!   for TCP's retransmission timers. The agent also tries the next relay, if there is one.
+//! * If the relay does not confirm an allocation within about a second, the allocation is
+//!   considered unresponsive and another one is requested over a new stream. The unresponsive
+//!   allocation stays in use until it has been [replaced](super::replace), because it may recover
+//!   first.
+//! * Streams that have not connected are redialed every few seconds rather than waiting for TCP's
+//!   retransmission timers. The agent also tries the next relay, if there is one.
 //! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
 //!   request, the regular delay still applies.
 

@@ -2,19 +2,20 @@
 //!
 //! An allocation is tied to the session in which it was created. The server treats each session of
 //! a node as a different TURN user, so it rejects a Refresh from a later session with error 441
-//! (RFC 8656, section 8.2). Introductions also apply to sessions. After a node rejoins, peers with
-//! an allocation on the same server can therefore no longer reach its old relayed address. The old
-//! allocation expires when its credential does, at the latest. Until it is gone, a second
-//! allocation from the same socket fails with error 437 (section 7.2).
+//! (RFC 8656, section 8.2). Introductions are tied to sessions too, so after a node rejoins, peers
+//! with an allocation on the same server can no longer reach its old relayed address. The old
+//! allocation expires no later than its credential. Until it is gone, a second allocation from the
+//! same socket fails with error 437 (section 7.2).
 //!
 //! If no path uses the old allocation, it is released and a new one is created from the same
-//! socket. Otherwise, the replacement takes these steps:
+//! socket. Otherwise, it is replaced as follows:
 //!
 //! 1. A second allocation is created over a stream.
-//! 2. The peers are introduced again, so that they can also reach the node at its new address.
+//! 2. The peers are introduced again so they can also reach the node at its new address.
 //! 3. Once no path depends on the old allocation, this node stops sending through it and stops
-//!    responding to checks on it. After one more introduction, the peers move off it too.
-//! 4. The old allocation is released. Data that arrives through it is accepted until then.
+//!    responding to connectivity checks on it. After one more introduction, the peers move off it
+//!    too.
+//! 4. The old allocation is released. Until then, the node still accepts data through it.
 //!
 //! If an allocation uses a stream only because the UDP socket was occupied, it is later moved back
 //! to the socket in the same way.

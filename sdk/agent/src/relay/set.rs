@@ -1,7 +1,7 @@
 //! The set of relays that a node is using.
 //!
-//! It consists of the home relay, through which new peers are connected first, and the relays that
-//! the server has chosen for individual peers.
+//! The set consists of the *home relay*, which new connections use initially, and any relays the
+//! server has chosen for individual peers.
 
 use std::iter::once;
 use std::net::{IpAddr, SocketAddr};

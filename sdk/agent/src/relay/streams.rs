@@ -1,11 +1,11 @@
 //! Relay allocations over streams such as TCP and TLS.
 //!
-//! This module decides when to [dial](super::dial) a stream to the relay, and handles the stream
-//! opening and closing.
+//! This module decides when to [dial](super::dial) a stream to the relay and reacts when a stream
+//! opens or closes.
 //!
 //! The server's welcome message includes a nonce, so the first request on a stream needs no
-//! authentication challenge. On a network that blocks UDP, a node therefore obtains a relayed
-//! address in two round trips over TCP, or three over TLS, including the connection setup.
+//! authentication challenge. On a network that blocks UDP, this lets a node get a relayed address
+//! in two round trips over TCP or three over TLS, including connection setup.
 
 use std::time::{Duration, Instant};
 

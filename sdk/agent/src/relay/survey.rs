@@ -3,8 +3,8 @@
 //! The requests are sent from a separate socket. If UDP is blocked, they are sent over streams,
 //! which are [dialed](super::dial) in the same way as for an allocation.
 //!
-//! Measurement rounds have no dedicated timer. A round that is due starts with the next event that
-//! the agent handles, which for an idle node is a keepalive.
+//! Measurement rounds have no dedicated timer. Once a round is due, it starts the next time the
+//! agent handles an event. On an idle node, that is the next keepalive.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};

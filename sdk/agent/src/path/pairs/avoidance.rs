@@ -1,10 +1,11 @@
 //! Lowers the rank of candidate pairs that either node wants to avoid.
 //!
-//! Each node takes its own reasons and its peer's into account, so both move off a pair together.
+//! The nodes tell each other which pairs they are avoiding and why, so both move off a pair
+//! together.
 //!
-//! Normally, reaching a relay over UDP is preferred to reaching it over a stream. While a relayed
-//! pair is a black hole, both nodes prefer streams instead, because neither can tell which uplink
-//! is dropping the packets.
+//! Normally, reaching a relay over UDP is preferred to reaching it over a stream. However, while a
+//! relayed pair is a black hole (it passes connectivity checks but drops data), both nodes prefer
+//! streams, because neither can tell which uplink is dropping the packets.
 
 use std::time::Instant;
 

@@ -1,7 +1,7 @@
-//! Detects a relay that still works, but has much higher latency or loss than the standby relay.
+//! Detects a relay that still works but has much higher latency or loss than the standby relay.
 //!
-//! The suspected relay and the standby are checked alternately, so that a congested or lossy uplink
-//! affects both measurements equally.
+//! Connectivity checks alternate between the suspect relay and the standby, so a congested or lossy
+//! uplink affects both measurements equally.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

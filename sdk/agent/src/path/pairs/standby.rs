@@ -1,6 +1,6 @@
-//! Ranks relayed pairs by the server's choice of relays, and fails over to the standby relay.
+//! Ranks relayed pairs by the server's choice of relays and fails over to the standby relay.
 //!
-//! Checks are forwarded by the relay just like data. They therefore also detect a relay that
+//! The relay forwards connectivity checks just like data, so the checks also catch a relay that
 //! responds to its clients but no longer forwards their traffic.
 
 use std::net::IpAddr;

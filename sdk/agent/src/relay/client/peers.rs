@@ -1,9 +1,9 @@
 //! Manages an allocation's permissions and channels, and sends data to its peers.
 //!
 //! The relay only forwards a peer's packets after the node has created a permission for that peer.
-//! A pair that carries more than connectivity checks also gets a channel, and refreshing the
-//! channel refreshes the permission too (RFC 8656, section 12). A peer is removed if nothing has
-//! been sent to it for a while.
+//! A candidate pair that carries more than connectivity checks also gets a channel, and refreshing
+//! the channel refreshes the permission too (RFC 8656, section 12). A peer is removed if nothing
+//! has been sent to it for a while.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -20,8 +20,8 @@ pub(super) const PERMISSION_REFRESH_INTERVAL: Duration = Duration::from_secs(200
 /// A peer is removed instead of refreshed if nothing has been sent to it for this long. A pair that
 /// is in use sends more than three checks in this time.
 const PEER_IDLE_TIMEOUT: Duration = Duration::from_secs(80);
-/// Maximum number of removed peers to remember channel numbers for. The server keeps a channel for
-/// ten minutes, and rejects a different number for the same peer during that time.
+/// Maximum number of channel numbers to remember for removed peers. The server keeps a channel for
+/// ten minutes and rejects a different number for the same peer during that time.
 const MAX_PAST_CHANNELS: usize = 64;
 /// Retry delay after a request for a permission or channel has failed.
 pub(super) const PEER_RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -103,7 +103,7 @@ impl Client {
         self.numbers.values().copied()
     }
 
-    /// Takes the channel number that the peer had before it was removed, unless it has been reused.
+    /// Reclaims a removed peer's old channel number, unless the number has been reused.
     fn take_past_number(&mut self, remote: SocketAddr) -> Option<u16> {
         let index = self.past_channels.iter().position(|(peer, _)| *peer == remote)?;
         let (_, number) = self.past_channels.remove(index)?;
@@ -156,7 +156,7 @@ impl Client {
         Some((*self.numbers.get(&number)?, data))
     }
 
-    /// Marks the peer's pending request as complete, and schedules the next one for `refresh_at`.
+    /// Marks the peer's pending request as complete and schedules the next one for `refresh_at`.
     pub(super) fn schedule_peer_refresh(&mut self, remote: SocketAddr, refresh_at: Instant) {
         if let Some(peer) = self.peers.get_mut(&remote) {
             peer.has_pending_request = false;

@@ -3,7 +3,7 @@
 //! A server may redirect the client to another server with error 300 (Try Alternate, RFC 8489,
 //! section 10). The client only follows a redirect if the response is authenticated, the target was
 //! listed in the welcome message, and the target has not been tried before. Redirects are never
-//! followed on a stream, because it is the driver that opens streams and verifies the server's
+//! followed on a stream, because only the driver can open a stream and verify the server's
 //! identity.
 
 use std::net::SocketAddr;
@@ -16,7 +16,8 @@ use super::{Client, FIRST_RTO, News, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, TI
 use crate::env::Env;
 use crate::stun::{Ask, Class, Datagram, TransactionId};
 
-/// Maximum number of consecutive challenges. Any more mean that the server rejects the credential.
+/// Maximum number of consecutive challenges. Beyond this, the server is assumed to have rejected
+/// the credential.
 const MAX_CHALLENGES: u32 = 3;
 /// Maximum number of redirects to follow for one allocation.
 pub(super) const MAX_REDIRECTIONS: usize = 2;
@@ -64,8 +65,9 @@ impl Client {
         }
 
         let Some(credential) = response.challenge(&self.access.username, &self.access.password) else {
-            // Anyone who saw the request can forge an unauthenticated error. A client that has a
-            // key therefore ignores it, and waits for the response to the next retransmission.
+            // Anyone who saw the request can forge an unauthenticated error. If the client already
+            // has a key, it ignores the error and waits for the response to the next
+            // retransmission.
             if self.credential.is_none() {
                 self.handle_error(env, now, response.id(), 401);
             }
