@@ -4,12 +4,12 @@
 //! temporary node with a name derived from the invitation. The invited machine connects to that
 //! node and receives a long-lived join token over the encrypted connection.
 //!
-//! Other members of the cluster can also see the name, so both sides authenticate by signing with
-//! the invitation's key. This prevents other nodes from obtaining the token or supplying a fake
-//! one.
+//! The temporary node's name is visible to the rest of the cluster, so both sides authenticate by
+//! signing with the invitation's key. This prevents other nodes from obtaining the token or
+//! supplying a fake one.
 //!
 //! Invitations created through the REST API do not involve a temporary node. They are redeemed
-//! directly with the server, which is implemented in `join::own_token`.
+//! directly with the server (see `join::own_token`).
 
 use std::io;
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl TypedInvitation {
         }
         Err(Failure::usage(format!(
             "the invitation does not match the server at {url}; check it for typos, or copy the \
-             command from `meetpoint invite` again. If it is correct, someone may be \
+             command from `meetpoint invite` again. If the invitation is correct, someone may be \
              intercepting the connection (no credentials were sent)"
         )))
     }

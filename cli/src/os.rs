@@ -1,4 +1,4 @@
-//! Operating system helpers for directories, the hostname, resource limits, the current executable
+//! Platform-specific helpers for directories, the hostname, resource limits, the current executable
 //! and signals.
 
 pub(crate) mod config_dir;

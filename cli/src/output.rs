@@ -1,6 +1,6 @@
 //! Helpers for writing to stdout and stderr.
 //!
-//! This crate avoids `println!` and `eprintln!`, because they panic if the write fails. If the
+//! This crate avoids `println!` and `eprintln!` because they panic if the write fails. If the
 //! reader closes the pipe, as in `meetpoint status | head -1`, the command exits silently.
 
 pub(crate) mod progress;

@@ -2,8 +2,8 @@
 //!
 //! With systemd, the flags are stored in the unit file. Other service managers run
 //! `meetpoint --service FILE` instead, which reads the flags and the log file path from a settings
-//! file (see `settings`). This is necessary because they cannot modify a loaded service without
-//! stopping it, and do not capture its logs.
+//! file (see `settings`). The file is needed because those service managers do not capture logs and
+//! cannot change a service's definition without stopping it.
 
 #[cfg(unix)]
 mod launchd;

@@ -2,7 +2,7 @@
 //! environment variables.
 //!
 //! The OpenTelemetry SDK samples spans and queues them for a dedicated export thread. Spans are
-//! dropped if the queue is full, or if the collector does not accept a batch in time.
+//! dropped if the queue is full or the collector does not accept a batch in time.
 //!
 //! Invalid settings cause a warning rather than an error, because these variables are often set
 //! system-wide.

@@ -43,8 +43,8 @@ pub enum DirectoryError {
     },
     /// A write to the disk failed. The store accepts no more writes until it is opened again.
     #[error(
-        "failed to write to the block directory, which now rejects all updates; check the disk, then \
-         restart the server"
+        "failed to write to the block directory, so all further updates will be rejected; check \
+         the disk, then restart the server"
     )]
     Broken,
     /// The files can't be read or written.
@@ -150,8 +150,8 @@ pub enum BatchError {
     Updates(usize),
     /// The batch's timestamp is in the future.
     #[error(
-        "the batch timestamp is {ahead_s} seconds in the future; check the node's clock, and that the \
-         timestamp is in milliseconds since the Unix epoch"
+        "the batch timestamp is {ahead_s} seconds in the future; check the node's clock and make \
+         sure the timestamp is in milliseconds since the Unix epoch"
     )]
     Early {
         /// Seconds by which the timestamp is ahead.
@@ -159,8 +159,9 @@ pub enum BatchError {
     },
     /// The batch is too old to tell whether it is a duplicate.
     #[error(
-        "the batch is too old: its timestamp is {age_s} seconds in the past (limit 1 day); report the \
-         node's current state, with a timestamp in milliseconds since the Unix epoch"
+        "the batch is too old: its timestamp is {age_s} seconds in the past (limit 1 day); send a \
+         new batch with the node's current state, and make sure the timestamp is in milliseconds \
+         since the Unix epoch"
     )]
     Late {
         /// The age of the batch in seconds.

@@ -78,7 +78,7 @@ fn join<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
         place.copy_from_slice(part);
         rest = behind;
     }
-    assert!(rest.is_empty(), "key length exceeds its parts by {} bytes", rest.len());
+    assert!(rest.is_empty(), "key parts are {} bytes short of the key length", rest.len());
     key
 }
 

@@ -41,7 +41,7 @@ impl<K: Copy + Eq + Hash, V: Clone + PartialEq> Overlay<K, V> {
             let stored = read()?;
             self.entries.insert(*key, Touched { now: stored.clone(), stored });
         }
-        Ok(&mut self.entries.get_mut(key).expect("it was inserted").now)
+        Ok(&mut self.entries.get_mut(key).expect("the entry was just inserted").now)
     }
 
     /// The values that differ from the stored ones.

@@ -40,7 +40,9 @@ pub struct RawBatch {
 
 impl From<Batch> for RawBatch {
     fn from(batch: Batch) -> Self {
-        let raw = |update| to_raw_value(update).expect("an update is JSON: its maps have texts as keys");
+        let raw = |update| {
+            to_raw_value(update).expect("updates always serialize to JSON: all map keys are strings")
+        };
         Self {
             cluster: None,
             batch_id: batch.batch_id,

@@ -155,7 +155,7 @@ impl<'a> WriteBatch<'a> {
 
     fn new_number(&mut self) -> u32 {
         let number = self.next_number;
-        self.next_number = number.checked_add(1).expect("no server has met four billion nodes");
+        self.next_number = number.checked_add(1).expect("node number overflowed u32");
         number
     }
 

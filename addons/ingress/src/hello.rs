@@ -17,7 +17,7 @@ const MAX_HELLO_BYTES: usize = 66 * 1024;
 const HANDSHAKE_RECORD: u8 = 22;
 /// A fatal alert, without its description (RFC 8446, section 6).
 const ALERT_RECORD: [u8; 6] = [21, 3, 3, 0, 2, 2];
-const NOT_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\nThis port speaks HTTPS: write https:// before the address.\n";
+const NOT_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\nThis port requires HTTPS. Use a URL that starts with https://.\n";
 
 /// A ClientHello.
 pub(crate) struct Hello {

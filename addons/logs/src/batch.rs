@@ -107,6 +107,6 @@ impl Action {
 pub(crate) type Decision = Result<Outcome, Refusal>;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    #[allow(clippy::expect_used, reason = "these types have no part that postcard refuses")]
-    postcard::to_allocvec(value).expect("a value serialises")
+    #[allow(clippy::expect_used, reason = "postcard can serialize all of these types")]
+    postcard::to_allocvec(value).expect("serialization cannot fail")
 }

@@ -12,8 +12,8 @@ pub(crate) enum Error {
     #[error("log database error: {0}")]
     Sqlite(rusqlite::Error),
     #[error(
-        "the log database is corrupt ({}). Stop this server, {}. A replicated server then fetches the \
-         logs from the other servers. On a single server, restore from a backup",
+        "the log database is corrupt ({}). Stop this server, {}. A replicated server will then \
+         fetch the logs from the other servers. On a standalone server, restore from a backup",
         .0,
         MoveAside("`entries` in the data directory")
     )]

@@ -64,8 +64,8 @@ impl Leader<'_> {
             }
             if std::mem::replace(&mut has_room, self.replica.has_room()) && !has_room {
                 warn!(
-                    "disk is nearly full; rejecting new log entries and kept messages. Free up disk \
-                     space, or delete logs after copying any that you still need"
+                    "disk is nearly full; rejecting new log entries and stored messages. Free up \
+                     disk space, or delete some logs (copy any you still need first)"
                 );
             }
             let bytes = items.iter().map(Queued::len).sum::<usize>() as f64;

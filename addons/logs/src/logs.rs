@@ -45,7 +45,7 @@ impl Caller {
         let by = match change {
             Change::Keep(_) | Change::Taken { .. } => self.member.clone().map(Box::new),
             Change::DeleteMailboxes { .. } if self.member.is_some() => {
-                return Err(Refusal::Invalid("only an operator can delete kept messages".to_owned()));
+                return Err(Refusal::Invalid("only an operator can delete stored messages".to_owned()));
             }
             _ => None,
         };

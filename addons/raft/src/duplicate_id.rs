@@ -31,8 +31,8 @@ pub(crate) async fn resolve(
     }
     if !can_join {
         let why = format!(
-            "this data directory is a copy of the one used by the running server at {}. Add --join to \
-             join as a new server, which replaces the copied data",
+            "this data directory was copied from the server running at {}. Add --join to join as a \
+             new server; the copied data will be replaced",
             known.raft
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));

@@ -153,7 +153,7 @@ impl Consensus {
                 return false;
             }
             Err(_) => {
-                warn!("cannot become leader: too few servers accepted this server's first change");
+                warn!("cannot become leader: too few servers acknowledged this server's initial log entry");
                 self.hand_over().await;
                 return false;
             }

@@ -29,8 +29,8 @@ impl Loss {
     pub(crate) fn report(&self, diverged: &Path, what: &str) -> io::Result<PathBuf> {
         let folder = diverged.join(format!("{}-{what}", self.found_unix_ms));
         let loss = format!(
-            "the other servers continued without this server's latest changes to the {what} (up to \
-             change {}), because their disks were rolled back or lost",
+            "the other servers' disks were rolled back or lost, so they continued without this \
+             server's latest changes to the {what} (up to change {})",
             self.last.index
         );
         error!(loss, copy = %folder.display(), "acknowledged changes were lost");

@@ -82,7 +82,7 @@ impl Bytes {
         let recorded = std::fs::read_to_string(RECORDED).expect("the recorded bytes");
         let differ = self.0.iter().filter(|line| !recorded.lines().any(|known| known == *line));
         let differ: Vec<&str> = differ.map(String::as_str).collect();
-        assert!(differ.is_empty(), "the first release has other bytes for these:\n{}", differ.join("\n"));
+        assert!(differ.is_empty(), "these encodings differ from the first release:\n{}", differ.join("\n"));
     }
 }
 

@@ -52,9 +52,9 @@ impl SecondService {
         if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned_at = Some(Instant::now());
             warn!(
-                "a server from a different deployment expects one of its members at this address. \
-                 This server keeps running because it has its own data; stop whichever deployment is \
-                 out of date"
+                "a server from a different deployment expects to find one of its peers at this \
+                 address. This server will keep running because it has its own data; stop \
+                 whichever deployment is out of date"
             );
         }
         Ok(())

@@ -191,8 +191,8 @@ impl StateMachine {
         match current {
             Some(current) if applied > last_log_id.max(current.meta.last_log_id) => {
                 warn!(
-                    "registry is ahead of the Raft log; fetching the latest changes from the other \
-                     servers again"
+                    "registry is ahead of the Raft log; refetching the latest changes from the \
+                     other servers"
                 );
                 self.log.set_note(HAD, &Confirmed { leader: None, last: applied }).await?;
                 self.install_snapshot(&current.meta, current.snapshot).await
@@ -206,7 +206,7 @@ impl StateMachine {
                     "the registry is missing changes that are no longer in the Raft log. If this is \
                      the only remaining server, run `meetpoint servers recover`. To rejoin the other \
                      servers with an empty data directory, {}",
-                    MoveAside("the current one")
+                    MoveAside("the current data directory")
                 ),
             )),
             _ => Ok(()),
@@ -239,9 +239,9 @@ fn advise(error: io::Error) -> io::Error {
         return error;
     }
     failed(format!(
-        "{error}. No server can apply this change. Stop all servers, run `meetpoint servers recover` \
-         on the server with the latest changes, and start it. The other servers must rejoin with \
-         empty data directories. On each of them, {}",
+        "{error}. No server can apply this change. Stop all servers, run `meetpoint servers \
+         recover` on the server with the latest changes, then start that server. The other servers \
+         must rejoin with empty data directories. On each of them, {}",
         MoveAside("the data directory")
     ))
 }

@@ -65,7 +65,7 @@ impl StoreMachine {
         let command = machine.own(machine.position());
         let mut checkpoint = machine.checkpoint().await?;
         if checkpoint.take_if(|saved| !machine.covers(command, saved)).is_some() {
-            warn!("store is older than its Raft log; fetching it from the other servers");
+            warn!("store is behind the Raft log; fetching a snapshot from another server");
             machine.forget_log(machine.log.newest().await?.max(machine.log.had().await?.last)).await?;
             machine.log.confirmations.keep_unstored();
         }

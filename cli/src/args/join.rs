@@ -1,4 +1,4 @@
-//! Options for joining a cluster, and arguments for `meetpoint login`.
+//! Options for joining a cluster, plus the arguments for `meetpoint login`.
 
 use std::path::PathBuf;
 

@@ -340,7 +340,7 @@ impl std::str::FromStr for Discover {
     }
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "the shape that map_err wants")]
+#[allow(clippy::needless_pass_by_value, reason = "map_err requires this signature")]
 fn text_of(error: impl std::error::Error) -> String {
     error.to_string()
 }

@@ -1,4 +1,7 @@
 //! Parser for the offer syntax shared by `meetpoint up` and `meetpoint invite`.
+//!
+//! An offer is a local service that a machine shares with its cluster under a name, such as
+//! `ssh=22`.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,5 +1,5 @@
-//! Options shared by all operator commands, and arguments for `meetpoint nodes`, `explain`, `audit`
-//! and `status`.
+//! Options shared by all administrative commands, plus the arguments for `meetpoint nodes`,
+//! `explain`, `audit` and `status`.
 
 use std::num::NonZeroU16;
 use std::path::PathBuf;

@@ -1,5 +1,6 @@
-//! Arguments for `meetpoint link` and `publish`, and parsers for the publishing options of
-//! `meetpoint up` and `offer`.
+//! Arguments for `meetpoint link` and `meetpoint publish`.
+//!
+//! This module also parses the publishing options for `meetpoint up` and `meetpoint offer`.
 
 use std::fmt;
 use std::num::NonZeroU32;

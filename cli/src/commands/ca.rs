@@ -1,5 +1,5 @@
 //! Implements `meetpoint ca`, a private certificate authority for deployments that cannot use a
-//! public one.
+//! public CA.
 //!
 //! The CA's private key is its only state. The subject name is derived from the key, so the CA
 //! certificate can be regenerated at any time.

@@ -1,5 +1,6 @@
-//! Implements `meetpoint config`, `meetpoint completions` and `meetpoint man`, and formats
-//! command-line parsing errors.
+//! Implements `meetpoint config`, `meetpoint completions` and `meetpoint man`.
+//!
+//! This module also formats command-line parsing errors.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! Implements `meetpoint demo`, which shows on a single machine how registering a seed makes a
-//! private cluster public.
+//! Implements `meetpoint demo`, a single-machine walkthrough of how a private cluster becomes
+//! public once it has a public seed (an address where nodes can reach the server).
 //!
 //! When run as root on Linux, the demo uses network namespaces to simulate the internet, with an
 //! office network and a home network behind port-restricted NATs. Otherwise, it runs on loopback

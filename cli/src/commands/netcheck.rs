@@ -2,7 +2,7 @@
 //! without joining a cluster.
 //!
 //! The command only sends packets to the specified servers and to the local router. It queries the
-//! router for port mapping support, but does not create a mapping.
+//! router for port mapping support but does not create a mapping.
 
 mod report;
 mod stun;
@@ -199,8 +199,8 @@ async fn reach(
 async fn udp_obstacle(to: SocketAddr, has_answered: bool) -> Option<String> {
     if !has_answered {
         return Some(format!(
-            "no UDP response from {to}; to enable direct paths, allow UDP in the firewalls of \
-             this network and the server"
+            "no UDP response from {to}; to enable direct paths, allow UDP through both this \
+             network's firewall and the server's"
         ));
     }
     let is_dropped = stun::by_udp(to, stun::FULL_PACKET_LEN).await.is_err();

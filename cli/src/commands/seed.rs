@@ -1,4 +1,6 @@
 //! Implements `meetpoint seed`, which runs a seed in the foreground or installs it as a service.
+//!
+//! A seed process gives nodes another address at which to reach the server.
 
 use meetpoint_server::{Seed, Setting};
 

@@ -1,9 +1,9 @@
 //! Implements `meetpoint upgrade`, which replaces the current binary with one downloaded from the
 //! server.
 //!
-//! The server only acts as a mirror. Unless `--unsigned` is used, the download is only installed if
-//! the release signature is valid. A compromised server therefore cannot run arbitrary code on the
-//! machines in its cluster, or downgrade them.
+//! The server only acts as a mirror. The download must have a valid release signature (unless you
+//! pass `--unsigned`), which prevents a compromised server from downgrading the machines in its
+//! cluster or running arbitrary code on them.
 
 mod download;
 
@@ -88,7 +88,7 @@ pub(crate) async fn upgrade(args: UpgradeArgs, restart: impl AsyncFn(&Login) -> 
     printed.and(output::print(if restarts {
         "restarting the service"
     } else {
-        "running processes keep using the previous version until you restart them"
+        "running processes will keep using the previous version until you restart them"
     }))
 }
 

@@ -2,9 +2,9 @@
 //!
 //! During an outage, existing peer connections keep working, but new ones cannot be opened.
 //!
-//! This module probes the server to determine the cause, because `Node::server_error` only returns
-//! a string. A changed server key must be distinguished from other errors, since the user needs
-//! different instructions in that case.
+//! If the server's key has changed, the user needs different instructions than for an ordinary
+//! outage. `Node::server_error` only returns a string, so this module probes the server to tell the
+//! two cases apart.
 
 use std::convert::Infallible;
 use std::future::pending;

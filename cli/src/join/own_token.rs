@@ -1,9 +1,9 @@
 //! Exchanges an invitation for a join token that is specific to this machine.
 //!
-//! The server supports this exchange for invitations created through the REST API, and for join
+//! The server supports this exchange for invitations created through the REST API and for join
 //! tokens that require operator approval. For other tokens, or if the server does not support the
-//! exchange, login continues with the original token. If that token is invalid, the subsequent join
-//! reports the error.
+//! exchange, `meetpoint login` falls back to the original token. If that token is invalid, the
+//! error surfaces when the machine tries to join.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Raises the process's limit on open files.
+//! Raises the process's open file limit.
 
 /// Raises the limit of open files: each connection uses one, and the usual soft limit is 1,024.
 #[cfg(unix)]

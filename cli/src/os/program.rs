@@ -1,4 +1,4 @@
-//! Locates the current executable, and replaces it while it is running.
+//! Locates the current executable and replaces it while it is running.
 
 use std::ffi::OsStr;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Shows a progress line in the terminal, and clears it when the operation finishes.
+//! Shows a progress line in the terminal and clears it when the operation finishes.
 
 use std::cell::Cell;
 use std::io::{IsTerminal, Write};

@@ -1,7 +1,7 @@
 //! The settings file from which `meetpoint --service FILE` reads its arguments.
 //!
-//! Anyone who can write to this file controls what the service does, so it is owned by the account
-//! that the service runs as.
+//! Anyone who can write to this file controls what the service does, so the file is owned by the
+//! account the service runs as.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! Detects the service manager on Unix, and provides helpers shared by the Unix backends.
+//! Detects the service manager on Unix and provides helpers shared by the Unix backends.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
@@ -55,8 +55,8 @@ pub(crate) fn warn_of_owner(program: &Path) {
     let is_foreign = |path: &&Path| path.metadata().is_ok_and(|found| found.uid() != 0);
     if let Some(path) = program.ancestors().find(is_foreign).filter(|_| Uid::effective().is_root()) {
         output::warn(format_args!(
-            "the service runs as root, but the owner of {} can replace its binary; install the \
-             binary as root in /usr/local/bin",
+            "the service runs as root, but the owner of {} can replace the service's binary; \
+             install the binary as root in /usr/local/bin",
             path.display()
         ));
     }

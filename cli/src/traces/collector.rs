@@ -1,5 +1,5 @@
-//! Reads the collector settings from the standard OpenTelemetry exporter variables, and sends
-//! export requests to the collector.
+//! Reads the collector settings from the standard OpenTelemetry exporter variables and sends export
+//! requests to the collector.
 
 use std::io::Read as _;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Encodes spans as an OTLP `ExportTraceServiceRequest` in Protocol Buffers format.
 //!
 //! The field numbers come from `opentelemetry/proto/trace/v1`. The encoder only supports the
-//! features that Meetpoint's spans use. It omits events and links, and encodes all attribute values
+//! features that Meetpoint's spans use. It omits events and links and encodes all attribute values
 //! as strings.
 
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -51,7 +51,7 @@ const DETOUR_AFTER: Duration = Duration::from_secs(60);
 
 /// The settings of a member. Made by [`Cluster::builder`]; [`Builder::start`] checks them.
 #[derive(Debug, Clone)]
-#[must_use = "a member begins with start()"]
+#[must_use = "a builder does nothing until you call `start`"]
 pub struct Builder {
     pub(crate) name: String,
     pub(crate) host: Option<String>,
@@ -101,7 +101,7 @@ impl Builder {
     }
 
     /// The IP address of the interface to use. All of them if it is not set.
-    #[allow(clippy::needless_pass_by_value, reason = "text and addresses alike")]
+    #[allow(clippy::needless_pass_by_value, reason = "accepts both strings and addresses")]
     pub fn host(mut self, host: impl ToString) -> Self {
         self.host = Some(host.to_string());
         self
@@ -137,7 +137,7 @@ impl Builder {
     }
 
     /// One more seed, as `name@host:port`.
-    #[allow(clippy::needless_pass_by_value, reason = "text and addresses alike")]
+    #[allow(clippy::needless_pass_by_value, reason = "accepts both strings and addresses")]
     pub fn seed(mut self, seed: impl ToString) -> Self {
         self.seeds.push(seed.to_string());
         self
@@ -307,7 +307,7 @@ impl Builder {
     }
 
     #[cfg(not(feature = "seed"))]
-    #[allow(clippy::unused_async, reason = "as with the feature")]
+    #[allow(clippy::unused_async, reason = "matches the signature used when the feature is enabled")]
     async fn found(self, _: IpAddr, _: u16, _: Vec<ClusterSecret>) -> Result<Cluster, StartError> {
         Err(StartError::NoSeed)
     }

@@ -258,7 +258,7 @@ impl Core {
 
 /// The profile by which the member introduces itself.
 fn profile(node: &Node, started_unix_ms: u64, metadata: &BTreeMap<&'static str, String>) -> Profile {
-    #[allow(clippy::expect_used, reason = "the node has checked its name")]
+    #[allow(clippy::expect_used, reason = "the node has already validated its name")]
     let name = node.name().parse().expect("a node's name is valid");
     let metadata = metadata.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect();
     let details = Details { metadata, ..Details::default() };
@@ -270,7 +270,7 @@ async fn follow_clock(core: Weak<Core>) {
     while let Some(core) = core.upgrade() {
         if core.clock.compare(&core.node) {
             match core.clock.error() {
-                Some(error) => tracing::warn!("{error}. Until then, this member uses the server's time"),
+                Some(error) => tracing::warn!("{error}. Until then, this member will use the server's time"),
                 None => tracing::info!("local clock is in sync with the server again"),
             }
         }

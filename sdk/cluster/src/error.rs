@@ -70,8 +70,8 @@ pub enum StartError {
     },
     /// This member names itself as the first seed, and this program can't be one.
     #[error(
-        "this member is the first seed, but this build cannot create a cluster; list another seed \
-         first (as name@host:port), or enable the `seed` feature of meetpoint-cluster"
+        "this member is first in the seed list, but this build cannot create a cluster; list \
+         another seed first (as name@host:port), or enable the `seed` feature of meetpoint-cluster"
     )]
     NoSeed,
     /// A handler of the builder can't be registered.

@@ -83,8 +83,8 @@ impl fmt::Display for Problem {
             ),
             Self::QuorumRuleIgnored(members) => write!(
                 f,
-                "older builds ignore the cluster's quorum rule, so both sides of a partition could \
-                 have quorum; upgrade {}",
+                "members running older builds ignore the cluster's quorum rule, so both sides of a \
+                 partition could have quorum; upgrade {}",
                 listed(members)
             ),
             Self::Parted(members) => {
@@ -114,8 +114,8 @@ impl fmt::Display for Problem {
             Self::Busy(service) => {
                 write!(
                     f,
-                    "service {service} has reached its limit of concurrent calls on this member; \
-                     start more members or raise the limit"
+                    "service {service} has reached its concurrency limit on this member; start \
+                     more members or raise the limit"
                 )
             }
         }

@@ -51,8 +51,8 @@ pub enum QuorumError {
     Unknown,
     /// The change has begun, and ends by itself when these members have confirmed it. Until then a side needs both rules.
     #[error(
-        "the rule change has started and is waiting for {}. Until these members confirm it or are \
-         removed, quorum requires both the old and the new rule",
+        "the rule change has started and is waiting for {}. Until these members confirm the change \
+         or are removed, quorum requires both the old and the new rule",
         listed(.0)
     )]
     Unconfirmed(Vec<String>),

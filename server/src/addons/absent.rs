@@ -89,7 +89,7 @@ const FEATURES: &[Feature] = &[
 
 /// A flag or some data needs a feature that this build lacks.
 #[derive(Debug, Clone, Copy, Error)]
-#[error("{subject} requires the `{feature}` feature, which this binary was built without")]
+#[error("{subject} requires the `{feature}` feature, which is not enabled in this build")]
 pub(crate) struct MissingFeature {
     subject: &'static str,
     feature: &'static str,

@@ -394,10 +394,9 @@ async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> 
     let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
     if joins && data.join(files::REGISTRY).exists() && !has_log {
         let why = format!(
-            "this directory contains a restored or standalone registry, which joining would \
-             overwrite. To keep this data, start exactly one server without --join and have the \
-             other servers join it. To join an existing Raft group instead, {}, and start with an \
-             empty directory",
+            "joining would overwrite the restored or standalone registry in this directory. To \
+             keep this data, start exactly one server without --join and have the other servers \
+             join it. To join an existing Raft group instead, {}, and start with an empty directory",
             MoveAside("the directory")
         );
         return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));

@@ -270,7 +270,7 @@ fn is_timeout(error: &io::Error) -> bool {
 /// `array.map` for a function that can fail.
 fn try_each<T, U, const N: usize>(items: [T; N], f: impl FnMut(T) -> io::Result<U>) -> io::Result<[U; N]> {
     let made = items.into_iter().map(f).collect::<io::Result<Vec<U>>>()?;
-    made.try_into().map_err(|_| io::Error::other("one result for each item"))
+    made.try_into().map_err(|_| io::Error::other("expected one result per item"))
 }
 
 /// Classifies mapping and allocator by the addresses at which the public sockets saw one socket bound to `local`.
@@ -318,7 +318,7 @@ impl fmt::Display for Dependence {
 impl fmt::Display for Allocator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Preserving => "kept",
+            Self::Preserving => "preserved",
             Self::Rewriting => "changed",
             Self::Sequential => "sequential",
             Self::Block => "from a block",
@@ -334,10 +334,10 @@ impl fmt::Display for Measurement {
             Self::Passes(behavior) => behavior,
         };
         let Behavior { translated, mapping, filtering, allocator, early_inbound } = behavior;
-        f.write_str(if *translated { "address translated" } else { "address kept" })?;
+        f.write_str(if *translated { "address translated" } else { "address preserved" })?;
         write!(f, ", {mapping} mapping, {filtering} filtering, ports {allocator}")?;
         match early_inbound {
-            Some(EarlyInbound::MovesMapping) => f.write_str(", early packets move the mapping"),
+            Some(EarlyInbound::MovesMapping) => f.write_str(", early inbound packets change the mapping"),
             Some(EarlyInbound::Harmless) | None => Ok(()),
         }
     }

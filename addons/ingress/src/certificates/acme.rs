@@ -147,7 +147,10 @@ impl Order<'_> {
                 continue;
             }
             let kind = if self.by_http { ChallengeType::Http01 } else { ChallengeType::TlsAlpn01 };
-            let missing = format!("the certificate authority offers no challenge for port {}", self.port());
+            let missing = format!(
+                "the certificate authority did not offer a challenge that can be completed on port {}",
+                self.port()
+            );
             let mut challenge = authorization.challenge(kind).ok_or(missing)?;
             let answer = challenge.key_authorization();
             present(match self.by_http {

@@ -203,7 +203,7 @@ impl Plan {
                 return Some((name, attempts.failures));
             }
             let error = format!(
-                "reached the limit of {MAX_NEW_NAMES_PER_WEEK} certificates for new names within a \
+                "reached the limit of {MAX_NEW_NAMES_PER_WEEK} certificates for new names per \
                  week; use a wildcard certificate to avoid this limit"
             );
             self.failed(now_s, &name, error.into());
@@ -366,7 +366,7 @@ mod tests {
     fn new_names_are_limited_each_week() {
         let mut plan = plan(MAX_NEW_NAMES_PER_WEEK + 5);
         assert_eq!(issue(&mut plan, START_S), MAX_NEW_NAMES_PER_WEEK);
-        assert!(plan.status(START_S, &name(MAX_NEW_NAMES_PER_WEEK)).error.unwrap().contains("within a week"));
+        assert!(plan.status(START_S, &name(MAX_NEW_NAMES_PER_WEEK)).error.unwrap().contains("per week"));
         assert_eq!(issue(&mut plan, START_S + WEEK_S), 5);
     }
 }

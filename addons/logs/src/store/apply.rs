@@ -222,7 +222,7 @@ impl<'a> Applier<'a> {
 fn configure(log: &mut Log<'_>, settings: Settings) -> Decision {
     if settings.is_compacted != log.state.settings.is_compacted {
         return Err(Refusal::Invalid(
-            "cannot change whether an existing log is compacted; create a new log instead".to_owned(),
+            "cannot enable or disable compaction on an existing log; create a new log instead".to_owned(),
         ));
     }
     log.state.recheck_from = settings.is_kept_until_read.then_some(0);

@@ -93,7 +93,7 @@ impl Group {
             && answers.values().all(|answer| answer.generation == Generation::default())
         {
             let why = format!(
-                "replication cannot start until every voting server has responded once with this \
+                "replication cannot start until every voting server has been seen running this \
                  Meetpoint version; upgrade or start the following servers{failures}"
             );
             return Err(io::Error::new(io::ErrorKind::Unsupported, why));
@@ -157,7 +157,7 @@ impl Instance {
                 let causes =
                     followers.refusals(&now).into_iter().map(|(name, why)| format!("; {name}: {why}"));
                 return Err(failed(format!(
-                    "too few servers are storing changes{}",
+                    "too few servers are persisting changes{}",
                     causes.collect::<String>()
                 )));
             }

@@ -50,7 +50,7 @@ impl Group {
             let refusals =
                 instance.participant.network.followers.refusals(&state(&instance.participant.raft));
             for (name, reason) in refusals.iter().filter(|(name, _)| !logged.contains_key(*name)) {
-                warn!(store = self.settings.name, name, reason, "server is failing to store changes");
+                warn!(store = self.settings.name, name, reason, "server is failing to persist changes");
             }
             logged = refusals;
         }

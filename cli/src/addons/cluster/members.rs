@@ -177,7 +177,7 @@ fn event_text(event: &Value) -> String {
         "suspected" => format!("{name} is not responding"),
         "trusted" => format!("{name} is responding again"),
         "down" => format!("{name} is down: {}", text(&event["reason"])),
-        "updated" => format!("{name} updated its details"),
+        "updated" => format!("{name} updated its metadata"),
         "partition" => {
             format!(
                 "network partition detected (members on this side: {}, on the other side: {})",
@@ -205,7 +205,7 @@ fn event_text(event: &Value) -> String {
             event["members"]
         ),
         "expired" => format!(
-            "kept {} messages for {} expired before delivery (count: {})",
+            "stored {} messages for {} expired before delivery (count: {})",
             event["name"],
             text(&event["to"]),
             event["count"]

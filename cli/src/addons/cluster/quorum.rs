@@ -32,11 +32,14 @@ fn status_text(status: &Value) -> String {
         format!("quorum    {}", status["quorum"]),
     ];
     if let Some(previous) = status["previous"].as_str() {
-        lines.push(format!("previous  {previous} (also required until all members confirm the change)"));
+        lines.push(format!("previous  {previous} (still enforced until all members confirm the change)"));
         lines.push(format!("pending   {} (not yet confirmed)", names("waiting_for")));
     }
     if !names("outdated").is_empty() {
-        lines.push(format!("outdated  {} (older builds that use their own local rule)", names("outdated")));
+        lines.push(format!(
+            "outdated  {} (running an older build; still using a locally configured quorum rule)",
+            names("outdated")
+        ));
     }
     if status["allows_two_sides"] == true {
         lines.push("warning   both sides of a partition can satisfy this rule".to_owned());

@@ -44,7 +44,7 @@ pub(super) async fn append(args: &AppendArgs) -> Result<(), Failure> {
     let answer = client.post(&format!("{}/entries", log_path(&args.to)), &entry).await?;
     let appended: Appended = parse(&answer)?;
     if appended.repeated && !args.to.at.server.json {
-        output::warn("entry not appended again: an earlier append used the same ID");
+        output::warn("skipped duplicate entry: an earlier append used the same ID");
     }
     show(&args.to.at.server, &answer, || appended.number.to_string())
 }

@@ -154,7 +154,7 @@ async fn turn(key: &Path) -> Option<File> {
             return None;
         }
         if !std::mem::replace(&mut is_told, true) {
-            output::warn("waiting for another command that is using this machine's name");
+            output::warn("another command is using this machine's node name; waiting for it to finish");
         }
         sleep(NAME_POLL_INTERVAL).await;
     }

@@ -32,8 +32,8 @@ async fn bind_ipv6_loopback(port: u16, is_udp: bool) -> Option<Listener> {
     let bound = Listener::bind(addr, is_udp).await;
     if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
         output::warn(format_args!(
-            "another process is listening on {addr}, so `localhost` may connect to it instead; use \
-             127.0.0.1:{port} or choose another port"
+            "another process is listening on {addr}, so `localhost` may connect to that process \
+             instead; use 127.0.0.1:{port} or choose another port"
         ));
     }
     bound.ok()

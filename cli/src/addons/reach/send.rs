@@ -158,7 +158,8 @@ async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) 
 fn unsupported(accepted: &Ask, path: &Path, entry: &Entry) -> Option<&'static str> {
     if entry.special.is_some() && *accepted != Ask::Tree {
         return Some(
-            "the receiver's Meetpoint version does not support symlinks or empty directories; upgrade it",
+            "the receiver's Meetpoint version does not support symlinks or empty directories; \
+             upgrade it",
         );
     }
     let is_long = path.file_name().is_some_and(|name| name.len() > MAX_FORMER_NAME_LEN);

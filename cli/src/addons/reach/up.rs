@@ -108,8 +108,8 @@ async fn stay(
     match &key {
         Some(file) => builder = builder.key_file(file),
         None => tracing::warn!(
-            "no usable home directory to store this machine's key, so its name may be unavailable \
-             after a restart; specify a key file with --key"
+            "no usable home directory for the key file, so this machine may not be able to reclaim \
+             its name after a restart; specify a key file with --key"
         ),
     }
     let node = tokio::select! {

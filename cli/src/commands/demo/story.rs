@@ -64,7 +64,9 @@ pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> 
     output::print("\n2. A REST request registers the server's public address as a seed.")?;
     server.put_seed(timeline, PUBLIC_ADDR, "")?;
 
-    output::print("\n3. The running nodes are upgraded and discover their public addresses using STUN.")?;
+    output::print(
+        "\n3. The cluster becomes public, and the running nodes discover their public addresses using STUN.",
+    )?;
     for node in &mut nodes {
         node.reachable(timeline, "hole_punching")?;
     }
@@ -93,10 +95,9 @@ pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processe
     server.put_seed(timeline, PUBLIC_ADDR, "?dry_run=true")?;
     output::print(
         "\nLoopback has no public address or NAT, so this run skips the remaining steps: \
-         upgrading the nodes\n\
-         and connecting an external node using hole punching. To see them, run `meetpoint \
-         demo` as root on\n\
-         Linux with iproute2 and nftables installed.",
+         discovering public\n\
+         addresses and connecting an external node using hole punching. To see them, run\n\
+         `meetpoint demo` as root on Linux with iproute2 and nftables installed.",
     )?;
     Ok(Processes { _nodes: nodes, server })
 }

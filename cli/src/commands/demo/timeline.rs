@@ -1,4 +1,4 @@
-//! Waits for output from the demo's child processes, and prints each event with the elapsed time.
+//! Waits for output from the demo's child processes and prints each event with the elapsed time.
 
 use std::process::Command;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
-//! Loads a node's membership certificate from a file, and updates the file when the certificate is
-//! renewed.
+//! Loads a node's membership certificate from a file and writes it back whenever it is renewed.
+//!
+//! The certificate is a signed statement that the node belongs to the cluster.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

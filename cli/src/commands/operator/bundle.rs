@@ -2,7 +2,7 @@
 //! redacted.
 //!
 //! The command works even if the server is down. If an item cannot be collected, the archive
-//! contains a file with the error message instead.
+//! contains the error message in its place.
 
 mod redact;
 

@@ -257,7 +257,7 @@ impl Client {
         match &self.token {
             Some(Token { file, .. }) if status == StatusCode::UNAUTHORIZED => Failure::failed(format!(
                 "{} rejected the token in {}; if the token belongs to a different server, set \
-                 --server or MEETPOINT_SERVER, otherwise use a different token file",
+                 --server or MEETPOINT_SERVER; otherwise, use a different token file",
                 self.server,
                 file.display()
             )),

@@ -1,5 +1,5 @@
-//! Implements `meetpoint healthcheck`, which queries the server's `/readyz` endpoint for use in
-//! container health checks and scripts.
+//! Implements `meetpoint healthcheck`, which queries the server's `/readyz` endpoint. It is
+//! intended for container health checks and scripts.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -184,8 +184,8 @@ impl LockedOut {
 
     fn text(&self, word: &str) -> String {
         let tokens = if self.tokens.is_empty() {
-            ", but no join token was revoked, because it did not join with a token that is still \
-             valid in this cluster"
+            ", but no join token was revoked, because the node did not join with a token that is \
+             still valid in this cluster"
                 .to_owned()
         } else {
             let noun = if self.tokens.len() == 1 { "token" } else { "tokens" };

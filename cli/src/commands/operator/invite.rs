@@ -1,10 +1,12 @@
 //! Implements `meetpoint invite`, which prints the commands to install Meetpoint on another machine
 //! and log it in.
 //!
-//! The printed commands contain a short-lived join token that allows two uses. `meetpoint invite`
-//! uses the first one to join the cluster as a temporary node, and then waits for the invited
-//! machine to join with the second. The exchange between the two nodes is implemented in the
-//! `invitation` module. If the cluster may have access rules, the `at_server` flow is used instead.
+//! The printed commands contain a short-lived join token that can be used twice. `meetpoint invite`
+//! uses it once to join the cluster as a temporary node, then waits for the invited machine to join
+//! with the same token. The `invitation` module implements the exchange between the two nodes.
+//!
+//! Access rules could block that exchange. If the cluster has rules, or the caller cannot read them
+//! to find out, the invitation is redeemed directly with the server instead (see `at_server`).
 
 use std::time::Duration;
 
@@ -169,7 +171,7 @@ impl Inviter {
             tracing::warn!(
                 target: target::INVITE,
                 url = self.url,
-                "server is unreachable from this machine at the invitation URL; the invited machine \
+                "this machine cannot reach the server at the invitation URL; the invited machine \
                  may need the server's relay (--relay-ip)"
             );
             joined = by(&near, JOIN_TIMEOUT).await;

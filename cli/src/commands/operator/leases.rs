@@ -1,4 +1,5 @@
-//! Implements `meetpoint leases`, which lists leases with their holders, or forcibly releases one.
+//! Implements `meetpoint leases`, which lists leases and their holders and can forcibly release a
+//! lease.
 
 use meetpoint_proto::url::segment;
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! Implements `meetpoint users`, which locks and unlocks users and lists the locked ones.
+//! Implements `meetpoint users`, which locks users out, unlocks them and lists current lockouts.
 
 use meetpoint_io::date;
 use meetpoint_io::http::Method;

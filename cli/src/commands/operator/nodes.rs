@@ -1,4 +1,4 @@
-//! Implements `meetpoint nodes`, which lists and manages the nodes of a cluster.
+//! Implements `meetpoint nodes`, which lists and manages a cluster's nodes.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

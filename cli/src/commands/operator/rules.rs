@@ -1,4 +1,4 @@
-//! Implements `meetpoint rules`, which manages the access rules of a cluster.
+//! Implements `meetpoint rules`, which manages a cluster's access rules.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! Implements `meetpoint seeds`, which manages the seeds of a cluster.
+//! Implements `meetpoint seeds`, which manages a cluster's seeds (the addresses where nodes can
+//! reach the server).
 
 mod drain;
 
@@ -157,8 +158,8 @@ async fn invite(
     }
     if made.needs_address {
         output::warn(format_args!(
-            "this server is not public, so it must connect to the seed; once the seed is \
-             running, register its address: meetpoint seeds put --cluster {cluster} \
+            "this server is not public, so it has to initiate the connection to the seed; once the \
+             seed is running, register its address: meetpoint seeds put --cluster {cluster} \
              {name}@HOST:8080"
         ));
     }

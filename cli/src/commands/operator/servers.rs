@@ -96,8 +96,8 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
         while !is_back(&client, &before).await {
             if begun.elapsed() > patience {
                 return Err(Failure::failed(format!(
-                    "rolling restart aborted: server {name} did not come back within {patience:?}; check \
-                     its log, and make sure that its service manager restarts it"
+                    "rolling restart aborted: server {name} did not come back within {patience:?}; \
+                     check its log and make sure its service manager is configured to restart it"
                 )));
             }
             sleep(POLL_INTERVAL).await;

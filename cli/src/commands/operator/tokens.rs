@@ -1,4 +1,4 @@
-//! Implements `meetpoint tokens`, which manages the join tokens of a cluster.
+//! Implements `meetpoint tokens`, which manages a cluster's join tokens.
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;

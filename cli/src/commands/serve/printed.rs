@@ -5,9 +5,10 @@
 //!
 //! On a terminal, these lines are followed by a summary that shows the dashboard URL, the token
 //! files and the commands for adding a node. If the log format is JSON, the summary only contains
-//! the API docs URL, any newly generated admin token and the join command. Under journald or in a
-//! container, the dashboard URL and the certificate fingerprint are available in the `serving` log
-//! line.
+//! the API docs URL, any newly generated admin token and the join command.
+//!
+//! If stdout is not a terminal, as under journald or in a container, no summary is printed. The
+//! dashboard URL and certificate fingerprint still appear in the `serving` log line.
 
 use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

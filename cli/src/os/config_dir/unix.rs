@@ -1,8 +1,8 @@
 //! User directories and file ownership on Unix.
 //!
 //! On many systems, `sudo` does not change `HOME`, so root may end up using another user's
-//! configuration directory. When root creates a file there, ownership is transferred to the owner
-//! of the directory, who would otherwise be unable to use it.
+//! configuration directory. When root creates a file there, this module hands ownership to the user
+//! who owns the directory. Otherwise, that user would be unable to access the file.
 
 use std::fs::{self, File};
 use std::io;

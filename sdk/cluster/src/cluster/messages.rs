@@ -144,7 +144,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`NotSent`].
-    #[allow(clippy::unused_async, reason = "it may have to wait in a later release")]
+    #[allow(clippy::unused_async, reason = "may need to await in a future release")]
     pub async fn publish(&self, topic: &str, payload: impl Into<Bytes>) -> Result<(), NotSent> {
         self.messenger().publish(topic, payload.into())
     }
@@ -153,7 +153,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`NotSent::Name`], [`NotSent::Left`].
-    #[allow(clippy::unused_async, reason = "it may have to wait in a later release")]
+    #[allow(clippy::unused_async, reason = "may need to await in a future release")]
     pub async fn subscribe(&self, topic: &str) -> Result<Subscription, NotSent> {
         self.messenger().subscribe(topic)
     }

@@ -112,7 +112,7 @@ fn calls(text: &mut String, counters: &ServiceCounters) {
         ),
         (
             "hotspots_detected",
-            "Keys detected as receiving too many calls for a single member",
+            "Hot keys detected (keys that receive too many calls for a single member)",
             counters.hotspots_detected,
         ),
         (

@@ -102,7 +102,10 @@ impl Cluster {
     async fn report_removal(&self, member: &str) {
         let report = self.core().node.decide(REMOVAL_DECISION, member.as_bytes(), &[]);
         if !matches!(timeout(REPORT_TIMEOUT, report).await, Ok(Ok(_))) {
-            tracing::info!(member, "no server confirmed recording the member's removal in the audit log");
+            tracing::info!(
+                member,
+                "could not confirm that the member's removal was recorded in the audit log"
+            );
         }
     }
 

@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A rolling restart that is about to begin. Made by [`Cluster::rolling_restart`].
 #[derive(Debug)]
-#[must_use = "nothing happens before `run`"]
+#[must_use = "a rolling restart does nothing until you call `run`"]
 pub struct RollingRestart {
     cluster: Cluster,
     max_unavailable: usize,
@@ -80,8 +80,8 @@ pub enum RestartError {
     },
     /// A member has not come back.
     #[error(
-        "{member} did not recover within {after:?} of the restart request (state: {state}); check its \
-         log, and that its supervisor restarts it"
+        "{member} did not recover within {after:?} of the restart request (state: {state}); check \
+         its log and make sure its supervisor is configured to restart it"
     )]
     NotBack {
         /// The member's name.
@@ -239,7 +239,7 @@ async fn is_back(cluster: Cluster, before: Member, patience: Duration) -> Result
             }
             newest if begun.elapsed() > patience => {
                 let state = match newest {
-                    Some(member) if member.state == State::Alive => "back without all of its services",
+                    Some(member) if member.state == State::Alive => "running, but some services are missing",
                     Some(member) => member.state.as_str(),
                     None => "away",
                 };

@@ -75,7 +75,7 @@ impl Cluster {
 
 /// A service that this member is going to offer. Made by [`Cluster::service`].
 #[derive(Debug)]
-#[must_use = "nobody can call it before `serve`"]
+#[must_use = "the service is not available until you call `serve`"]
 pub struct Service {
     cluster: Cluster,
     offering: Offering,

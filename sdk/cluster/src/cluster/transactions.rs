@@ -10,7 +10,7 @@ use crate::transactions::{Part, Participant, ParticipantError, TransactionError,
 
 /// A transaction that is about to begin. Made by [`Cluster::transaction`].
 #[derive(Debug, Clone)]
-#[must_use = "nothing happens before `commit`"]
+#[must_use = "a transaction does nothing until you call `commit`"]
 pub struct Transaction {
     cluster: Cluster,
     within: Duration,

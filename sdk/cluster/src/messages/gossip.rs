@@ -333,7 +333,7 @@ impl State<'_> {
     ///
     /// # Errors
     /// [`WriteError`]; nothing has changed.
-    #[allow(clippy::unused_async, reason = "it may have to wait in a later release")]
+    #[allow(clippy::unused_async, reason = "may need to await in a future release")]
     pub async fn set(&self, key: &str, value: impl Into<Bytes>) -> Result<(), WriteError> {
         self.gossip.write(self.messenger, key, Some(value.into()))
     }
@@ -342,7 +342,7 @@ impl State<'_> {
     ///
     /// # Errors
     /// [`WriteError::Key`].
-    #[allow(clippy::unused_async, reason = "it may have to wait in a later release")]
+    #[allow(clippy::unused_async, reason = "may need to await in a future release")]
     pub async fn delete(&self, key: &str) -> Result<(), WriteError> {
         self.gossip.write(self.messenger, key, None)
     }

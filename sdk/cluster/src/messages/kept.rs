@@ -106,7 +106,7 @@ impl Messenger {
             tracing::warn!(
                 from = from_name,
                 name,
-                "dropped kept message: sender is not allowed to send messages with this name"
+                "dropped stored message: sender is not allowed to send messages with this name"
             );
             removal.send();
             return true;
@@ -150,7 +150,7 @@ impl Messenger {
             while let Some(entry) = next(&mut kept).await {
                 kept.removal(entry.number).send();
                 let Ok(Expired { member, name, count }) = from_bytes(&entry.payload) else { continue };
-                tracing::warn!(to = member, name, count, "kept messages expired before delivery");
+                tracing::warn!(to = member, name, count, "stored messages expired before delivery");
                 if let Some(events) = events.upgrade() {
                     // Nobody may be listening.
                     let _ = events.send(Event::Expired { to: member, name, count });
@@ -166,7 +166,7 @@ async fn next(kept: &mut meetpoint::logs::kept::Kept) -> Option<Entry> {
         match kept.next().await {
             Ok(entry) => return Some(entry),
             Err(LogError::NodeEnded) => return None,
-            Err(error) => tracing::warn!(%error, "failed to read kept messages; retrying"),
+            Err(error) => tracing::warn!(%error, "failed to read stored messages; retrying"),
         }
         sleep(10 * RETRY_INTERVAL).await;
     }

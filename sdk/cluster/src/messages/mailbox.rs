@@ -143,7 +143,7 @@ impl Held {
     }
 
     /// Tells the sender that the program has taken it.
-    #[must_use = "a request in it waits for an answer"]
+    #[must_use = "this may be a request that is waiting for a response"]
     pub fn done(self) -> Received {
         let Delivery { received, receipt, _room } = self.0;
         receipt.taken();

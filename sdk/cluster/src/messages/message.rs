@@ -259,7 +259,8 @@ impl fmt::Display for Refusal {
             Self::NoReceiver => "no receiver is registered for this message name",
             Self::Unsupported => "it runs an older build that does not support this kind of message",
             Self::NotAllowed => {
-                "its application or the access rules do not allow the sender to use this message name"
+                "the sender is not allowed to use this message name (denied by the receiving \
+                 application or the access rules)"
             }
             Self::Leaving => "it is leaving the cluster",
         })
@@ -292,7 +293,7 @@ pub enum NotSent {
     #[error(transparent)]
     NotKept(meetpoint::logs::LogError),
     /// Only `send` and `broadcast` take a message with [`Message::keep`].
-    #[error("kept messages are only supported by `send` and `broadcast`")]
+    #[error("stored messages are only supported by `send` and `broadcast`")]
     CannotKeep,
     /// This member has left.
     #[error("this member has left the cluster")]

@@ -32,12 +32,12 @@ impl Trace {
         Self {}
     }
 
-    #[allow(clippy::unused_self, reason = "as with the feature")]
+    #[allow(clippy::unused_self, reason = "matches the signature used when the feature is enabled")]
     pub(super) const fn as_bytes(&self) -> &[u8] {
         &[]
     }
 
-    #[allow(clippy::unused_self, reason = "as with the feature")]
+    #[allow(clippy::unused_self, reason = "matches the signature used when the feature is enabled")]
     pub(crate) fn carry<F>(self, handle: impl FnOnce() -> F) -> F {
         handle()
     }

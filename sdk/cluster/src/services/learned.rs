@@ -64,7 +64,7 @@ fn sentence(service: &str, assessment: &Assessment, is_used: bool) -> String {
     } else {
         format!("service {service}: routing weight {weight:.2} out of 1, because {}", reasons.join(", and "))
     };
-    let when = if is_from_earlier_days { "At this hour on previous days" } else { "Recently" };
+    let when = if is_from_earlier_days { "At this time of day on previous days" } else { "Recently" };
     // Writing to a string does not fail.
     let _ = write!(text, ". {when}, {:.0}% of calls failed", errors * 100.0);
     if let Some(latency) = latency {

@@ -11,14 +11,14 @@ pub(crate) fn register(registry: &mut Registry, metrics: &Metrics) {
         ("logs", "Number of logs across all clusters", totals.logs),
         (
             "logs_writable",
-            "1 if new log entries and stored messages can be stored, otherwise 0",
+            "1 if new log entries and stored messages are being accepted, otherwise 0",
             is_writable.into(),
         ),
         ("logs_entries", "Number of entries across all logs", totals.entries),
         ("logs_bytes", "Total size of all log entries and stored messages", totals.bytes),
         (
             "logs_largest_cluster_bytes",
-            "Size of the log entries and stored messages of the largest cluster",
+            "Total size of the largest cluster's log entries and stored messages",
             totals.largest_cluster_bytes,
         ),
         ("logs_quota_bytes", "Per-cluster storage quota for log entries and stored messages", quota),

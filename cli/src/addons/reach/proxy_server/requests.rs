@@ -185,7 +185,7 @@ fn in_origin_form<T>(mut request: Request<T>) -> io::Result<Request<T>> {
 fn add_via(headers: &mut HeaderMap, version: Version) {
     let version = if version == Version::HTTP_10 { "1.0" } else { "1.1" };
     let via = HeaderValue::from_str(&format!("{version} {PSEUDONYM}"));
-    headers.append(header::VIA, via.expect("visible characters"));
+    headers.append(header::VIA, via.expect("the value is visible ASCII"));
 }
 
 fn keep_end_to_end(headers: &mut HeaderMap) {

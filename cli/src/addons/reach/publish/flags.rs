@@ -129,8 +129,8 @@ impl Options<'_> {
             }
             Some(Address::Port(_)) => Ok(Mode::Tcp),
             _ if self.is_passed_through && needs_http => {
-                Err("with `passthrough`, only the service reads the requests, so the only other supported \
-                 options are `proxy-protocol` and `limit`")
+                Err("`passthrough` forwards traffic without decrypting it, so it can only be \
+                 combined with `proxy-protocol` and `limit`")
             }
             _ if self.is_passed_through => Ok(Mode::Passthrough),
             _ if self.is_sealed => Ok(Mode::Sealed),
@@ -165,7 +165,7 @@ mod tests {
             ("web", "web=passthrough web=proxy-protocol", Ok(Mode::Passthrough)),
             ("ssh=2222", "ssh=limit:5", Ok(Mode::Tcp)),
             ("web=2222", "web=links", Err("a public port forwards raw TCP")),
-            ("web", "web=passthrough web=links", Err("only the service reads")),
+            ("web", "web=passthrough web=links", Err("without decrypting it")),
             ("web", "wbe=links", Err("wbe is not published")),
             ("web", "web=password-file:/no/such/file", Err("such")),
         ] {

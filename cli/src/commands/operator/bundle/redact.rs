@@ -1,7 +1,7 @@
 //! Redacts secrets from the text files in a support archive.
 //!
-//! The server does not expose or log secrets, so this is a second line of defense. It protects
-//! against mistakes, and against secrets in the logs of other programs.
+//! The server does not expose or log secrets, so this is a second line of defense. It catches
+//! accidental leaks, as well as secrets in other programs' logs.
 
 use meetpoint_io::text_file::read_text;
 use std::path::Path;

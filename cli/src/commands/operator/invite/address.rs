@@ -35,9 +35,9 @@ pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failu
     }
     let url = near(client).await.ok_or_else(|| {
         Failure::usage(
-            "the server has no known address that other machines can reach; specify one with \
-             --url https://HOST:PORT, and make sure that the server listens on it (`meetpoint \
-             serve --http`)",
+            "the server has no known address that other machines can reach; specify one with --url \
+             https://HOST:PORT, and make sure the server is listening on it (`meetpoint serve \
+             --http`)",
         )
     })?;
     if CONTAINER_MARKS.iter().any(|file| Path::new(file).exists()) {

@@ -1,8 +1,8 @@
 //! Creates and monitors invitations that are redeemed directly with the server.
 //!
-//! Normally, the invited machine gets its token from the temporary node that `meetpoint invite`
-//! runs. Access rules may block that connection, so clusters that may have rules use this flow
-//! instead.
+//! Normally, the invited machine gets its token by connecting to a temporary node run by
+//! `meetpoint invite`. Access rules could block that connection, so this flow is used if the
+//! cluster has rules, or if the caller cannot read them to find out.
 
 use std::time::Duration;
 

@@ -63,7 +63,7 @@ async fn wait_until_empty(
         let seed: Option<Seed> = parse(&answer)?;
         if seed.as_ref().is_some_and(|seed| !seed.draining) {
             return Err(Failure::failed(format!(
-                "draining of seed {name} was canceled while waiting; see the audit log for details"
+                "draining of seed {name} was canceled before it finished; see the audit log for details"
             )));
         }
         let allocations = seed.and_then(|seed| seed.allocations);
@@ -72,8 +72,8 @@ async fn wait_until_empty(
             Some(_) => last_known = Instant::now(),
             None if last_known.elapsed() >= MAX_UNKNOWN_TIME => {
                 return Err(Failure::failed(format!(
-                    "seed {name} is draining but does not report its load; it may be down or running an \
-                     older Meetpoint version (check `meetpoint seeds list`)"
+                    "seed {name} is draining but is not reporting its load; it may be down or \
+                     running an older Meetpoint version (check `meetpoint seeds list`)"
                 )));
             }
             None => {}

@@ -59,8 +59,8 @@ pub(super) async fn test(
     timeout(TEST_TIMEOUT, attempt).await.unwrap_or_else(|_| {
         let seconds = TEST_TIMEOUT.as_secs();
         Err(Failure::new(format!(
-            "test notification timed out after {seconds} s; check the port, unless the receiver is known \
-             to be slow"
+            "test notification timed out after {seconds} s; the port may be wrong, or the receiver \
+             may be slow"
         )))
     })
 }

@@ -208,7 +208,7 @@ fn certificate(now: UnixMs, OverdueCertificate { name, not_after, reason }: &Ove
         Some(end) => format!("The certificate for {name} expires in {}", span((end.0 - now.0) / 1000)),
     };
     let end = not_after.map(|end| format!(" ({})", utc(end.0))).unwrap_or_default();
-    let advice = reason.as_deref().unwrap_or("renew it, and check why it was not renewed automatically");
+    let advice = reason.as_deref().unwrap_or("renew it and check why it was not renewed automatically");
     let line = format!("{title}{end}: {advice}.");
     let data = json!({ "name": name, "not_after": not_after.map(|end| rfc3339(end.0)), "reason": reason });
     Item { title, line, data }

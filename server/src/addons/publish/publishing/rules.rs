@@ -166,8 +166,10 @@ fn claim(
                 *verdict = Err(format!("{address} is in use by another node; choose a different address"));
             }
             Some(row) if row.away_since_ms.is_none() => {
-                *verdict =
-                    Err(format!("{address} already leads to {}; choose a different address", row.offer));
+                *verdict = Err(format!(
+                    "{address} is already assigned to {}; choose a different address",
+                    row.offer
+                ));
             }
             None if rows.len() >= MAX_ADDRESSES => {
                 *verdict =

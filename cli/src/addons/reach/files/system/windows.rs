@@ -16,7 +16,7 @@ use crate::os::config_dir;
 const READABLE_BY_OTHERS: u32 = 0o044;
 
 /// A received name, as this system can store it.
-#[expect(clippy::needless_pass_by_value, reason = "Unix keeps the bytes")]
+#[expect(clippy::needless_pass_by_value, reason = "the Unix version takes ownership of the bytes")]
 pub(in crate::addons::reach) fn name(bytes: Vec<u8>) -> OsString {
     for_windows(&spell(&bytes)).into()
 }

@@ -245,7 +245,7 @@ impl Translator {
 
     fn send(&mut self, frame: &ServerFrame) {
         #[allow(clippy::expect_used, reason = "plain fields")]
-        let text = serde_json::to_vec(frame).expect("a frame serialises");
+        let text = serde_json::to_vec(frame).expect("serialization cannot fail");
         self.outputs.push_back(Output::Frame(text.into()));
     }
 }
