@@ -2,8 +2,8 @@
 //! channel.
 //!
 //! Handlers only extract parameters, authorize the request and convert the result into a response.
-//! They contain no SQL or business logic, since all decisions are made by the service layer and the
-//! broker. The router and the OpenAPI specification are generated from the same list of routes.
+//! They contain no SQL or business logic, which belong in the service layer and the broker. The
+//! router and the OpenAPI specification are generated from the same list of routes.
 
 pub(crate) mod api;
 pub(crate) mod control;

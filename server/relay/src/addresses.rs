@@ -1,5 +1,5 @@
-//! Determines the server's own IP addresses, both the local ones that it binds and the public ones
-//! that clients see.
+//! Determines the server's own IP addresses: the local ones it binds to and the public ones clients
+//! see.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

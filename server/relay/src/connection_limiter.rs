@@ -1,8 +1,10 @@
 //! Limits the number of concurrent connections, in total and per source.
 //!
-//! All of the server's listeners use this limiter. A source is an IPv4 address or an IPv6 /64, so
-//! an IPv6 /48 contains 65,536 sources. Because a /48 could belong to a single attacker or to many
-//! legitimate users, it may use most of the total limit, but never all of it.
+//! All of the server's listeners use this limiter. A source is an IPv4 address or an IPv6 /64.
+//!
+//! An IPv6 /48 contains 65,536 sources, which could belong to a single attacker or to many
+//! legitimate users. As a compromise, one /48 may use most of the available connections, but never
+//! all of them.
 
 use std::collections::HashMap;
 use std::hash::Hash;

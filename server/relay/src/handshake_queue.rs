@@ -1,11 +1,11 @@
-//! Limits how many TLS handshakes a listener computes concurrently.
+//! Limits how many TLS handshakes a listener processes concurrently.
 //!
 //! The expensive step of a handshake is responding to the `ClientHello`. Only a few handshakes may
 //! run this step at a time, so a burst of new clients cannot starve established connections.
 //!
 //! A handshake never holds its slot while it waits for the client, so stalled handshakes do not
 //! delay others, no matter how many addresses they come from. The listener's
-//! [`ConnectionLimiter`](crate::ConnectionLimiter) limits how many of them there can be.
+//! [`ConnectionLimiter`](crate::ConnectionLimiter) caps the number of stalled handshakes.
 
 use std::future::poll_fn;
 use std::io;

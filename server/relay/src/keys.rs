@@ -1,5 +1,4 @@
-//! The secrets, static users and restrictions that the STUN and TURN server checks credentials
-//! against.
+//! The secrets, static users and restrictions used to verify STUN and TURN credentials.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Accepts TCP connections, with error handling that is shared by all listeners.
+//! Accepts TCP connections, with error handling shared by all listeners.
 
 use std::io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
 use std::net::SocketAddr;

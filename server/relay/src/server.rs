@@ -1,4 +1,4 @@
-//! Configures and starts the STUN and TURN server, and runs its components concurrently.
+//! Configures and starts the STUN and TURN server and runs its components concurrently.
 
 use std::convert::Infallible;
 use std::io;

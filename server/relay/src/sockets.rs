@@ -1,6 +1,6 @@
 //! Binds the listeners of the STUN and TURN server.
 //!
-//! Binding is a separate step, so that the caller can fail on a bad address before it writes
+//! Binding is a separate step so that the caller can fail early on a bad address, before writing
 //! anything to disk.
 //!
 //! Each address family uses separate sockets. `[::]:PORT` also implies `0.0.0.0:PORT`, unless IPv4

@@ -6,9 +6,10 @@
 //!
 //! As in coturn, every port accepts both plain and TLS connections, because some clients use plain
 //! TCP on the TLS port or vice versa. The first byte distinguishes the two. If a transport is
-//! disabled, its port is not opened and it is rejected on the other port too.
+//! disabled, its port is not opened, and the remaining port rejects connections that use that
+//! transport.
 //!
-//! * `accept` accepts connections, and performs a TLS handshake if the client starts one.
+//! * `accept` accepts connections and performs a TLS handshake if the client starts one.
 //! * `limiter` enforces the connection limits.
 //! * `connection` reads from and writes to a connection.
 //! * `frames` finds the frame boundaries.
@@ -23,7 +24,8 @@
 //! * A connection does wait for its shard. It stops reading while the inbox is full, so TCP flow
 //!   control slows the client down.
 //! * Each `Opened` is followed by exactly one `Closed`, regardless of why the connection closes.
-//! * Every resource that an unauthenticated client can hold is limited in both number and duration.
+//! * Unauthenticated clients can only hold a limited number of resources, and only for a limited
+//!   time.
 
 mod accept;
 mod connection;

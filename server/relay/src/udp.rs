@@ -6,9 +6,9 @@
 //! The system calls are in [`system`]. On Linux they transfer many datagrams per call, and other
 //! platforms use a portable fallback.
 //!
-//! Observed client addresses are sent to the broker over a bounded channel, and are dropped if it
-//! is full. Nodes repeat their Binding requests anyway, and a flood of requests must not exhaust
-//! memory.
+//! Observed client addresses are sent to the broker over a bounded channel, so that a flood of
+//! requests cannot exhaust memory. When the channel is full, observations are dropped. This is safe
+//! because nodes repeat their Binding requests.
 
 mod batch;
 mod cross_shard;

@@ -1,18 +1,18 @@
 //! Serves the WebSocket endpoint of the control channel.
 //!
-//! This module only reads and writes messages, and the broker interprets them. Each connection runs
-//! in one task. A node that stops reading is disconnected when its bounded queue fills up or a
-//! write times out. If a node sends too quickly, the server delays its reads, so that TCP flow
-//! control slows the node down. A rejected node is sent the reason, and is given a moment to read
-//! it before the connection is closed.
+//! This module only reads and writes messages; interpreting them is up to the broker. Each
+//! connection runs in its own task. A node that stops reading is disconnected when its bounded
+//! queue fills up or a write times out. If a node sends too quickly, the server reads more slowly
+//! and lets TCP flow control apply backpressure. When a node is rejected, the server sends it the
+//! reason and waits briefly before closing the connection.
 //!
-//! A future is as large as its largest state, and most connections are idle. To save memory,
-//! futures that an idle connection does not await are boxed.
+//! Most connections are idle, and a future takes up as much memory as its largest state. To keep
+//! idle connections small, any future that is only awaited while a connection is active is boxed.
 //!
-//! A node that authenticates the server using only the cluster secret includes a proof of that
-//! secret in a request header (see [`secret_proof`]). If the network blocks WebSockets, [`polling`]
-//! carries the same messages. With replicated servers, a follower terminates the WebSockets of its
-//! nodes and forwards their messages to the leader over a [`link`].
+//! If a node relies on the cluster secret alone to authenticate the server, it proves in a request
+//! header that it knows the secret (see [`secret_proof`]). If the network blocks WebSockets,
+//! [`polling`] carries the same messages. With replicated servers, a follower terminates WebSocket
+//! connections itself and forwards the nodes' messages to the leader over a [`link`].
 
 pub(crate) mod buffer;
 pub(crate) mod frames;
@@ -63,14 +63,14 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection stays open after the last message, so that a TCP reset does not discard
 /// the message before the node has read it.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
-/// The number of messages that a node may send in a burst. It is large enough for the candidates
-/// and connect requests of a rejoining node.
+/// The number of messages a node may send in a burst. This leaves room for the candidate addresses
+/// and connect requests that a node sends when it rejoins.
 const MESSAGE_BURST: u32 = 256;
 /// The minimum interval between messages once the burst is used up. A busy node only sends a few
 /// messages per second.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Handles a WebSocket upgrade request, and spawns the task that serves the connection.
+/// Handles a WebSocket upgrade request and spawns the task that serves the connection.
 pub(super) async fn upgrade(
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
@@ -116,12 +116,11 @@ async fn opening_headers(
     Ok(headers)
 }
 
-/// The destination for messages from nodes, which is either the local broker or the link to the
-/// leader.
+/// The destination for messages from nodes: either the local broker or the link to the leader.
 trait Inbox {
     /// Delivers the contents of a text frame.
     async fn text(&self, conn: ConnId, text: &str) -> Result<(), Gone>;
-    /// Reports a frame that cannot contain a valid message.
+    /// Reports a malformed or oversized frame.
     async fn invalid(&self, conn: ConnId, error: DecodeError) -> Result<(), Gone>;
 }
 
@@ -162,8 +161,8 @@ impl Route {
         Self { via: via.map(|Extension(via)| via), hop: hop.map(|Extension(hop)| hop) }
     }
 
-    /// Returns the actual cause of a disconnect. A connection that closes abruptly normally means
-    /// that the node has exited, but an intermediary may have failed instead.
+    /// Determines the actual cause of a disconnect. An abrupt close normally means the node has
+    /// exited, but it can also mean that an intermediary failed.
     async fn verify(self, cause: Disconnect) -> Disconnect {
         if cause != Disconnect::Exited {
             return cause;
@@ -183,7 +182,7 @@ impl Route {
     }
 }
 
-/// Serves one control connection from the upgrade until it closes, and then notifies the broker.
+/// Serves one control connection until it closes, then notifies the broker.
 async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     let Some(socket) = Socket::open(pending).await else { return };
     let permit = match admit(&app, source, route.via.as_ref()) {
@@ -202,7 +201,8 @@ async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
 }
 
 /// Reads and writes messages until the node or the broker closes the connection, and returns the
-/// apparent cause. The permit is released as soon as the node has joined.
+/// apparent cause of the disconnect. The join limiter's `permit` is released as soon as the node
+/// has joined.
 async fn converse(
     socket: &Socket,
     mut permit: Option<JoinPermit>,
@@ -234,11 +234,12 @@ async fn converse(
     if end == Some(ReadEnd::Dropped) { Disconnect::Exited } else { Disconnect::Unknown }
 }
 
-/// Acquires a permit for a connection that has not joined yet, or returns the reason for rejecting
-/// it.
+/// Acquires a join limiter permit for a new connection, or returns the reason for rejecting the
+/// connection.
 ///
-/// The limit on failed joins per source is not enforced here. Registered nodes may still join from
-/// such a source, and the server cannot identify a node until it has verified its signature.
+/// The per-source limit on failed joins is not enforced here. Registered nodes may still join from
+/// a source that has exceeded it, and the server cannot tell whether a node is registered until it
+/// has verified the node's signature.
 fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit, Refusal> {
     // A draining leader still accepts connections that other servers forward to it.
     if via.is_none() {
@@ -252,7 +253,7 @@ fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit,
     })
 }
 
-/// Sends a rejection, and briefly waits for the node to close the connection.
+/// Sends a rejection and briefly waits for the node to close the connection.
 async fn refuse(socket: &Socket, refusal: Refusal) {
     debug!(code = %refusal.code, "control connection rejected");
     socket.push(&encode(&ServerMessage::Rejected(refusal)));
@@ -269,8 +270,8 @@ async fn flush(socket: &Socket, time_limit: Duration) -> bool {
     matches!(Box::pin(timeout(time_limit, socket.flush())).await, Ok(Ok(())))
 }
 
-/// Sends messages until the broker closes the queue, and then closes the WebSocket. Messages that
-/// are already queued are batched into one write.
+/// Sends messages until the broker closes the queue, then closes the WebSocket. Messages that are
+/// already queued are batched into one write.
 async fn write_messages(
     socket: &Socket,
     mut outbound: queue::Receiver<Outgoing>,
@@ -303,7 +304,7 @@ async fn write_messages(
     flush(socket, WRITE_TIMEOUT).await;
 }
 
-/// The reason why reading from a connection has stopped.
+/// Why the read loop ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ReadEnd {
     /// The socket was closed without a close frame, as happens when a process exits.

@@ -79,7 +79,7 @@ impl Keys {
     pub(super) fn check_not_raft_secret(&self, given: Option<&str>) -> Result<(), Problem> {
         if self.raft_secret.as_ref().zip(given).is_some_and(|(secret, given)| secret.matches(given)) {
             let detail =
-                "this value cannot be used, because the replicated servers use it to authenticate each other";
+                "this value is already used for authentication between replicated servers; choose another";
             return Err(Problem::new(ProblemCode::RaftSecret, detail));
         }
         Ok(())

@@ -4,17 +4,18 @@
 //! first entry), the sequence number, the timestamp, and the text fields, in that order. The
 //! sequence number and timestamp are 8-byte big-endian integers. The text fields are actor, source,
 //! action, target and detail, each prefixed with its length in bytes as an 8-byte big-endian
-//! integer. A missing source is encoded as the length [`ABSENT`] with no text. The detail is
-//! canonical JSON (RFC 8785), restricted to objects, arrays, strings, integers, `true`, `false` and
-//! `null`.
+//! integer. If an entry has no source, that field is encoded as the length [`ABSENT`] with no text.
+//! The detail is canonical JSON (RFC 8785), restricted to objects, arrays, strings, integers,
+//! `true`, `false` and `null`.
 //!
 //! If `--audit-retention` is set, the server prunes the oldest entries. The registry stores the
-//! head of the last pruned entry, and verification starts from there. The log must contain a
-//! [`SHORTEN`] entry that records the same head.
+//! sequence number and hash of the last pruned entry, and verification starts from there. The log
+//! must also contain a [`SHORTEN`] entry that records the same two values.
 //!
 //! The chain proves that no entry within it was modified, removed or inserted. On its own, it
-//! cannot detect that the log was truncated or completely rewritten. To detect that, compare it
-//! with an [`AuditHead`] that was saved elsewhere.
+//! cannot detect that the log was truncated or completely rewritten. To detect that, compare the
+//! log with an [`AuditHead`] (the sequence number and hash of the latest entry) that was saved
+//! elsewhere at an earlier time.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Rate limits for REST requests, joins and introductions.
+//! Rate limits for REST requests, joins and introductions (requests to connect to a peer).
 //!
 //! Events are counted per [`Key`]. For an authenticated caller, the key is the principal: a node
 //! that signed the request, or an API token. Otherwise it is the source address of the TCP

@@ -181,8 +181,8 @@ problems! {
         hint: "send the request to the cluster's home server",
     }
     OwnCluster = CONFLICT, "own_cluster" {
-        meaning: "The cluster cannot be added or removed as a foreign cluster, because this server is \
-             its home server.",
+        meaning: "This is the cluster's home server, so the cluster cannot be added or removed here as \
+                  a foreign cluster.",
         causes: ["The name in the request refers to the server's own cluster."],
         hint: "the `default` cluster cannot be removed; to replace it with a foreign cluster, start the \
              server with --foreign-cluster",
@@ -237,7 +237,7 @@ problems! {
     }
     ServerLeads = CONFLICT, "server_leads" {
         meaning: "The server cannot be removed because it is the current leader.",
-        causes: ["The server took over from the previous leader."],
+        causes: ["The server became the leader after a failover."],
         hint: "stop the server, wait for a new leader to be elected, and then remove it",
     }
     UnknownToken = NOT_FOUND, "unknown_token" {
@@ -249,7 +249,7 @@ problems! {
         meaning: "No machine with this ID is waiting for approval.",
         causes: [
             "The machine has already been approved or denied.",
-            "The machine has not repeated its request in the last five minutes.",
+            "The machine has not retried in the last five minutes.",
             "The machine's join token was revoked.",
         ],
         hint: "list the machines waiting for approval with GET /v1/clusters/{cluster}/pending",
@@ -365,12 +365,12 @@ problems! {
         hint: "list the allocations with GET /v1/relay/sessions",
     }
     PublishingOff = CONFLICT, "publishing_off" {
-        meaning: "The machine cannot publish an offer because publishing is not enabled on this server.",
+        meaning: "The machine cannot publish a service because publishing is not enabled on this server.",
         causes: ["The server was started without --public-domain, --public-https or --public-ports."],
         hint: "ask the operator to start the server with --public-domain or --public-ports",
     }
     MayNotPublish = FORBIDDEN, "may_not_publish" {
-        meaning: "The machine does not have permission to publish an offer.",
+        meaning: "The machine does not have permission to publish a service.",
         causes: [
             "By default, no machine is allowed to publish.",
             "The machine's key has changed, so it is no longer the node that was granted permission.",
@@ -424,9 +424,9 @@ problems! {
         hint: "use a different secret, or omit it to have one generated",
     }
     RaftSecret = CONFLICT, "raft_secret" {
-        meaning: "The value is the secret that replicated servers share, which must not be used for \
-             anything else.",
-        causes: ["The command was run with the same file as the server's --secret-file."],
+        meaning: "This value is the replicated servers' shared secret and must not be reused for \
+                  anything else.",
+        causes: ["The command was given the file that the server uses as its --secret-file."],
         hint: "use a different value, or omit it to have one generated",
     }
     GivenToken = CONFLICT, "given_token" {
@@ -553,7 +553,7 @@ problems! {
         hint: "sign and send a new registration",
     }
     ClockSkew = UNPROCESSABLE_ENTITY, "clock_skew" {
-        meaning: "The registration's timestamp differs too much from this server's clock.",
+        meaning: "The registration's timestamp is outside the allowed clock skew.",
         causes: [
             "The clock on one of the servers is wrong. Enable NTP on both.",
             "The registration was delayed.",
@@ -604,7 +604,7 @@ problems! {
         meaning: "This user is not locked out.",
         causes: [
             "The user has already been unlocked.",
-            "The capitalization is different. Owner names are case-sensitive.",
+            "The casing is different. Owner names are case-sensitive.",
         ],
         hint: "list the locked-out users with GET /v1/clusters/{cluster}/lockouts",
     }
@@ -614,7 +614,8 @@ problems! {
         hint: "list the issuers with GET /v1/clusters/{cluster}/issuers",
     }
     KnownIssuer = CONFLICT, "known_issuer" {
-        meaning: "Another issuer is already registered for the same passes (JWTs).",
+        meaning: "Another issuer is already registered for passes (JWTs) with the same issuer and \
+                  audience claims.",
         causes: [
             "A second key for the same backend was registered under a new issuer name.",
             "Two clusters were given the same audience.",
@@ -789,7 +790,7 @@ problems! {
         meaning: "The leader of the replicated servers has just changed.",
         causes: [
             "A server was stopped or has failed.",
-            "Too few servers can reach each other to form a majority.",
+            "The servers have lost quorum because too few of them can reach each other.",
         ],
         hint: "retry once a majority of the servers has elected a leader; before retrying a write, check \
              whether it was already applied",

@@ -1,4 +1,4 @@
-//! Resolves and classifies the addresses of a seed, and describes the result of verifying its key.
+//! Seed address resolution and classification, plus the result type for seed key verification.
 
 mod srv;
 

@@ -1,4 +1,4 @@
-//! The reasons for rejecting a join token.
+//! Reasons why a join token can be rejected.
 
 use meetpoint_proto::id::TokenId;
 use thiserror::Error;

@@ -178,8 +178,8 @@ impl fmt::Display for Warning {
                  in --seed; remove it from --seed as well",
             ),
             Self::NotASeed => f.write_str(
-                "this server is not one of the seeds; no seed matches its --http port together with one \
-                 of its addresses or its --external-ip",
+                "this server is not one of the seeds; no seed points to its --http port on one of its \
+                 local addresses or on its --external-ip",
             ),
             Self::JoinTokenRevoked => f.write_str(
                 "the join token in the data directory has been revoked; create a new one with `meetpoint \
@@ -226,7 +226,7 @@ fn udp_proxy(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
     write!(
         f,
         "a proxy at {ip} is rewriting the source address of STUN requests (as Docker does for \
-         IPv6), so nodes cannot discover their public address in that address family; use host \
+         IPv6), so nodes using that IP version cannot discover their public address; use host \
          networking, or forward the server's UDP ports without a proxy",
     )
 }
@@ -251,8 +251,8 @@ fn no_stream(f: &mut fmt::Formatter<'_>, flag: &str, addr: SocketAddr, reason: &
 fn no_ipv6(f: &mut fmt::Formatter<'_>, flag: &str, addr: SocketAddr, reason: &str) -> fmt::Result {
     write!(
         f,
-        "failed to bind {addr} ({reason}), so port {} ({flag}) is only available over IPv4; stop \
-         the process that is using it, or choose another port for {flag}",
+        "failed to bind {addr} ({reason}), so port {} ({flag}) is only available over IPv4; stop the \
+         process using that port, or choose another port for {flag}",
         addr.port(),
     )
 }
@@ -290,7 +290,7 @@ fn external_ip_unresolved(
 
 fn no_leader(f: &mut fmt::Formatter<'_>) -> fmt::Result {
     f.write_str("there is no leader because this server cannot reach a majority of the servers, ")?;
-    f.write_str("so writes and new nodes are rejected; ")?;
+    f.write_str("so it is rejecting writes and new nodes; ")?;
     f.write_str("run `meetpoint servers` to see which servers are not responding")
 }
 
@@ -341,7 +341,7 @@ fn seed_elsewhere(
     }
     write!(
         f,
-        "; set --external-ip {} to track the name, so that nodes can reach STUN and the relay",
+        "; set --external-ip {} to follow DNS changes so that nodes can reach STUN and the relay",
         seed.host
     )
 }

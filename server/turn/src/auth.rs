@@ -1,15 +1,15 @@
 //! The long-term credential mechanism (RFC 8489, section 9.2.4).
 //!
 //! The nonce is deliberately checked before the credentials, which is the reverse of the order in
-//! the RFC. A sender without a valid nonce for its source address then costs only one short HMAC,
-//! learns nothing about credentials, and cannot use up the response budget of verified sources. If
-//! both the nonce and the credentials are wrong, the client gets error 438 first and 401 on its
-//! next attempt.
+//! the RFC. This way, a sender that has no valid nonce for its source address costs the server only
+//! one short HMAC. It also learns nothing about credentials and cannot exhaust the response rate
+//! limit for verified sources. If both the nonce and the credentials are wrong, the client gets
+//! error 438 first and 401 on its next attempt.
 //!
 //! There are two kinds of users. The server stores nothing about users with time-limited
 //! credentials ([`crate::credentials`]), whereas static users ([`crate::users`]) are configured in
-//! advance. A username that contains a colon is time-limited. Any other username is either a static
-//! user's name or, failing that, a bare timestamp.
+//! advance. A username that contains a colon is treated as time-limited. Any other username is
+//! first looked up as a static user and, if there is no match, parsed as a bare expiry timestamp.
 //!
 //! USERHASH can only identify static users. A hashed time-limited username is treated as an unknown
 //! user, so the server only advertises username anonymity if the operator enables it

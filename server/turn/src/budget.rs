@@ -5,20 +5,22 @@
 //! receive:
 //!
 //! * The **source** budget limits responses to a single source. The default is 200 per second with
-//!   a burst of 400, or 6.4 kB/s of plain responses. That is too little for an attack, but enough
-//!   for 4,000 nodes behind one carrier-grade NAT that each refresh every 20 s. A source is an IPv4
-//!   address or an IPv6 /64, because anyone who controls one address in a /64 usually controls all
-//!   of them. A request with a valid nonce has proven its source address, so it is counted
-//!   separately, per address and port. A flood that spoofs a client's address therefore cannot lock
-//!   that client out. Sources are never banned, and an exhausted budget keeps refilling.
+//!   a burst of 400, which amounts to 6.4 kB/s of minimal ("plain") Binding responses. That is too
+//!   little for an attack, but enough for 4,000 nodes behind one carrier-grade NAT that each
+//!   refresh every 20 s. A source is an IPv4 address or an IPv6 /64, because anyone who controls
+//!   one address in a /64 usually controls all of them. A request with a valid nonce has proven its
+//!   source address, so it is counted separately, per address and port. A flood that spoofs a
+//!   client's address therefore cannot lock that client out. Sources are never banned, and an
+//!   exhausted budget always refills over time.
 //! * The **amplified** budget limits responses that are larger than their request. The plain
-//!   Binding response is exempt, and is 1.6 times the size of the smallest request (2.2 times over
-//!   IPv6). When this budget is exhausted, Binding responses are reduced to the plain form and
-//!   challenges are dropped. Requests that are at least as large as their response are unaffected,
-//!   which includes any request with a username issued by this server.
-//! * The **redirected** budget limits responses that go to a different port, or are sent from a
-//!   different listener than the request arrived on (RFC 5780). When this budget is exhausted, such
-//!   requests are dropped, because a plain response would give the client a false result.
+//!   Binding response is exempt; it is only 1.6 times the size of the smallest request (2.2 times
+//!   over IPv6). When this budget is exhausted, Binding responses are reduced to the plain form and
+//!   challenges are dropped. This budget does not apply when the request is at least as large as
+//!   its response, which is true of any request with a username issued by this server.
+//! * The **redirected** budget limits responses that are sent to a port other than the request's
+//!   source port, or from a listener other than the one that received the request (RFC 5780). When
+//!   this budget is exhausted, such requests are dropped, because a plain response would give the
+//!   client a false result.
 //!
 //! Sources are tracked in a fixed-size count-min sketch with two rows, which stores no addresses.
 //! Each slot holds the time at which a leaky bucket would be empty (GCRA), and a source gets a

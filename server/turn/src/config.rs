@@ -1,4 +1,4 @@
-//! Configuration of the STUN and TURN server, and the errors from validating it.
+//! Configuration of the STUN and TURN server, and its validation errors.
 
 use std::net::SocketAddr;
 
@@ -164,7 +164,7 @@ pub enum ConfigError {
     NoPrimary(&'static str),
     /// The listeners' addresses contradict their roles: two differ that should be equal, or the reverse.
     #[error(
-        "the addresses of the {0} listeners do not match their roles: expected two IP addresses with the \
+        "the {0} listener addresses do not match their roles: expected two IP addresses with the \
          same two ports on each"
     )]
     NotASquare(&'static str),

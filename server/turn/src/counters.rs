@@ -1,4 +1,4 @@
-//! Monotonic counters for the server's activity, which the driver exports as metrics.
+//! Monotonic counters for the server's activity, which the I/O layer exports as metrics.
 
 use crate::auth::LoginFault;
 use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, REFRESH};

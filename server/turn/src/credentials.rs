@@ -6,13 +6,14 @@
 //! address. As in coturn, the user may also come first, provided that it is not all digits:
 //! `<user>:<unix seconds of expiry>`.
 //!
-//! This format does not record when a credential was issued. Once a user's credentials have been
-//! revoked, new ones must therefore use the form `<expiry>.<unix milliseconds of issue>:<user>`.
+//! This format does not record when a credential was issued, which the server needs to know to tell
+//! revoked credentials from newer ones. After a user's credentials have been revoked, new ones must
+//! use the extended form `<expiry>.<unix milliseconds of issue>:<user>`.
 //!
 //! Anyone who knows a secret can issue and verify these credentials, so the server stores nothing
-//! about their users. For users that it does store, see [`crate::users`]. Secrets can be rotated
-//! without downtime. New credentials are issued with the first entry in [`Secrets`], and
-//! credentials from the other entries are accepted until their secret is removed from the list.
+//! about their users. For stored users, see [`crate::users`]. Secrets can be rotated without
+//! downtime. New credentials are issued with the first entry in [`Secrets`], while credentials
+//! issued with any other entry remain valid until that secret is removed from the list.
 
 use std::sync::Arc;
 use std::time::Duration;

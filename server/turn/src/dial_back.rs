@@ -1,16 +1,16 @@
-//! Dial-backs, which are probes that test whether a node is publicly reachable.
+//! Dial-backs: probes that test whether a node is publicly reachable.
 //!
 //! A probe is sent from an address and port that the target has never contacted, so it only arrives
 //! if the target accepts unsolicited traffic. It is a STUN Binding indication with a nonce
-//! ([`crate::attr::MEETPOINT_NONCE`]), which the node reports to the broker. Indications get no
-//! response, and any other program that is listening at the target address ignores it. To tolerate
-//! packet loss, each probe is sent three times within 600 ms.
+//! ([`crate::attr::MEETPOINT_NONCE`]), which the node reports to the broker. Indications require no
+//! response, so any unrelated program listening at the target address simply ignores the probe. To
+//! tolerate packet loss, each probe is sent three times within 600 ms.
 //!
 //! Dial-backs cannot be abused for port scans or floods. The caller only passes addresses that the
 //! server has observed, each target has at most one dial-back at a time, and the total number is
-//! limited. A rejected dial-back is only counted, so to the broker it looks like packet loss. If a
-//! target is already being probed, a new dial-back replaces the nonce of the existing one, because
-//! the broker waits for the latest nonce.
+//! limited. A rejected dial-back increments a counter but is not reported to the broker, which sees
+//! it as packet loss. If a target is already being probed, a new dial-back replaces the nonce of
+//! the existing one, because the broker only expects the most recent nonce.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

@@ -1,9 +1,9 @@
-//! Identifies the holder of an allocation, which is either a node or a client with credentials from
-//! the operator.
+//! Identifies who holds an allocation: a node, or another client using operator-issued credentials.
 //!
-//! A node receives its credentials in the welcome message, and their user is `node:<presence>`,
-//! where `<presence>` is the ID of the node's session. Credentials for other clients are never
-//! issued with this prefix ([`is_node_user`]), so neither kind of holder can impersonate the other.
+//! A node receives its credentials in the welcome message. The user part of these credentials is
+//! `node:<presence>`, where `<presence>` is the ID of the node's session. Credentials for other
+//! clients are never issued with this prefix ([`is_node_user`]), so neither kind of holder can
+//! impersonate the other.
 
 use meetpoint_proto::PresenceId;
 

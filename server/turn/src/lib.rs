@@ -6,28 +6,28 @@
 //! embeds it, called the **driver**, opens one UDP socket for each [`Listener`] and does four
 //! things:
 //!
-//! 1. It passes each datagram to [`StunServer::handle`], and the wall-clock time about once per
-//!    second.
+//! 1. It passes each datagram to [`StunServer::handle`], and also passes in the wall-clock time
+//!    about once per second.
 //! 2. It calls [`StunServer::handle_timeout`] at the time returned by [`StunServer::poll_timeout`].
 //! 3. After either call, it drains [`StunServer::poll_output`] and acts on each output.
 //! 4. It reads [`StunServer::counters`] and [`StunServer::allocations`] to provide metrics and
 //!    status information to the operator.
 //!
 //! For a [`StreamListener`], the driver splits each connection into frames ([`frame`]) and passes
-//! each frame to the server as if it were a datagram. It writes responses back to the connection,
+//! each frame to the server as if it were a datagram. It writes responses back to the connection
 //! and reports a closed connection with [`Input::Disconnected`].
 //!
 //! If relaying is enabled ([`Config::relay`]), the driver also opens a UDP socket for each
 //! [`Output::OpenRelay`] and passes the datagrams that arrive on it to the server. For relayed
 //! packets, [`StunServer::datagram`] and [`StunServer::relayed`] return a [`Relay`] that borrows
-//! the packet. The two inputs with the same names copy the packet instead.
+//! the packet. The equivalent [`Input`] variants copy the packet instead.
 //!
 //! A driver that has a faster way to forward packets sets [`RelayConfig::max_offloads`]. It then
-//! receives an [`Output::StartOffload`] for each busy channel, and calls
-//! [`StunServer::renew_offload`] for each of these channels every [`RENEWAL_INTERVAL`].
+//! receives an [`Output::StartOffload`] for each busy channel and must call
+//! [`StunServer::renew_offload`] on each offloaded channel every [`RENEWAL_INTERVAL`].
 //!
-//! This design lets a simulator run the same server in virtual time, where a given seed always
-//! produces the same run.
+//! This design lets a simulator run the same server in virtual time, where a given random seed
+//! always produces the same run.
 //!
 //! # How a datagram is handled
 //!
@@ -36,7 +36,7 @@
 //! counted and silently dropped (RFC 8489, section 6.3). For a request, the `response` module then
 //! identifies the sender:
 //!
-//! * A Binding request without a username or message integrity is **anonymous**, and gets a plain
+//! * A Binding request without a username or message integrity is **anonymous** and gets a plain
 //!   response.
 //! * All other requests must use the long-term credential mechanism (`auth`), which checks the
 //!   nonce, the response budget and the credentials, in that order. The nonce (`nonce`) is a MAC
@@ -53,18 +53,18 @@
 //!
 //! # Using multiple cores
 //!
-//! A server can be split into shards. Each shard is a separate [`StunServer`] that serves the
-//! clients that the kernel assigns to it. [`Shared`] holds their common state, which consists of
-//! the budgets, the quotas and the owner of each relay port. A packet between clients on different
-//! shards is handed over with [`Relay::ToShard`]. All other communication between shards uses
-//! [`Output::ToShard`] or [`Output::HandOver`].
+//! A server can be split into shards. Each shard is a separate [`StunServer`] that serves whichever
+//! clients the kernel assigns to it. [`Shared`] holds their common state: the budgets, the quotas
+//! and the owner of each relay port. A packet between clients on different shards is handed over
+//! with [`Relay::ToShard`]. All other communication between shards uses [`Output::ToShard`] or
+//! [`Output::HandOver`].
 //!
 //! # Invariants
 //!
 //! * A datagram causes at most one response, which is sent to the request's source address. A
 //!   dial-back is sent at most three times, to the address that the caller specifies.
-//! * Nothing is relayed without a permission, to a forbidden peer, or between two nodes that have
-//!   not been introduced.
+//! * Nothing is relayed without a permission, to a forbidden peer, or between two nodes that the
+//!   broker has not introduced to each other.
 //! * An allocation always requires credentials, regardless of the configuration.
 //! * Unauthenticated packets cannot increase memory usage. The source table has a fixed size,
 //!   nonces are not stored, and the output queue and the number of dial-backs are bounded. Quotas
@@ -78,8 +78,8 @@
 //!
 //! # Scope
 //!
-//! This crate does not implement TLS or TCP connections to peers (RFC 6062), and it makes no
-//! decisions about clusters.
+//! This crate implements neither TLS nor TCP connections to peers (RFC 6062), and it contains no
+//! cluster logic.
 //!
 //! The server in the `turn` crate (0.17.2) was not suitable. It stores a nonce for every spoofed
 //! packet, relays to loopback addresses, has no hook for quotas, and takes a global lock for every

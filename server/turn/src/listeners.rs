@@ -1,7 +1,7 @@
-//! Tracks the server's listeners, and selects the one that responds to a NAT behavior discovery
+//! Tracks the server's listeners and selects the one that responds to a NAT behavior discovery
 //! request (RFC 5780).
 //!
-//! Full discovery requires two IP addresses that listen on the same two ports. With fewer
+//! Full discovery requires listeners on two IP addresses, each with the same two ports. With fewer
 //! listeners, a CHANGE-REQUEST is still honored if the requested listener exists, because a second
 //! port is enough to show whether a NAT filters only by address or also by port. If the listener
 //! does not exist, the response is error 420. OTHER-ADDRESS is only sent if all four listeners

@@ -2,8 +2,8 @@
 //! epoch.
 //!
 //! Because nonces are not stored, a flood of spoofed requests uses no memory. A valid nonce also
-//! proves that the sender can receive at its source address. The broker relies on this before it
-//! lets other nodes send to that address.
+//! proves that the sender can receive at its source address. The broker requires this proof before
+//! it lets other nodes send to that address.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -5,17 +5,17 @@
 //!   ChannelBind.
 //! * `table` holds a shard's allocations and their timers. `allocation` represents a single
 //!   allocation with its permissions and channels.
-//! * `opening` requests sockets for new allocations and reserves ports.
+//! * `opening` asks the I/O layer to open sockets for new allocations and reserves ports.
 //! * `eviction` deletes idle node allocations when the relay is full.
 //! * `quota` counts allocations, permissions and channels across all shards, and `rate` does the
 //!   same for bytes.
-//! * `port_pool` tracks which ports are free and which shard owns each of the others. `ports`
-//!   tracks the relay sockets of one shard.
+//! * `port_pool` tracks which ports are free and which shard owns each port in use. `ports` tracks
+//!   the relay sockets of one shard.
 //! * `peers` decides which addresses are allowed as peers.
 //! * `introductions` tracks which nodes may exchange packets between their relayed addresses.
 //! * `data` relays packets. It searches one hash table and two short lists, without locking or
 //!   allocating.
-//! * `offload` lets the driver relay busy channels by itself.
+//! * `offload` lets the I/O layer relay busy channels directly.
 //! * `usage` totals the relayed bytes per user, and `guests` isolates other services that share the
 //!   relay.
 //! * `icmp` forwards ICMP errors to clients.
@@ -34,8 +34,8 @@
 //! checks its own client's side ([`Relay::ToShard`]).
 //!
 //! This implementation is stricter than the RFC in one respect: a channel only carries data to a
-//! peer while there is also a permission for that peer. Section 12 only requires a permission in
-//! the other direction.
+//! peer while there is also a permission for that peer. Section 12 only requires a permission for
+//! traffic from the peer to the client.
 //!
 //! TCP allocations (RFC 6062) are not supported.
 

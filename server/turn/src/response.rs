@@ -1,6 +1,6 @@
 //! Request handling that is common to all STUN and TURN methods.
 //!
-//! This module identifies the sender, checks its credentials, charges the response budgets and
+//! This module identifies the sender, checks its credentials, applies the response rate limits and
 //! writes error responses.
 
 use std::net::SocketAddr;

@@ -1,4 +1,5 @@
-//! Rejects users who have authentic credentials, but were revoked or have exhausted their quota.
+//! Rejects users whose credentials are otherwise valid but who have been revoked or have exhausted
+//! their quota.
 //!
 //! Restrictions are checked for requests, not for each relayed packet.
 

@@ -1,18 +1,17 @@
-//! State that is shared by all shards of a server.
+//! State shared by all shards of a server.
 //!
 //! A multi-core server runs one [`StunServer`](crate::StunServer) per core, and the kernel assigns
 //! clients to them by hashing their address and port. A legitimate client always reaches the same
 //! shard, but an attacker who spoofs source addresses and ports can choose any shard. All
 //! per-source, per-user and global limits are therefore counted here, across all shards:
 //!
-//! * The response budgets, which are the source table and the two global budgets
-//!   ([`crate::budget`]).
+//! * The response rate limits: the per-source table and the two global budgets ([`crate::budget`]).
 //! * The quotas on allocations, permissions, channels and bytes per second
 //!   ([`crate::RelayLimits`]).
 //! * The owner of each relay port, so that even a small port range can be fully used.
 //!
-//! Handling a packet only touches atomics. A lock protects the allocation counts per user and
-//! source, and is taken when an allocation is created or deleted.
+//! Handling a packet only touches atomics. A lock protects the allocation counts per user and per
+//! source. It is only taken when an allocation is created or deleted.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;

@@ -1,10 +1,10 @@
-//! Nonces that are issued with a node's credentials, so that its first request on a stream needs no
-//! challenge.
+//! Nonces issued along with a node's credentials, which let its first request over a stream (TCP or
+//! TLS) skip the authentication challenge.
 //!
 //! On a stream, a challenge costs a round trip and only yields a nonce that is bound to the source
-//! address. A node that has just joined has already provided stronger proof on its control channel.
-//! The welcome message therefore includes a nonce that is bound to the username, with the same
-//! lifetime as other nonces.
+//! address. A node that has just joined has already provided stronger proof of its identity on its
+//! control channel. The welcome message therefore includes a nonce that is bound to the username,
+//! with the same lifetime as other nonces.
 //!
 //! Because this nonce is not bound to an address, an eavesdropper could replay the request from
 //! elsewhere. To prevent that, the nonce is only valid on streams and only for that username. For
@@ -12,9 +12,10 @@
 //! ([`crate::relay::AllocationTable::has_allocation`]). Replaying any other request is useless,
 //! because a request only affects the allocation of the connection that it arrives on.
 //!
-//! Like the password, the nonce is a MAC keyed with the credential secret, so their inputs must
-//! never collide. The input for a nonce starts with a letter and has a zero byte after its first
-//! colon. A username always has a digit of its expiry time in one of these two positions.
+//! The nonce and the password are both MACs keyed with the credential secret, so their inputs must
+//! never collide. A password's input is a username, which always has a digit of the expiry time
+//! either at the start or right after the first colon. A nonce's input has neither: it starts with
+//! a letter, and its first colon is followed by a zero byte.
 
 use hmac::Mac;
 use subtle::ConstantTimeEq;

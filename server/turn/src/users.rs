@@ -1,9 +1,9 @@
 //! Static users, which are configured by name and remain valid until they are removed.
 //!
-//! Only the two long-term keys derived from a password are stored (RFC 8489, section 18.5). They do
-//! not reveal the password, which the user may also use elsewhere. However, they are **password
-//! equivalents**: anyone who has them can authenticate as the user in this realm. Protect them as
-//! you would passwords.
+//! Only the two long-term keys derived from a password are stored (RFC 8489, section 18.5). The
+//! keys do not reveal the password, which the user may have reused elsewhere. However, they are
+//! **password equivalents**: anyone who has them can authenticate as the user in this realm.
+//! Protect them as you would passwords.
 //!
 //! A static user can be identified by USERHASH (section 14.4), because the hash of each name is
 //! computed in advance. Static usernames cannot contain a colon, so they cannot be confused with a
@@ -11,7 +11,7 @@
 //!
 //! Static and time-limited credentials with the same name belong to the same user and share its
 //! quotas. If you issue time-limited credentials for names that people choose themselves, make sure
-//! that those names cannot match your static users.
+//! those names cannot collide with your static usernames.
 
 use std::sync::Arc;
 

@@ -4,11 +4,12 @@
 //! on. [`meetpoint_turn`] decides which channels are offloaded, for how long and for how many
 //! bytes. This crate carries out those decisions:
 //!
-//! * `bpf/relay.c` is the XDP program. It uses one *rule* for each direction of a channel, and one
-//!   *slot* per channel, which holds the channel's allowance and counters.
+//! * `bpf/relay.c` is the XDP program. It uses one *rule* for each direction of a channel and one
+//!   *slot* per channel. The slot holds the channel's counters and its allowance (how many bytes it
+//!   may relay, and until when).
 //! * [`KernelChannels`] manages one shard's share of the slots. The slots are in shared memory, so
 //!   renewing or stopping a channel requires no system call.
-//! * A dedicated thread attaches the program to the devices that have a relay address, and installs
+//! * A dedicated thread attaches the program to the devices that have a relay address and installs
 //!   the rules along with their next hops.
 //!
 //! Any packet that the program does not relay is delivered to the server's sockets as usual, so

@@ -1,4 +1,4 @@
-//! Accepts STUN and TURN connections, and performs a TLS handshake if the client starts one.
+//! Accepts STUN and TURN connections and performs a TLS handshake if the client starts one.
 
 use std::io;
 use std::net::SocketAddr;

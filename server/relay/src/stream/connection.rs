@@ -1,7 +1,7 @@
-//! Forwards a connection's frames to its shard, and writes the shard's responses back.
+//! Forwards a connection's frames to its shard and writes the shard's responses back.
 //!
-//! Reading and writing are independent of each other, so a client that sends a lot but is slow to
-//! read, or vice versa, only delays itself.
+//! Reads and writes are independent of each other. A client that sends quickly but reads slowly, or
+//! vice versa, only delays itself.
 
 use std::io;
 use std::net::SocketAddr;

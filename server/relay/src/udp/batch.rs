@@ -1,4 +1,4 @@
-//! A batch of relayed packets that is sent from one shard to another as a single message.
+//! A batch of relayed packets, sent from one shard to another as a single message.
 
 use std::net::SocketAddr;
 

@@ -1,8 +1,8 @@
 //! Carries relayed packets and state machine messages between shards.
 //!
-//! A packet crosses shards when its sender and receiver are clients of different threads. All
-//! packets for the same shard from one iteration of the event loop are sent as a single message. If
-//! that shard's inbox is full, they are dropped, which clients see as ordinary packet loss.
+//! A packet crosses shards when its sender and receiver are served by different threads. Each
+//! iteration of the event loop batches all packets bound for the same shard into a single message.
+//! If that shard's inbox is full, the batch is dropped, which clients see as ordinary packet loss.
 
 use std::net::SocketAddr;
 

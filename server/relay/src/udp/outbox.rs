@@ -1,5 +1,5 @@
-//! Collects the outgoing packets from one iteration of a shard's event loop, and sends them
-//! together, sorted by socket and destination.
+//! Collects the outgoing packets from one iteration of a shard's event loop and sends them as a
+//! batch, sorted by socket and destination.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 

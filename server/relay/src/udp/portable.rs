@@ -1,9 +1,8 @@
-//! The portable implementation of a shard's socket I/O for Windows and macOS, which makes one
-//! system call per datagram.
+//! Portable socket I/O for Windows and macOS, using one system call per datagram.
 //!
 //! It does not receive ICMP errors about relayed datagrams, control fragmentation, or select the
-//! source address on a wildcard socket. Only Linux offers these features to unprivileged processes
-//! in the form that the relay uses.
+//! source address on a wildcard socket. The relay only supports these features on Linux, the one
+//! platform that exposes the necessary APIs to unprivileged processes.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! Types that are shared between a shard and the platform-specific socket code.
+//! Types shared between a shard and the platform-specific socket code.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,7 +1,7 @@
 //! The `/healthz` and `/readyz` probes.
 //!
-//! The readiness probe actively checks that a write is committed to disk, that the broker responds,
-//! that the STUN server responds to a Binding request, and that the relay forwards a datagram
+//! The readiness probe actively checks that the server can commit a write to disk, the broker is
+//! responsive, the STUN server answers a Binding request, and the relay can forward a datagram
 //! between two allocations. Because the probe is unauthenticated, its result is cached for one
 //! second.
 
@@ -146,7 +146,7 @@ fn judged(checks: Vec<Check>) -> Result<Json<Ready>, Problem> {
 pub(crate) fn check_caught_up(lag: std::io::Result<Lag>) -> Result<(), Problem> {
     let detail = match lag {
         Ok(lag) if lag.is_caught_up => return Ok(()),
-        Ok(lag) => format!("this server is catching up with the leader (changes behind: {})", lag.changes),
+        Ok(lag) => format!("this server is catching up with the leader (pending changes: {})", lag.changes),
         // A leader of an earlier release has responded, but cannot report the lag.
         Err(error) if error.kind() == std::io::ErrorKind::Unsupported => return Ok(()),
         Err(error) => format!("failed to get the replication status from the leader: {error}"),
@@ -163,7 +163,7 @@ pub(crate) async fn of_process(stun: SocketAddr, data: &Path) -> Result<Json<Rea
 async fn try_all(app: &App) -> Vec<Check> {
     let registry = tried(
         "registry",
-        "make sure that the disk holding the data directory has free space and is completing writes, \
+        "make sure the disk holding the data directory has free space and is not stalled, \
          and check the server log for registry errors",
         async { app.service.probe(UnixMs::now()).await.is_ok() },
     );

@@ -135,7 +135,7 @@ impl From<Missing> for Problem {
     fn from(missing: Missing) -> Self {
         let reason = match missing.fault {
             Fault::Silent => "is not responding",
-            Fault::Outdated => "runs an older build and must be upgraded",
+            Fault::Outdated => "is running an older build and must be upgraded",
         };
         Self::new(ProblemCode::RelayUnreachable, format!("relay {} {reason}", missing.relay.id))
     }

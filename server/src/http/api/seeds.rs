@@ -1,8 +1,10 @@
-//! REST endpoints for managing a cluster's seeds, and for servers to register themselves as seeds.
+//! REST endpoints for managing a cluster's seeds (the servers that act as its entry points),
+//! including seed self-registration.
 //!
-//! The handlers parse the request and call the service, which validates and commits the change. The
-//! responses to an operator's changes include a [`SeedEffect`] that predicts how the connected
-//! nodes are affected. Nodes are upgraded in the background after the commit.
+//! The handlers parse the request and call the service, which validates and commits the change.
+//! When an operator changes a seed, the response includes a [`SeedEffect`] that predicts the impact
+//! on connected nodes. If the change makes the cluster public, nodes are upgraded to public
+//! connectivity in the background after the commit.
 
 pub(crate) mod drain;
 mod effect;
@@ -35,7 +37,7 @@ use crate::util::clock::UnixMs;
 use effect::{Baseline, SeedEffect};
 use query::DryRunQuery;
 
-/// The warning that is returned when an operator changes a seed configured with `--seed`.
+/// The warning returned when an operator changes a seed configured with `--seed`.
 const FLAG_SEED_WARNING: &str = "this seed is configured with --seed, so the change will be reverted at the \
                                  next restart unless you also update that flag";
 
@@ -63,7 +65,8 @@ pub(crate) struct SeedView {
     /// The seed's declared network type: `PUBLIC`, `PRIVATE`, or `null` if none was declared.
     #[schema(example = "PUBLIC")]
     network_type: Option<&'static str>,
-    /// The seed key. The server at this address must prove that it owns this key.
+    /// The seed's public key. The server at this address must prove that it holds the matching
+    /// private key.
     public_key: Option<String>,
     /// The seed's verification status: `unverified`, `up`, `down` or `refused`.
     #[schema(example = "up")]
@@ -90,7 +93,7 @@ pub(crate) struct SeedView {
     /// the seed is private, is not approved, or points to this server or one of its replicas.
     #[schema(example = "open")]
     state: Option<&'static str>,
-    /// The number of allocations on the seed's relay. `null` if the seed does not report it.
+    /// The number of allocations on the seed's relay. `null` if the seed does not report a count.
     allocations: Option<u64>,
 }
 
@@ -104,7 +107,7 @@ pub(crate) struct SeedList {
 /// The result of adding, updating or deleting a seed.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SeedChanged {
-    /// The seed after the change. For a deletion, this is the seed's last state.
+    /// The updated seed, or its previous state if it was deleted.
     seed: SeedView,
     /// A warning about the change, if any.
     warning: Option<&'static str>,
@@ -177,8 +180,8 @@ pub(crate) struct RegistrationBody {
     /// The ID of the join token.
     token: String,
     /// When the request was signed, in milliseconds since the Unix epoch. Use the receiving
-    /// server's clock, as reported by `/v1/status`. The value must be greater than in the previous
-    /// registration.
+    /// server's clock, as reported by `/v1/status`. The timestamp must be later than that of the
+    /// previous registration.
     #[serde(deserialize_with = "number::required")]
     issued_unix_ms: u64,
     /// The signature created with the seed key.
@@ -394,8 +397,8 @@ pub(crate) async fn register(
 }
 
 impl RegistrationBody {
-    /// Parses the request into a registration addressed to the server with the key `audience`. The
-    /// signatures are verified later, by the service.
+    /// Parses the request into a registration. `audience` is the public key of the server it is
+    /// addressed to. The service verifies the signatures later.
     fn parse(self, cluster: &str, audience: PublicKey) -> Result<SignedRegistration, Problem> {
         let token: TokenId = self.token.parse().map_err(|error| invalid("token", &error))?;
         let registration = Registration {
@@ -436,7 +439,7 @@ pub(crate) fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, P
     Ok(SeedAddr { name, host, port })
 }
 
-/// Validates the region, and combines it with the capacity.
+/// Validates the region and combines it with the capacity.
 pub(crate) fn placement(region: Option<String>, capacity: Option<u32>) -> Result<Placement, Problem> {
     // Regions use the same syntax as seed names. An empty string clears the region.
     if let Some(region) = &region
@@ -452,7 +455,7 @@ fn parse_network_type(text: Option<&str>) -> Result<Option<NetworkType>, Problem
     text.map(|text| text.parse().map_err(|error| invalid("network_type", &error))).transpose()
 }
 
-/// Parses a seed key, and checks that it is a valid Ed25519 public key.
+/// Parses a seed key and checks that it is a valid Ed25519 public key.
 fn parse_public_key(text: &str) -> Result<PublicKey, Problem> {
     let key: PublicKey = text.parse().map_err(|error| invalid("public_key", &error))?;
     key.key().map_err(|error| invalid("public_key", &error))?;

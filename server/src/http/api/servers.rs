@@ -1,5 +1,5 @@
-//! Endpoints for managing replicated servers, and the middleware that handles requests in a
-//! replicated deployment.
+//! Endpoints for managing replicated servers, plus the request middleware used in replicated
+//! deployments.
 
 pub(crate) mod sites;
 

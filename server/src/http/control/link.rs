@@ -3,9 +3,9 @@
 //!
 //! The server that a node is connected to is called the *holding server*. It handles TLS, HTTP,
 //! WebSocket framing and keep-alives, and forwards all other messages without interpreting them.
-//! Control connections survive the loss of a link: the holding server resumes them on the next
-//! link, using resumption records that the broker sent earlier. If the holding server is itself the
-//! leader, the link is an in-process connection.
+//! Control connections stay open if the link goes down. Once a new link is up, the holding server
+//! resumes them using resumption records that the broker sent earlier. If the holding server is
+//! itself the leader, the link is an in-process connection.
 //!
 //! * `frames`: the messages exchanged over a link.
 //! * `follower`: the holding server's side of a link.

@@ -2,8 +2,8 @@
 //!
 //! See [`meetpoint_proto::wire::polling`] for the protocol. The broker treats a long-polling
 //! channel like any other connection and applies the same limits. A channel is identified by a
-//! random token, so it outlives the HTTP connections that carry its requests. A task for each
-//! channel ([`delivery`]) buffers the server's messages until the node acknowledges them.
+//! random token, so it outlives the HTTP connections that carry its requests. Each channel has a
+//! task ([`delivery`]) that buffers the server's messages until the node acknowledges them.
 
 mod delivery;
 
@@ -94,7 +94,7 @@ pub(crate) fn channel_token(headers: &HeaderMap) -> Result<&str, Problem> {
 fn unknown_channel() -> Problem {
     Problem::new(
         ProblemCode::UnknownChannel,
-        format!("the channel in the {CHANNEL_HEADER} header is unknown or closed"),
+        format!("the {CHANNEL_HEADER} header refers to an unknown or closed channel"),
     )
 }
 

@@ -1,4 +1,5 @@
-//! Log and relay sessions over HTTP long polling, for nodes on networks that block WebSockets.
+//! Carries connections to the logs add-on and the relay over HTTP long polling, for nodes on
+//! networks that block WebSockets.
 //!
 //! Unlike requests on the control channel, these requests are never retried. After a failure, the
 //! node opens a new session.

@@ -1,8 +1,8 @@
 //! Closes a long-lived connection when the credential that opened it is no longer valid.
 //!
-//! Handlers wrap their connection in [`Right::limit`] or [`Right::limit_body`]. The remaining
+//! Handlers wrap their connection in [`Right::limit`] or [`Right::limit_body`]. All other
 //! long-lived connections are closed by the component that admitted them: the broker, the relay,
-//! the publish add-on or the seed link. `tests/it/rights.rs` lists all routes.
+//! the publish add-on or the seed link. `tests/it/rights.rs` lists all the routes.
 
 use std::future::poll_fn;
 use std::task::Poll;

@@ -1,12 +1,12 @@
 //! Authenticates this server to a node using the cluster secret.
 //!
-//! This is for nodes that have no other way to verify the server. The server only proves that it
-//! knows the secret after the node has done so. The proof is described in
+//! This is for nodes that have no other way to verify the server. The node must prove that it knows
+//! the secret first; only then does the server send its own proof. The proof is described in
 //! [`meetpoint_proto::secret::channel`]. It does not replace the credential that the node must
 //! present in its join request.
 //!
-//! Only the cluster's home server can admit the node, so the response also lists the cluster's
-//! seeds.
+//! The response also lists the cluster's seeds, because this server may not be the cluster's home
+//! server, and only the home server can admit the node.
 
 use std::net::SocketAddr;
 

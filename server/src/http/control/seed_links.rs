@@ -1,8 +1,8 @@
 //! HTTP endpoints for opening a link between a home server and a seed.
 //!
-//! As a home server, this server accepts links from its seeds. As a foreign server, it accepts
-//! links from home servers. The requests do not carry a token, because both sides authenticate with
-//! their keys during the link handshake.
+//! This server accepts links in both roles: from its seeds when it is a cluster's home server, and
+//! from the home server when it acts as a seed for another server's cluster. The requests do not
+//! carry a token, because both sides authenticate with their keys during the link handshake.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

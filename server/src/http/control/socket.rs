@@ -1,8 +1,9 @@
 //! A server-side WebSocket that holds no buffers while it is idle.
 //!
 //! The server keeps a control connection open for every online node, and most of them are idle. The
-//! buffers in tungstenite never shrink, so this module only keeps tungstenite's protocol state from
-//! the first frame of a message to the last, and feeds it one complete frame at a time.
+//! buffers in tungstenite never shrink, so this module creates tungstenite's protocol state when a
+//! message starts to arrive, feeds it one complete frame at a time, and drops it once the message
+//! is complete.
 
 use std::future::poll_fn;
 use std::io::{self, Cursor, Read, Write};
@@ -31,8 +32,8 @@ use crate::http::control::buffer::Buffer;
 
 /// The initial size of tungstenite's read buffer. Most messages are a few hundred bytes long.
 const READ_BUFFER_BYTES: usize = 512;
-/// The number of buffered bytes at which a batch of messages is full. This is the maximum size of a
-/// TLS record.
+/// The maximum size of a TLS record. A batch of messages is considered full once it reaches this
+/// size.
 const BATCH_BYTES: usize = 16 * 1024;
 
 /// An extractor for a valid WebSocket upgrade request.
@@ -83,7 +84,7 @@ struct State<S> {
     stream: S,
     received: Buffer,
     unsent: Buffer,
-    /// The protocol state of tungstenite while a fragmented message is incomplete.
+    /// The tungstenite protocol state, kept only while a fragmented message is being received.
     fragments: Option<Box<WebSocketContext>>,
     /// Whether a pong is waiting to be flushed.
     has_pending_pong: bool,
@@ -108,7 +109,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         }))
     }
 
-    /// Receives the next message, and responds to pings automatically.
+    /// Receives the next message, responding to pings automatically.
     ///
     /// This method is cancel safe.
     pub(super) async fn receive(&self) -> Result<Message, Error> {

@@ -1,6 +1,6 @@
 //! Registers REST handlers without instantiating axum's generic services for each one.
 //!
-//! For every generic wrapper around a handler, the compiler has to prove again that the handler's
+//! For every generic wrapper around a handler, the compiler has to re-prove that the handler's
 //! future and [`App`] are `Send`. With more than a hundred handlers, this would account for a large
 //! part of the crate's build time.
 

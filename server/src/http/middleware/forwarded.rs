@@ -6,8 +6,8 @@
 //! The client address is therefore the last one that does not belong to a trusted proxy. Any
 //! earlier addresses could be forged and are ignored.
 //!
-//! Most proxies set one of the two headers and forward the other unchanged. If the headers
-//! disagree, the request is rejected.
+//! Most proxies set only one of the two headers and pass the other through unchanged, so a client
+//! could forge that one. If the headers disagree, the request is rejected.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Per-caller rate limits and URL and header size limits for the REST API.
+//! Limits for the REST API: request rate per caller, URL length and header size.
 //!
 //! A request is counted against the rate limit before its handler runs.
 

@@ -1,6 +1,6 @@
 //! Warns the operator when clients connect over plain HTTP from the public internet.
 //!
-//! The tokens of these clients can be intercepted in transit.
+//! Tokens sent this way can be intercepted in transit.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

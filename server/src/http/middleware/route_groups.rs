@@ -1,5 +1,4 @@
-//! Groups the routes of the core or of an add-on according to the limits and middleware that apply
-//! to them.
+//! Groups core and add-on routes by the limits and middleware that apply to them.
 
 use axum::Router;
 use utoipa::openapi::OpenApi;

@@ -26,7 +26,7 @@ use crate::util::clock::UnixMs;
 /// The contract's security scheme of scoped tokens.
 pub(crate) const SCHEME: &str = "scoped";
 /// The refusal of a request beyond a token's cluster. It does not reveal whether another cluster exists.
-const BEYOND_CLUSTER: &str = "this request is outside the cluster that the token is restricted to";
+const BEYOND_CLUSTER: &str = "the token is restricted to one cluster and cannot access resources outside it";
 
 /// Verifies a token, and that it may use the request's route.
 pub(crate) async fn admit(app: &App, parts: &mut Parts, presented: &str) -> Result<VerifiedToken, Denied> {

@@ -1,5 +1,5 @@
-//! Detects clusters that have no relay, either because none is configured or because a seed is
-//! down.
+//! Detects clusters that have no relay, either because none is configured or because the seed that
+//! provides it is down.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,6 @@
-//! Per-process information that is included in service-wide responses such as `/v1/status`.
+//! Per-process information included in service-wide responses such as `/v1/status`.
 //!
-//! It describes the process that the client is connected to, which may be a follower.
+//! The summary describes the process the client is connected to, which may be a follower.
 
 use std::convert::Infallible;
 

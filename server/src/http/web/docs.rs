@@ -103,18 +103,18 @@ static CONTRACT: OnceLock<String> = OnceLock::new();
         (name = "server", description = "Add-on: manage replicated servers that share one registry."),
         (
             name = "publishing",
-            description = "Add-on: manage the public addresses of services that machines offer, and who is \
-                 allowed to publish them."
+            description = "Add-on: manage the public addresses of published services, and control who \
+                           can publish."
         ),
         (
             name = "logs",
-            description = "Add-on: ordered logs, and messages stored for members. All readers of a log \
-                 receive its entries in the same order."
+            description = "Add-on: ordered logs and store-and-forward messages between nodes. All \
+                           readers of a log receive its entries in the same order."
         ),
         (
             name = "blocks",
-            description = "Add-on: the block directory, which tracks which nodes hold each block, how \
-                 often blocks are used, and which nodes are online."
+            description = "Add-on: the block directory, which tracks which nodes hold each block of \
+                           data, how often blocks are used, and which nodes are online."
         )
     )
 )]

@@ -1,5 +1,5 @@
-//! Serves the installation scripts (`/install` and `/install.ps1`) and the binaries that they
-//! download (`/programs`).
+//! Serves the installation scripts (`/install` and `/install.ps1`) and the binaries they download
+//! (`/programs`).
 //!
 //! These routes do not require a token, because a new machine does not have one yet and the
 //! binaries are not secret. The scripts include the hash of each binary, so only the script has to

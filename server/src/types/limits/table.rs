@@ -6,8 +6,8 @@
 //! fill the table would not be stopped by per-address limits anyway. The hash is randomly seeded so
 //! that an attacker cannot target a specific bucket.
 //!
-//! The `governor` crate is not used because its keyed store grows unless it is pruned, and it
-//! provides neither temporary blocking nor the retry time needed here.
+//! The `governor` crate is not used because its keyed store grows unless it is pruned, and it does
+//! not provide the temporary blocking or retry times needed here.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};

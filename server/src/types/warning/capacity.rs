@@ -1,4 +1,4 @@
-//! Warnings that the server is approaching a limit at which it rejects new nodes.
+//! Warnings that the server is approaching a capacity limit and may soon reject new nodes.
 
 use std::fmt;
 

@@ -59,13 +59,15 @@ impl fmt::Display for CertificateWarning {
             ),
             Self::OtherName(host) => write!(
                 f,
-                "the TLS certificate (--tls-cert) is not valid for {host}, this server's --seed address, \
-                 so browsers, other clients and nodes without its fingerprint reject it; use the \
-                 certificate's host name in --seed, or get a certificate for {host}",
+                "the TLS certificate (--tls-cert) is not valid for {host}, this server's --seed \
+                 address, so browsers and other clients will reject it, as will nodes that have not \
+                 pinned its fingerprint; use the certificate's host name in --seed, or get a \
+                 certificate for {host}",
             ),
             Self::NoChain => f.write_str(
-                "the --tls-cert file contains only the server certificate, so clients that do not know \
-                 its issuer reject it; use a file with the full chain (fullchain.pem with certbot)",
+                "the --tls-cert file contains only the server certificate, so clients that lack the \
+                 intermediate certificates will reject it; use a file with the full chain \
+                 (fullchain.pem with certbot)",
             ),
             Self::Unusable(reason) => write!(
                 f,

@@ -36,7 +36,7 @@ impl fmt::Display for Trouble {
                 write!(
                     f,
                     "{loss}; the previous data was saved to {folder} in the data directory. No other \
-                     server has these changes, so move that directory elsewhere instead of deleting it"
+                     server has these changes, so move {folder} somewhere safe instead of deleting it"
                 )
             }
         }

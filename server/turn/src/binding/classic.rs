@@ -6,8 +6,8 @@
 //! As RFC 5389, section 12.2 requires, the response echoes the 128 bits that take the place of the
 //! cookie and transaction ID, and reports the mapped address without XOR encoding. If the server
 //! has alternate addresses, the response also includes the attributes that these clients use to
-//! discover how their NAT filters (RFC 3489, sections 10.1 and 11.2). RESPONSE-ADDRESS is not
-//! supported, because it would let a client direct responses at third parties.
+//! discover their NAT's filtering behavior (RFC 3489, sections 10.1 and 11.2). RESPONSE-ADDRESS is
+//! not supported, because it would let a client direct responses at third parties.
 
 use std::time::Instant;
 

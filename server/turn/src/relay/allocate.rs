@@ -1,9 +1,9 @@
 //! Handles the TURN Allocate request (RFC 8656, section 7.2).
 //!
-//! The request is validated and charged to the quotas, and the allocation is inserted into the
-//! table. The response is usually deferred until the driver has opened the relay sockets, or until
-//! another shard has handed over a reserved port. It is only sent immediately if the client redeems
-//! a port that is reserved on this shard.
+//! The request is validated and counted against the quotas, and the allocation is inserted into the
+//! table. The response is usually deferred until the I/O layer has opened the relay sockets or
+//! another shard has handed over a reserved port. The exception is a request for a port that is
+//! already reserved on this shard, which is answered immediately.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -36,7 +36,7 @@ const PROTOCOL_UDP: u8 = 17;
 const RESERVE_BIT: u8 = 0x80;
 
 impl StunServer {
-    /// Handles a relay socket that has opened. Sends the Allocate response once all of the
+    /// Called when a relay socket has been opened. Sends the Allocate response once all of the
     /// allocation's sockets are open.
     pub(crate) fn relay_opened(&mut self, now: Instant, id: RelayId) {
         let Some(relay) = &mut self.relay else { return };
@@ -45,7 +45,7 @@ impl StunServer {
         }
     }
 
-    /// Handles a relay socket that failed to open. Rejects the Allocate request if there is no
+    /// Called when a relay socket could not be opened. Rejects the Allocate request if there is no
     /// other port to try.
     pub(crate) fn relay_failed(&mut self, now: Instant, id: RelayId, is_port_taken: bool) {
         let Some(relay) = &mut self.relay else { return };
@@ -54,8 +54,8 @@ impl StunServer {
         }
     }
 
-    /// Handles running out of file descriptors while opening a relay socket. Rejects the Allocate
-    /// request if no other allocation can be evicted.
+    /// Called when the process runs out of file descriptors while opening a relay socket. Rejects
+    /// the Allocate request if no other allocation can be evicted.
     pub(crate) fn out_of_descriptors(&mut self, now: Instant, id: RelayId) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(allocation) = relay.out_of_descriptors(now, id) {
@@ -71,13 +71,13 @@ impl StunServer {
         }
     }
 
-    /// Rejects the Allocate request of an allocation that could not get a port.
+    /// Rejects a pending Allocate request because no port is available.
     fn reject_out_of_ports(&mut self, allocation: &Allocation) {
         self.refused(Quota::Ports, allocation.credential.user(), allocation.tuple.client);
         self.reject_allocate(allocation, Quota::Ports.error());
     }
 
-    /// Counts a request that exceeded a quota, and records its user and source address.
+    /// Counts a request that exceeded a quota and records its user and source address.
     pub(super) fn refused(&mut self, quota: Quota, user: &str, source: SocketAddr) {
         self.counters.relay.refused.count(quota);
         self.last_refusal = Some(QuotaRefusal { quota, user: user.to_owned(), source });
@@ -213,8 +213,8 @@ impl AllocationTable {
 
     /// Handles an Allocate request for a 5-tuple that already has an allocation.
     ///
-    /// A retransmission gets the original response, as soon as that is ready. Any other request
-    /// fails with 437 (Allocation Mismatch).
+    /// A retransmission gets the original response once it is ready. Any other request fails with
+    /// 437 (Allocation Mismatch).
     fn handle_duplicate_allocate(
         &self,
         key: Key,
@@ -263,7 +263,7 @@ impl AllocationTable {
         match (family, additional) {
             (Some(_), Some(_)) => Err(TurnError::BadRequest),
             (None, Some(value)) => {
-                // The additional family must be IPv6, and cannot be combined with a reservation.
+                // The additional family must be IPv6 and cannot be combined with a reservation.
                 if read_family(value)? != Some(Family::V6) || parity == Parity::EvenWithNext {
                     return Err(TurnError::BadRequest);
                 }

@@ -1,9 +1,11 @@
 //! The relay's data path, which forwards packets between clients and peers.
 //!
-//! A packet travels from a client to a peer, from a peer to a client, or between two clients of
-//! this server without passing through a relay socket. Each entry point checks permissions and rate
-//! limits, and returns a [`Relay`] that describes where the driver should send the packet. If the
-//! packet is dropped, it returns `None` and counts the reason.
+//! A packet takes one of three paths: client to peer, peer to client, or client to client. The last
+//! applies when both ends are clients of this server, and it bypasses the relay sockets.
+//!
+//! Each entry point checks permissions and rate limits and returns a [`Relay`] that tells the I/O
+//! layer where to send the packet. If the packet is dropped, the entry point increments the
+//! matching drop counter and returns `None`.
 //!
 //! This code runs for every relayed packet, so it never allocates memory or copies the payload.
 
@@ -55,8 +57,9 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.no_channel);
         };
 
-        // The peer was checked when the channel was bound. But if it was another client's relayed
-        // address and that allocation is gone, it is now an ordinary port on this host.
+        // The peer was checked when the channel was bound, but that result can go stale. If the
+        // peer was another client's relayed address and that allocation has since been deleted, the
+        // address now refers to an ordinary port on this host.
         let is_still_valid = self.rules.is_relayed(peer) || !self.rules.is_relay_ip(peer.ip());
         if !is_still_valid && self.rules.judge(peer) == Peer::Forbidden {
             return drop_packet(&mut counters.dropped.forbidden);
@@ -102,7 +105,8 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.malformed);
         };
 
-        // A client may set DONT-FRAGMENT for any peer. It is ignored where it does not apply.
+        // A client may set DONT-FRAGMENT for any peer. The attribute is ignored where it does not
+        // apply.
         let applies = |allocation: &Allocation| allocation.obeys_dont_fragment(peer);
         let dont_fragment = dont_fragment && self.slab.get(key).is_some_and(applies);
 
@@ -115,7 +119,7 @@ impl AllocationTable {
         self.forward(now, key, peer, payload, dont_fragment, counters)
     }
 
-    /// Forwards a client's payload to a peer, after checking the permission and the rate limits.
+    /// Forwards a client's payload to a peer after checking the permission and the rate limits.
     fn forward<'a>(
         &mut self,
         now: Instant,
@@ -180,7 +184,7 @@ impl AllocationTable {
         Some(relay)
     }
 
-    /// Relays a datagram from a peer that arrived at a relay socket (RFC 8656, section 11.4).
+    /// Relays a datagram that a peer sent to a relay socket (RFC 8656, section 11.4).
     pub(crate) fn inbound<'a>(
         &mut self,
         now: Instant,
@@ -242,8 +246,8 @@ impl AllocationTable {
         let transport = allocation.transport;
         let FiveTuple { listener, local, client } = allocation.tuple;
 
-        // Sample before building the header. Otherwise the header would have to be copied to
-        // preserve it across this call.
+        // Sample the packet for offloading before building the header. Otherwise the header would
+        // have to be copied to preserve it across this call.
         if self.offloads.is_enabled() && allocation.is_sampled() {
             self.sample(now, key, Sample { peer, sender, len: payload.len() });
         }

@@ -1,8 +1,8 @@
 //! Evicts idle node allocations when the server runs out of ports, file descriptors or allocation
 //! quota.
 //!
-//! Evicting these is safe because a node allocates before it has any peers, and simply allocates
-//! again if it finds that its allocation is gone. Other clients keep their allocations for the
+//! Evicting them is safe: a node creates its allocation ahead of time, before it has any peers, and
+//! simply creates a new one if the old one is gone. Other clients keep their allocations for the
 //! granted lifetime, as RFC 8656 requires.
 
 use std::collections::BTreeMap;

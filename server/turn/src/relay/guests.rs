@@ -1,4 +1,4 @@
-//! Support for guests, which are other services that share this relay.
+//! Support for guests: other services that share this relay.
 //!
 //! Each guest has its own secret ([`crate::Secret::for_guest`]). Its allocations, byte counts and
 //! restrictions are tracked separately from those of other guests and of the service that owns the

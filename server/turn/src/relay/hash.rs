@@ -1,7 +1,8 @@
 //! Hash functions for the relay's tables.
 //!
-//! All of them are keyed, because clients choose their own addresses and usernames. The tables are
-//! never iterated, so the order of their entries does not affect behavior.
+//! All of them are keyed to resist hash flooding, since clients choose their own addresses and
+//! usernames. The tables are never iterated, so the order of their entries does not affect
+//! behavior.
 
 use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};

@@ -1,9 +1,9 @@
 //! Forwards ICMP errors about undeliverable relayed datagrams to the client (RFC 8656, section
 //! 11.5).
 //!
-//! ICMP messages are easy to forge, and the kernel only checks that a message quotes a datagram
-//! from the socket. A client therefore only receives errors about peers that it has a permission
-//! for, and only a few per second.
+//! ICMP messages are easy to forge, and the kernel only checks that the original datagram embedded
+//! in a message matches the socket. To limit abuse, a client only receives errors about peers it
+//! has a permission for, and at most a few per second.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -1,14 +1,14 @@
-//! Tracks which nodes the broker has introduced, and which may therefore exchange packets through
-//! the relay.
+//! Tracks which pairs of nodes may exchange packets through the relay. The broker allows this by
+//! *introducing* two nodes to each other.
 //!
-//! Nodes from different clusters can share a server, and must not be able to reach each other
-//! through it. Permissions cannot enforce this, because each client installs its own. A packet
+//! Nodes from different clusters can share a server but must not be able to reach each other
+//! through it. TURN permissions cannot enforce this, because each client installs its own. A packet
 //! between two of this server's relayed addresses therefore requires an introduction if either
-//! address belongs to a node. Clients with credentials from the operator only need permissions, as
-//! in standard TURN.
+//! address belongs to a node. Clients with operator-issued credentials only need permissions, as in
+//! standard TURN.
 //!
 //! An introduction is valid until the expiry time set by the broker, or until either node's session
-//! ends. Expired introductions are ignored, and are removed when the next introduction is added, so
+//! ends. Expired introductions are ignored and get pruned when the next introduction is added, so
 //! no timer is needed.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,27 +1,27 @@
 //! TURN mobility (RFC 8016), which lets a client keep its allocation when its address changes.
 //!
-//! A client opts in by including an empty MOBILITY-TICKET in its Allocate request, and receives a
+//! A client opts in by including an empty MOBILITY-TICKET in its Allocate request and receives a
 //! ticket in the response. When its NAT assigns a new port or it switches networks, it sends a
 //! Refresh request with the ticket from the new address, and the allocation moves there. The
 //! relayed addresses, permissions and channels are unchanged, so peers do not notice.
 //!
-//! A ticket identifies the allocation by its shard and key, and contains 64 random bits that were
-//! only ever sent to this client. Each ticket can be used once, and the response contains the next
-//! one. A ticket is not a substitute for credentials. The request must be signed by the user who
-//! created the allocation, using a nonce that was sent to the new address. After the move, the old
-//! address is treated like any unknown source.
+//! A ticket identifies the allocation by its shard and key. It also contains 64 random bits known
+//! only to the server and this client. Each ticket can be used once, and the response contains the
+//! next one. A ticket is not a substitute for credentials. The request must be signed by the user
+//! who created the allocation, using a nonce that was sent to the new address. After the move, the
+//! old address is treated like any unknown source.
 //!
 //! If the client retransmits the request because the response was lost, the allocation has already
 //! moved. The request is then handled as an ordinary Refresh, and the response contains the current
 //! ticket.
 //!
-//! The new address may belong to a different shard. That shard sends a [`Follow`] message to the
-//! shard in the ticket, and keeps no state while it waits. The other shard either hands over the
-//! allocation with its sockets or returns an error. If a message is lost, the worst case is that
-//! the allocation is lost with it and the client creates a new one.
+//! The new address may belong to a different shard. In that case, the new shard sends a [`Follow`]
+//! message to the shard named in the ticket and keeps no state while it waits. The old shard either
+//! hands over the allocation and its sockets or returns an error. If a message is lost, the worst
+//! case is that the allocation is lost with it and the client creates a new one.
 //!
-//! Mobility is not available on streams, where an allocation is deleted when its connection closes.
-//! Clients that request it there get error 405.
+//! Mobility is not available over TCP or TLS, where an allocation is deleted when its connection
+//! closes. Requesting it on those transports returns error 405.
 
 use std::fmt;
 use std::time::Instant;

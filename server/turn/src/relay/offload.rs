@@ -1,11 +1,11 @@
-//! Lets the driver relay busy channels itself, for example in the kernel, without calling the state
-//! machine for every packet.
+//! Lets the driver (the I/O layer) relay busy channels itself, for example in the kernel, without
+//! calling the state machine for every packet.
 //!
 //! The state machine still makes all decisions. When it sees traffic on a channel, it requests an
-//! [`Offload`] and grants an [`Allowance`], which consists of a short validity period and a number
-//! of bytes that are charged to all rate limits in advance. The driver reports how much it has
-//! relayed, and receives the next allowance. Any packet may still reach the state machine, which
-//! relays it as if the channel were not offloaded.
+//! [`Offload`] and grants an [`Allowance`], which is a short-lived byte budget charged to all rate
+//! limits in advance. The driver periodically reports how much it has relayed and receives a new
+//! allowance. Any packet may still reach the state machine, which relays it as if the channel were
+//! not offloaded.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

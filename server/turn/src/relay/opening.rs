@@ -1,9 +1,9 @@
-//! Selects the ports for a new allocation, and tracks the allocation until the driver has opened
+//! Selects the ports for a new allocation and tracks the allocation until the I/O layer has opened
 //! its sockets.
 //!
 //! The Allocate response is deferred until all sockets are open. If another process is using a
-//! port, the next one is tried, until no port is left that could be free. The number of attempts
-//! per call is limited, so that other clients' packets are not delayed.
+//! port, the next one is tried, and so on until there are no candidates left. The number of
+//! attempts per call is limited so that other clients' packets are not delayed.
 
 use std::time::{Duration, Instant};
 

@@ -3,11 +3,12 @@
 //! An unrestricted relay could be used to bypass any firewall that trusts the server's address.
 //! Addresses that are not globally routable, and this host's own addresses, are therefore forbidden
 //! unless the operator allows them. Addresses are normalized with [`addr::canonical`] first,
-//! because known bypasses of such rules have used a different notation for a forbidden address.
+//! because known bypasses of such rules work by writing a forbidden address in an alternative
+//! notation.
 //!
 //! The relay's own IP address is a special case. It hosts the relayed addresses of other clients,
-//! so clients must be able to create a permission for it. Its other ports, on which a media server
-//! might be listening, follow the rules for this host.
+//! so clients must be able to create a permission for it. All other ports on that IP address, where
+//! a media server might be listening, are subject to the same rules as this host's own addresses.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! Tracks which relay ports are free, and which shard owns each port in use.
+//! Tracks which relay ports are free and which shard owns each port in use.
 //!
 //! All shards take ports from one lock-free pool, so even a small range can be fully used no matter
-//! how clients are distributed across shards. Free ports are stored in a bitmap of 64-bit words.
-//! Finding one reads at most 1,024 words, even if only one port is left.
+//! how clients are distributed across shards. Free ports are stored in a bitmap of 64-bit words. A
+//! search for a free port reads at most 1,024 words, even if only one port is left.
 //!
 //! If a port cannot be opened because another process is using it, it is set aside so that later
 //! allocations skip it. It becomes available again after [`RETRY_NS`].

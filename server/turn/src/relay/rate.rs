@@ -3,8 +3,9 @@
 //! Each limit is stored as the time at which a leaky bucket would be empty. The per-allocation
 //! limit is a plain integer, while the others are shared by all shards. If the shared limits were
 //! charged for every packet, cores that relay for the same user would constantly contend for one
-//! cache line. Instead, bytes are purchased from them in advance, a few kilobytes at a time. A
-//! limit can be exceeded by at most the number of bytes that were purchased but not yet used.
+//! cache line. Instead, bytes are reserved from the shared limits in advance, a few kilobytes at a
+//! time. A limit can be exceeded by at most the number of bytes that have been reserved but not yet
+//! used.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

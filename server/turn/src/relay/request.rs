@@ -1,4 +1,4 @@
-//! Dispatches TURN requests, and handles Refresh, CreatePermission and ChannelBind.
+//! Dispatches TURN requests and handles Refresh, CreatePermission and ChannelBind.
 //!
 //! Requests have already been authenticated when they reach this module
 //! ([`StunServer::authenticated`]).

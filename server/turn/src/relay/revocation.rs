@@ -1,4 +1,4 @@
-//! Deletes allocations, and closes the streams that carry them, when their credentials are revoked.
+//! Deletes allocations whose credentials have been revoked and closes their TCP or TLS connections.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,12 +1,14 @@
 //! Messages that the shards of a relay send to each other.
 //!
-//! A client redeems a reserved port from a different source port than the one that made the
-//! reservation (RFC 8656, section 7.2), so its request often arrives at a different shard. The
-//! first byte of the token identifies the shard that holds the port, and the client's shard sends a
-//! claim to it. If the user matches, the holding shard hands over the socket, and the client's
-//! shard sends the response. Until then, the allocation exists without a port and counts toward the
-//! client's quotas. If the claim is rejected, or times out because a message was lost, the client
-//! gets error 508.
+//! A client can reserve a port with one Allocate request and claim it with a second (RFC 8656,
+//! section 7.2). The second request comes from a different source port, so it often arrives at a
+//! different shard. That shard uses the first byte of the reservation token to find the shard that
+//! holds the port, and sends it a claim. If both requests came from the same user, the holding
+//! shard hands over the socket and the claiming shard responds to the client.
+//!
+//! While the claim is pending, the allocation exists without a port and counts toward the client's
+//! quotas. If the claim is rejected, or times out because a message was lost, the client gets
+//! error 508.
 //!
 //! An allocation that moves to another shard with its client is handed over in the same way
 //! ([`crate::relay::mobility`]).

@@ -1,5 +1,5 @@
 //! The allocation table of one shard, with its timers and its queue of socket operations for the
-//! driver.
+//! I/O layer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;

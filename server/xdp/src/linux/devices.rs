@@ -1,5 +1,5 @@
-//! Keeps the XDP program attached to the network devices that have a relay address, and logs each
-//! change.
+//! Keeps the XDP program attached to the network devices that have a relay address and logs any
+//! change in status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -24,8 +24,8 @@ enum AttachError {
     )]
     NoDriver,
     #[error(
-        "the veth peer would drop the packets; run `ethtool -K OTHER_END gro on` (requires Linux 6.3 or \
-         later)"
+        "the veth peer would drop packets sent by XDP; run `ethtool -K OTHER_END gro on` (requires \
+         Linux 6.3 or later)"
     )]
     VethPeer,
     #[error("another XDP program is already attached")]

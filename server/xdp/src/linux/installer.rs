@@ -1,6 +1,6 @@
 //! The background thread that installs rules in the kernel and keeps their next hops up to date.
 //!
-//! It makes these system calls so that the shards never have to block on them.
+//! The system calls run on this thread so that the shards never block on them.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};

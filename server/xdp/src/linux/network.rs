@@ -1,6 +1,6 @@
 //! Queries the kernel for network devices, routes and neighbors (see `rtnetlink(7)`).
 //!
-//! Lookups return `None` both if the entry does not exist and if an error occurs.
+//! Lookups return `None` if the entry does not exist or an error occurs.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,6 +1,7 @@
 //! Reads ICMP errors about undeliverable datagrams from a socket's error queue.
 //!
-//! The kernel has already checked that each error quotes a datagram from this socket.
+//! The kernel has already checked that the original datagram embedded in each error was sent from
+//! this socket.
 
 use std::io::{self, IoSliceMut};
 use std::net::UdpSocket;

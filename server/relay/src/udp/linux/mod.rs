@@ -1,4 +1,4 @@
-//! The Linux implementation of the system calls that a shard uses.
+//! Linux-specific socket I/O for the shards.
 
 mod icmp;
 mod options;

@@ -3,15 +3,15 @@
 //! `sendmmsg` sends many datagrams in one system call. With GSO, datagrams to the same destination
 //! are passed as a single buffer, which the kernel splits into segments of equal size.
 //!
-//! Most of the time for relaying a packet is spent in the kernel, and most of that is a fixed cost
-//! per system call and per trip through the IP stack rather than a cost per byte. Datagrams that
-//! were received together are therefore sent together, sorted by destination. The order of
-//! datagrams to the same destination is preserved.
+//! Relaying a packet is dominated by kernel time, most of which is fixed overhead for each system
+//! call and each pass through the IP stack, not per-byte cost. To amortize this overhead, datagrams
+//! that were received together are sent together, sorted by destination. The order of datagrams to
+//! the same destination is preserved.
 //!
 //! If a listener is bound to a wildcard address, the `IP_PKTINFO` or `IPV6_PKTINFO` control message
-//! sets the response's source to the address that the request was sent to, because a NAT would drop
-//! it otherwise. The message does not specify an interface, so the routing table selects one, as it
-//! does for TCP and for sockets that are bound to a specific address.
+//! sets the response's source address to the one the request was sent to. A NAT would drop a
+//! response from any other address. The control message does not specify an interface, so the
+//! routing table selects one, as it does for TCP and for sockets bound to a specific address.
 
 use std::io::IoSlice;
 use std::net::{IpAddr, UdpSocket};

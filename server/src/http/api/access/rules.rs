@@ -1,4 +1,5 @@
-//! Endpoints for managing a cluster's access rules and for finding the rules that match two nodes.
+//! Endpoints for managing a cluster's access rules and for checking which rules apply between two
+//! nodes.
 
 mod query;
 mod schema;

@@ -1,6 +1,6 @@
 //! WebSocket transport for events. Each text frame contains one event envelope.
 //!
-//! The only messages that a client may send are pings, and pongs in reply to the server's pings.
+//! Clients may only send pings and reply to the server's pings.
 
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;

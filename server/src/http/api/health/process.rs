@@ -1,7 +1,8 @@
 //! Per-process endpoints of replicated servers: `/healthz`, `/readyz` and `/metrics`.
 //!
-//! The leader serves these endpoints as part of the REST API. A follower forwards client requests
-//! to the leader, which then queries that follower for the result (see
+//! The leader serves these endpoints as part of the REST API. A follower forwards these requests to
+//! the leader like any others. Because the response must describe the follower's own process, the
+//! leader then fetches it from that follower (see
 //! [`crate::http::api::servers::ask_forwarding_server`]). When there is no leader, each server
 //! handles these three endpoints itself and rejects all other requests.
 

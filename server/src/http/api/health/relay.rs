@@ -1,7 +1,7 @@
 //! Readiness check for the relay: the server creates two allocations and sends a datagram from one
 //! to the other.
 //!
-//! The allocations use a reserved user name, so they do not count toward any real user's quota. A
+//! The allocations use a reserved username, so they do not count toward any real user's quota. A
 //! relay that rejects the allocations because it is at capacity is still considered ready.
 
 use std::io;

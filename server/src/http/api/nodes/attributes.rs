@@ -16,8 +16,10 @@ pub(crate) struct Tag(String);
 
 pub(crate) fn parse(owner: Option<&str>, tags: &[Tag]) -> Result<Attributes, Problem> {
     if owner.is_some_and(|owner| !owner.is_ascii() && owner.chars().count() > MAX_OWNER_CHARS) {
-        let detail =
-            format!("owner: must be at most {MAX_OWNER_CHARS} characters long unless it is pure ASCII");
+        let detail = format!(
+            "owner: must be at most {MAX_OWNER_CHARS} characters long if it contains non-ASCII \
+                     characters"
+        );
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
     Attributes::new(owner.map(str::to_owned), tags.iter().map(|tag| tag.0.clone()).collect())

@@ -1,4 +1,4 @@
-//! Endpoints for listing leases and for forcibly releasing them.
+//! Endpoints for listing and force-releasing leases (named locks that expire unless renewed).
 
 use axum::Json;
 use axum::extract::State;

@@ -1,4 +1,6 @@
-//! Endpoint for listing the members of the cluster layer, based on their reports about each other.
+//! Endpoint for listing the nodes that run the cluster layer add-on.
+//!
+//! Each node's state is derived from what the other nodes report about it.
 
 use axum::Json;
 use axum::extract::State;

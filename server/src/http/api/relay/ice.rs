@@ -2,7 +2,7 @@
 //! 7064, RFC 7065).
 //!
 //! The URLs are not derived from the request's `Host` header, because a backend often reaches the
-//! server at an address that is not reachable for its users.
+//! server at an address that its users cannot reach.
 
 mod ranking;
 

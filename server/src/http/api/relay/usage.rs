@@ -1,4 +1,4 @@
-//! Endpoints that report relay usage per user and day, as JSON or CSV.
+//! Endpoints that report relay usage per user per day, as JSON or CSV.
 
 use std::sync::Arc;
 

@@ -27,7 +27,10 @@ pub(crate) async fn begin(
     if !app.links.linker.sites.is_remote(&app.service.seed(&cluster, &name)?) {
         return Err(Problem::new(
             ProblemCode::NotDrainable,
-            format!("cannot drain seed {name:?}: it is private, or points to this server or a replica"),
+            format!(
+                "cannot drain seed {name:?}: only public seeds running on a separate machine can \
+                     be drained"
+            ),
         ));
     }
     let row = app.service.drain_seed(UnixMs::now(), &actor, &cluster, &name, true).await?;

@@ -59,7 +59,7 @@ pub(crate) struct SeedRejection {
 
 /// The state of a cluster before a seed change.
 ///
-/// It must be captured before the change is committed, because nodes react immediately.
+/// This must be captured before the change is committed, because nodes react immediately.
 pub(super) struct Baseline {
     effective: EffectiveNetwork,
     /// The predicted admission result for each connected node if the effective network type
@@ -69,8 +69,8 @@ pub(super) struct Baseline {
 }
 
 impl Baseline {
-    /// Captures the cluster's current state, and queries the broker for what would happen to each
-    /// node under the opposite network type.
+    /// Captures the cluster's current state and asks the broker what would happen to each node if
+    /// the effective network type flipped.
     pub(super) async fn read(app: &App, cluster: &str) -> Result<Self, Problem> {
         let cluster = app.service.cluster(cluster)?;
         let effective = cluster.effective;
@@ -83,8 +83,8 @@ impl Baseline {
         let mut forecasts = app.broker.query(move |broker| broker.forecast(&cluster.name, opposite)).await?;
 
         if !app.keys.seed_identity.http.ip().is_loopback() {
-            // Nodes that are connected over loopback will be redirected to another address of the
-            // listener, so they do not count as rejected.
+            // If the server also listens on a non-loopback address, nodes connected over loopback
+            // will be redirected there, so they do not count as rejected.
             for forecast in &mut forecasts {
                 forecast.rejection.take_if(|code| *code == Code::LoopbackInPublicCluster);
             }
@@ -126,13 +126,13 @@ impl Baseline {
 }
 
 impl SeedEffect {
-    /// Adds a hint about hairpinning if the seed is not yet verified, because its address may
-    /// belong to a router that forwards to this server.
+    /// Adds a hint about hairpinning if the seed is not yet verified. The seed's address may belong
+    /// to a router that forwards traffic to this server.
     pub(super) fn with_advice_for(mut self, app: &App, seed: &SeedRow) -> Self {
         if seed.awaits_arrival() && !app.links.linker.sites.is_here(seed) {
             let host = &seed.addr.host;
             self.summary.push(format!(
-                "If {host} is forwarded to this server by a router that does not support hairpinning, the \
+                "If a router forwards {host} to this server and does not support hairpinning, the \
                  seed will not be marked as up until a node connects from outside. To avoid this delay, \
                  start the server with --external-ip {host}."
             ));
@@ -157,7 +157,7 @@ impl SeedRejection {
     }
 }
 
-/// Groups the nodes that will be rejected by error code.
+/// Collects the nodes that will be rejected, grouped by error code.
 fn group_rejections(forecasts: &[Forecast]) -> Vec<SeedRejection> {
     let mut by_code = BTreeMap::new();
     for forecast in forecasts {

@@ -1,4 +1,4 @@
-//! Endpoint that lets other servers verify that this server is the seed at a given address.
+//! Endpoint that lets other servers verify that a given seed address really belongs to this server.
 
 mod query;
 

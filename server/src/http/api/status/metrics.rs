@@ -1,6 +1,6 @@
 //! The `/metrics` endpoint.
 //!
-//! On the main listener, only requests from other machines require a token. The dedicated
+//! On the main listener, remote requests require a token, but local ones do not. The dedicated
 //! `--metrics` listener never requires one.
 
 use std::net::SocketAddr;

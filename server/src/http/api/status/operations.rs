@@ -185,8 +185,8 @@ async fn audit(
 async fn send_back<T: DeserializeOwned>(app: &App, via: &Via, path: &str) -> Result<T, Problem> {
     let reason = match crate::http::api::servers::ask_follower(app, via, path).await {
         Ok(Some(response)) => return Ok(response),
-        Ok(None) => "this server runs an older build that cannot reload or drain while it is a follower; \
-                     restart it instead"
+        Ok(None) => "this server is running an older build that cannot reload or drain while it is a \
+                     follower; restart it instead"
             .to_owned(),
         Err(error) => format!(
             "the leader received no confirmation from this follower ({error}); check the follower's log, \

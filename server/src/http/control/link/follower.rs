@@ -1,13 +1,13 @@
 //! The follower side of a control link, which keeps node connections open while the link is being
-//! replaced.
+//! reestablished.
 //!
-//! While there is no link, messages from a node are dropped. The node sends them again after its
+//! While the link is down, messages from a node are dropped. The node resends them after its
 //! connection has been resumed.
 //!
-//! After a failover, the new leader is busy admitting the nodes that were connected to the old
-//! leader and now have no server at all. Idle connections are therefore resumed slowly during that
-//! time. A connection gets priority if its node sends anything other than a keep-alive, or if a
-//! peer tries to connect to that node.
+//! After a failover, the new leader is busy admitting the nodes that were connected directly to the
+//! old leader and have lost their connection. To avoid competing with them, the follower resumes
+//! idle connections slowly. A connection gets priority if its node sends anything other than a
+//! keep-alive, or if a peer tries to connect to that node.
 
 mod keepalives;
 

@@ -5,8 +5,8 @@
 //! Resumption records are encoded as JSON so that servers running different Meetpoint versions can
 //! read them.
 //!
-//! An empty frame is a heartbeat. Heartbeats are needed because a firewall can drop its state for a
-//! link while the other connections between the two servers keep working.
+//! An empty frame is a heartbeat. Each link needs its own heartbeats because a stateful firewall
+//! can silently drop it even while other connections between the two servers keep working.
 
 use std::io;
 use std::net::SocketAddr;

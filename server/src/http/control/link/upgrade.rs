@@ -1,5 +1,5 @@
-//! A minimal HTTP server that upgrades control connections to WebSockets on the server that holds
-//! them.
+//! A minimal HTTP server that lets a replicated server upgrade its nodes' control connections to
+//! WebSockets locally.
 //!
 //! It does not handle any other kind of request.
 

@@ -3,9 +3,9 @@
 //! Messages from the broker are kept until the node acknowledges them.
 //!
 //! If a node simply stops polling, the broker's idle timeout applies, just as it does for a silent
-//! WebSocket. The node may be asleep, and that is what is reported to its peers. If the connection
-//! of a pending poll closes and the node does not poll again, the node is considered to have
-//! exited.
+//! WebSocket. Its peers are then told that it has gone silent and may just be asleep. By contrast,
+//! if the connection closes during a pending poll and the node does not poll again, the node is
+//! considered to have exited.
 
 use std::collections::VecDeque;
 use std::future::pending;

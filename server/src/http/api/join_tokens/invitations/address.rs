@@ -1,5 +1,5 @@
-//! Determines the server URL to put in an invitation, and the TLS key that the invited machine
-//! should pin.
+//! Determines the server URL to put in an invitation and the TLS key the invited machine should
+//! pin.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -1,9 +1,11 @@
 //! Handles periodic node traffic (pings, pongs and repeated STUN Binding requests) locally instead
 //! of forwarding it to the leader.
 //!
-//! A node treats a pong as evidence that the service as a whole is working. This server therefore
-//! only sends pings and pongs while it is receiving frames from the leader. The first ping that
-//! follows any other message is still forwarded to the leader.
+//! A node treats a pong as evidence that the service as a whole is working. For that reason, the
+//! follower only sends pings and pongs while it is hearing from the leader.
+//!
+//! One kind of ping is not answered locally: if a node has sent the broker a message since its last
+//! ping, its next ping is forwarded to the leader.
 
 use std::net::SocketAddr;
 use std::time::Duration;
