@@ -1,6 +1,6 @@
 //! Runs two nodes in one process: `alice` sends a message, and `bob` echoes it back.
 //!
-//! Start a server with `meetpoint serve`, and then run:
+//! Start a server with `meetpoint serve`, then run:
 //!
 //! ```text
 //! cargo run --example echo -- http://127.0.0.1:8080 "$(cat meetpoint-data/join-token)"

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Received files are saved in the working directory and named after the sender's node ID. For
-//! safety, the receiver never uses a name chosen by the sender as a path.
+//! safety, the receiver never lets the sender choose the file name.
 
 use std::env;
 use std::error::Error;

@@ -1,7 +1,7 @@
 //! Serves HTTP between two nodes, using an axum router and a hyper client.
 //!
 //! Comments mark the lines that differ from a regular TCP setup. Set `MEETPOINT_URL` and
-//! `MEETPOINT_JOIN_TOKEN` on two machines, and run one of these commands on each:
+//! `MEETPOINT_JOIN_TOKEN` on two machines, then run one of these commands on each:
 //!
 //! ```text
 //! cargo run --example http -- bob

@@ -10,7 +10,7 @@
 //!
 //! Here, `alice` shares the directory `films`. Next, `bob` downloads `holiday.mp4` into `copies`,
 //! after which other nodes can download it from either of them. Finally, `carol` downloads every
-//! file that is stored on too few nodes.
+//! under-replicated file.
 //!
 //! Each node saves its key in a file next to its directory, so it keeps its identity across
 //! restarts.

@@ -1,6 +1,7 @@
 //! Millisecond time helpers, and detection of system sleep and clock changes.
 //!
-//! Both are detected as a jump of the wall clock relative to the monotonic clock.
+//! Sleep and clock changes both show up as a jump in the wall clock relative to the monotonic
+//! clock.
 //!
 //! This module is public only so that `meetpoint-cluster` can use it.
 

@@ -570,7 +570,7 @@ impl Driver {
 
     /// The machine has slept, or its clock was set.
     fn clock_set(&mut self) {
-        tracing::info!("system resumed from sleep or clock changed; requesting server time");
+        tracing::info!("detected system sleep or a clock change; requesting server time");
         self.refresh_interfaces();
         self.feed(Input::ClockSet);
     }

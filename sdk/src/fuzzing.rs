@@ -1,6 +1,6 @@
 //! Entry points for fuzzing the parsers that handle untrusted network input.
 //!
-//! This module is not part of the public API, and changes along with the code that it exposes.
+//! This module is not part of the public API and changes along with the code it exposes.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -4,7 +4,7 @@
 //!
 //! Key files are PEM-encoded PKCS#8 version 1 (RFC 5958, RFC 8410). This is the format that
 //! `openssl genpkey -algorithm ed25519` writes, so operators can create, inspect and store keys
-//! with standard tools. A missing key file is created, and an existing one is never overwritten.
+//! with standard tools. The key file is created if it does not exist, but is never overwritten.
 //! Anyone who holds the key can impersonate the node, so a file that other users can access is
 //! rejected.
 

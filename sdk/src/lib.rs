@@ -4,15 +4,15 @@
 //! which joins a *cluster* through a rendezvous server that you host. Nodes in the same cluster can
 //! then connect to each other by name. Connections are direct when UDP hole punching succeeds, and
 //! go through the server's relay when it does not. In both cases, they are encrypted end to end and
-//! authenticated with the keys of the two nodes.
+//! authenticated with both nodes' keys.
 //!
 //! This crate requires a [Tokio](tokio) runtime with I/O and timers enabled.
 //!
 //! # Example
 //!
-//! To run these two programs, start a server with `meetpoint serve`, and set `JOIN_TOKEN` to the
-//! join token that it writes to its data directory. The first program joins the cluster as `bob`
-//! and echoes the messages that it receives:
+//! To run these two programs, start a server with `meetpoint serve` and set `JOIN_TOKEN` to the
+//! join token that the server writes to its data directory. The first program joins the cluster as
+//! `bob` and echoes every message it receives:
 //!
 //! ```no_run
 //! use meetpoint::{Connection, Node};
@@ -70,10 +70,10 @@
 //!
 //! # Nodes
 //!
-//! Use [`Node::builder`] to configure a node, and [`Builder::start`] to join a cluster. The node
-//! keeps a control connection to the server open in the background, and reconnects automatically if
-//! it is lost. [`Node::events`] reports changes, such as peers coming online or going offline. When
-//! you are done, call [`Node::leave`] to deliver any remaining data and shut down.
+//! Use [`Node::builder`] to configure a node and [`Builder::start`] to join a cluster. The node
+//! maintains a control connection to the server in the background and reconnects automatically if
+//! that connection drops. [`Node::events`] reports changes, such as peers coming online or going
+//! offline. When you are done, call [`Node::leave`] to deliver any remaining data and shut down.
 //!
 //! # Connections and streams
 //!
@@ -92,11 +92,13 @@
 //! # Coordinating nodes
 //!
 //! - A [`Room`] is a named group in which nodes can discover each other.
-//! - A [`Lease`] is a distributed lock that one node holds at a time.
+//! - A [`Lease`] is a distributed lock that only one node can hold at a time.
 //! - The [`logs`] module provides durable logs that all nodes read in the same order.
-//! - The [`directory`] module tracks which nodes store which blocks of data.
+//! - The [`directory`] module tracks which nodes store which *blocks* (named pieces of data, such
+//!   as files).
 //!
-//! The last two are add-ons. Their clients are linked into your program only if you use them.
+//! Logs and the directory are add-ons. Their clients are linked into your program only if you use
+//! them.
 //!
 //! # Cargo features
 //!
@@ -119,7 +121,7 @@
 //!
 //! - [`Builder`] documents all configuration options, and [`sources`] provides ways to discover
 //!   servers at run time.
-//! - [`StartError`] and [`ConnectError`] list the reasons why joining or connecting can fail.
+//! - [`StartError`] and [`ConnectError`] list the ways in which joining or connecting can fail.
 //!   [`Node::explain`] helps you find out why a connection is not direct.
 //! - The Meetpoint repository contains a guide to this crate in `docs/guides/sdk.md`, and complete
 //!   programs in `sdk/examples`.

@@ -40,8 +40,8 @@ pub(crate) mod text;
 
 /// A member of a cluster, which can connect to other members and accept connections from them.
 ///
-/// Create a node with [`Node::builder`]. It runs in the background on the Tokio runtime on which it
-/// was started, and reconnects automatically if it loses its connection to the server.
+/// Create a node with [`Node::builder`]. It runs in the background on the Tokio runtime that
+/// started it and reconnects automatically if it loses its connection to the server.
 ///
 /// `Node` is cheap to clone, and all clones refer to the same node.
 ///
@@ -49,7 +49,7 @@ pub(crate) mod text;
 ///
 /// Call [`Node::leave`] to shut down gracefully. The node also shuts down when its last clone is
 /// dropped, but in that case it does not notify the server. Each [`Stream`], [`Listener`] and
-/// `Connector` counts as a clone. Either way, open connections first
+/// `Connector` counts as a clone. Whether the node leaves or is dropped, open connections first
 /// [linger](crate::Builder::linger) to deliver the data that has already been written.
 ///
 /// After a drop, lingering normally happens in the background. However, if the node runs on a
@@ -144,7 +144,7 @@ impl Node {
         self.dialer().id
     }
 
-    /// Returns the name that this node started with.
+    /// Returns the name this node started with.
     ///
     /// This is the value given to [`Builder::name`] or, if the node joins with a
     /// [pass](crate::Builder::pass), the name assigned by its first pass. It never changes. If the
@@ -179,17 +179,18 @@ impl Node {
         membership.map_or_else(|| self.name().to_owned(), |membership| membership.certificate.name)
     }
 
-    /// Returns the name of the cluster that this node belongs to.
+    /// Returns the name of the cluster this node belongs to.
     #[must_use]
     pub fn cluster(&self) -> &str {
         self.context.cluster.as_str()
     }
 
-    /// Returns the cluster's configured network type and its current effective network.
+    /// Returns the cluster's configured network type and whether it is currently operating as
+    /// private or public.
     ///
-    /// The effective network of a `DYNAMIC` cluster is private until a public seed is registered.
-    /// Changes are reported by [`Event::ClusterChanged`]. Returns `None` if the node has not
-    /// received this information from the server yet.
+    /// A `DYNAMIC` cluster operates as private until a public seed (an address at which nodes can
+    /// reach the server) is registered. Changes are reported by [`Event::ClusterChanged`]. Returns
+    /// `None` if the node has not received this information from the server yet.
     ///
     /// [`Event::ClusterChanged`]: crate::Event::ClusterChanged
     #[must_use]
@@ -263,9 +264,9 @@ impl Node {
     /// single line of text.
     ///
     /// Store this value and pass it to [`Builder::membership`] on the next start. The node can then
-    /// join through a foreign server, which is any server other than the home server that holds the
+    /// join through servers other than the cluster's *home server*, which is the one that holds the
     /// cluster's registry. The value is not secret, because it is useless without this node's
-    /// private key. It is valid for one day, and is renewed automatically while the node is
+    /// private key. It is valid for one day and is renewed automatically while the node is
     /// connected to its home server.
     ///
     /// Returns `None` if the node joins with a [pass](crate::Builder::pass) or is subject to access
@@ -325,8 +326,7 @@ impl Node {
         self.commands().send(Command::Secrets(secrets)).await.map_err(ended)
     }
 
-    /// Returns the reason why this node is disconnected from the server, or `None` if it is
-    /// connected.
+    /// Returns the reason this node is disconnected from the server, or `None` if it is connected.
     ///
     /// The message describes the latest failure for each server that the node has tried. See also
     /// [`Event::Disconnected`].
@@ -359,8 +359,8 @@ impl Node {
     /// Returns the offset of the local clock from the server's clock, in milliseconds.
     ///
     /// The value is positive if the local clock is ahead, and negative if it is behind. It is
-    /// measured when the node joins, when its membership is renewed, and shortly after the system
-    /// clock changes. Returns `None` if the server's time is unknown.
+    /// measured when the node joins, when its membership certificate is renewed, and shortly after
+    /// the system clock changes. Returns `None` if the server's time is unknown.
     #[must_use]
     pub fn clock_ahead_ms(&self) -> Option<i64> {
         self.shared().clock_ahead_ms()
@@ -369,10 +369,10 @@ impl Node {
     /// Forgets the cluster's public key, so that the node can join a new cluster with the same
     /// name.
     ///
-    /// A node normally rejects a server that presents a different cluster key than before, which
-    /// happens when the server has lost its registry. The node then emits [`Event::Disconnected`]
-    /// with [`Code::BadSignature`]. Call this method if you want it to accept the new key. The call
-    /// has no effect while the node is connected to a server.
+    /// If a server loses its registry, the cluster is recreated with a new key. A node normally
+    /// rejects a server whose cluster key has changed and emits [`Event::Disconnected`] with
+    /// [`Code::BadSignature`]. Call this method if you want the node to accept the new key. The
+    /// call has no effect while the node is connected to a server.
     ///
     /// # Cancel safety
     ///
@@ -408,8 +408,8 @@ impl Node {
     /// Returns the URLs of the cluster's servers, as last reported by the server.
     ///
     /// The node falls back to these servers if it loses its current one. The list is empty if the
-    /// cluster has only one server. It is updated when the node joins, and whenever the home server
-    /// sends a new list.
+    /// cluster has only one server. It is updated when the node joins and whenever the [home
+    /// server](Node::membership) sends a new list.
     ///
     /// Store the list and pass it to [`Builder::known_servers`], so that the node can start even if
     /// its configured server is unavailable.
@@ -429,15 +429,15 @@ impl Node {
         self.shared().known_servers()
     }
 
-    /// Reports this node's view of the health of other members to the server.
+    /// Tells the server how this node sees the health of the other members.
     ///
     /// This method is intended for membership layers built on top of this crate, such as
     /// `meetpoint-cluster`. The server shows the reports from all members on its dashboard and at
     /// `GET /v1/clusters/{cluster}/members`.
     ///
-    /// Each report replaces the previous one, and is sent again automatically after a reconnect.
-    /// Each list in the report is truncated to 250 nodes. The call has no effect if the node has
-    /// shut down, or if the server is too old to support reports.
+    /// Each report replaces the previous one and is resent automatically after a reconnect. Each
+    /// list in the report is truncated to 250 nodes. The call has no effect if the node has shut
+    /// down, or if the server is too old to support reports.
     ///
     /// # Cancel safety
     ///
@@ -446,17 +446,16 @@ impl Node {
         let _ = self.commands().send(Command::Members(report)).await;
     }
 
-    /// Reports the services that this node offers, and the nodes that are using them, to the
-    /// server.
+    /// Tells the server which services this node offers and which nodes are using them.
     ///
     /// The server shows the offers on its dashboard and at `GET /v1/clusters/{cluster}/nodes`. They
-    /// are only information for the operator, and do not grant access to anything.
+    /// are purely informational and do not grant access to anything.
     ///
-    /// Each call replaces the previous offers, and they are sent again automatically after a
+    /// Each call replaces the previous offers. The current offers are resent automatically after a
     /// reconnect. Updates are sent at most once per second, so you can call this method on every
-    /// change. Entries that are not valid [node names](crate::Builder::name) are omitted, and at
-    /// most 64 offers and a total of 128 users are shown. The call has no effect if the node has
-    /// shut down, or if the server is too old to support offers.
+    /// change. Entries that are not valid [node names](crate::Builder::name) are omitted. At most
+    /// 64 offers are shown, with a total of 128 nodes using them. The call has no effect if the
+    /// node has shut down, or if the server is too old to support offers.
     ///
     /// # Cancel safety
     ///
@@ -481,7 +480,7 @@ impl Node {
     /// `GET /path`.
     ///
     /// Returns `None` unless the node is currently connected to its home server, because any other
-    /// server could replay the signed request there.
+    /// server could capture the signed request and replay it against the home server.
     #[doc(hidden)]
     pub async fn signed_request(&self, request: String) -> Option<Result<SignedRequest, OpenError>> {
         let (home, clock_ahead_ms) = (self.shared().home()?, self.clock_ahead_ms().unwrap_or_default());
@@ -551,7 +550,7 @@ impl Node {
         self.shared().subscribe()
     }
 
-    /// Returns the datagram counters of this node's sockets, accumulated since the node started.
+    /// Returns cumulative datagram counters for this node's sockets since the node started.
     ///
     /// For statistics about a single connection, use [`Connection::stats`].
     #[must_use]
@@ -589,7 +588,7 @@ impl Node {
     /// - [`ConnectError::Refused`] if the peer is offline or does not exist
     ///   ([`Code::PeerOffline`]), if no path to it was found ([`Code::NoPath`]), or if access rules
     ///   forbid the protocol ([`Code::AccessDenied`]). In a cluster with access rules, a peer that
-    ///   is offline or off limits is usually reported as [`Code::UnknownPeer`], so as not to reveal
+    ///   is offline or off limits is usually reported as [`Code::UnknownPeer`], to avoid revealing
     ///   whether it exists. The server can also reject the request with other codes.
     /// - [`ConnectError::Handshake`] if a path was found, but the QUIC handshake failed.
     /// - [`ConnectError::NodeEnded`] if this node has shut down.
@@ -699,9 +698,9 @@ impl Node {
     /// The node stays in the room until the returned [`Room`] is dropped. Room names follow the
     /// same rules as [node names](crate::Builder::name), but are case-sensitive.
     ///
-    /// If the node is not connected to its home server, this call waits until it is. If the node
-    /// joins with a [pass](crate::Builder::pass) that does not allow the room, it fetches a new
-    /// pass and tries once more.
+    /// If the node is not connected to its [home server](Node::membership), this call waits for
+    /// that connection. If the node joins with a [pass](crate::Builder::pass) that does not allow
+    /// the room, it fetches a new pass and tries once more.
     ///
     /// # Errors
     ///
@@ -714,7 +713,7 @@ impl Node {
     ///
     /// # Cancel safety
     ///
-    /// If this method is canceled after the node has entered the room, the node leaves it again.
+    /// If this method is canceled after the node has entered the room, the node leaves the room.
     ///
     /// # Examples
     ///
@@ -734,9 +733,9 @@ impl Node {
         self.room_with(name, BTreeMap::new()).await
     }
 
-    /// Enters a room like [`Node::room`], and shares metadata with the other members.
+    /// Enters a room like [`Node::room`] and shares metadata with the other members.
     ///
-    /// They receive it as [`RoomMember::metadata`]. The same limits apply as for
+    /// Other members see it in [`RoomMember::metadata`]. It has the same limits as
     /// [`Builder::metadata`].
     ///
     /// # Errors
@@ -746,7 +745,7 @@ impl Node {
     ///
     /// # Cancel safety
     ///
-    /// If this method is canceled after the node has entered the room, the node leaves it again.
+    /// If this method is canceled after the node has entered the room, the node leaves the room.
     ///
     /// # Examples
     ///
@@ -769,8 +768,8 @@ impl Node {
     /// Acquires a lease, waiting until it is available.
     ///
     /// A lease is a named lock that at most one node in the cluster holds at a time. Waiting nodes
-    /// acquire it in the order in which they requested it. The lease is renewed automatically until
-    /// the returned [`Lease`] is dropped. If this node crashes or is disconnected, another node can
+    /// acquire it in first-come, first-served order. The lease is renewed automatically until the
+    /// returned [`Lease`] is dropped. If this node crashes or is disconnected, another node can
     /// acquire the lease once `ttl` has elapsed.
     ///
     /// # Errors
@@ -844,7 +843,7 @@ impl Node {
         lease::take(self.dialer(), name, ttl, false).await
     }
 
-    /// Proposes a value for a cluster-wide decision, and returns the value that was chosen.
+    /// Proposes a value for a cluster-wide decision and returns the value that was chosen.
     ///
     /// A decision is a named value that can be written only once. The first value that any node
     /// proposes for `name` wins, and every caller receives that value. The server keeps a decision
@@ -887,12 +886,13 @@ impl Node {
         lease::decide(self.dialer().clone(), name, value, forget)
     }
 
-    /// Registers an application protocol, and returns a handle for opening and accepting its
+    /// Registers an application protocol and returns a handle for opening and accepting its
     /// connections.
     ///
-    /// Each protocol has its own connections, separate from those of other protocols and of
-    /// [`Node::connect`] and [`Node::accept`]. The node accepts connections for the protocol until
-    /// the returned [`Protocol`] and all of its clones are dropped.
+    /// Each protocol has its own connections, which are separate from other protocols' connections
+    /// and from those made with [`Node::connect`] and [`Node::accept`]. The node accepts
+    /// connections for the protocol until the returned [`Protocol`] and all of its clones are
+    /// dropped.
     ///
     /// `name` is used as the ALPN identifier (RFC 7301), so both peers must use the same one. It is
     /// a good idea to include a version, as in `chat/1`.

@@ -2,21 +2,21 @@
 //! (RFC 6886) or UPnP IGD.
 //!
 //! A single task maintains the mapping for as long as the agent wants one. The agent does not
-//! request a mapping in an effectively PRIVATE cluster, or if the node has a public address. All
-//! protocols are tried concurrently, but only one is used to create the mapping.
+//! request a mapping if the cluster is currently operating as PRIVATE or if the node has a public
+//! address. All three protocols are tried concurrently, but only one is used to create the mapping.
 //!
-//! The lease is renewed halfway through its lifetime, and the mapping is recreated immediately if
-//! the router loses it. The mapping is deleted when the node leaves, when the cluster becomes
-//! PRIVATE, or when the machine's router changes. If the router is unreachable at that point, the
-//! mapping expires with its lease.
+//! The mapping is renewed halfway through its lifetime and is recreated immediately if the router
+//! loses it. The mapping is deleted when the node leaves, when the cluster becomes PRIVATE, or when
+//! the machine switches to a different router. If the router is unreachable at that point, the
+//! mapping is left to expire.
 //!
-//! The router's response is not taken on trust. The server accepts a mapped address only if it sees
-//! the node at the same IP address, and classifies the node as reachable only after a dial-back has
-//! arrived through the mapping.
+//! The router's response is not trusted blindly. The server accepts a mapped address only if it
+//! sees the node at the same IP address. It classifies the node as reachable only after a test
+//! packet (a *dial-back*) has reached the node through the mapping.
 //!
-//! The protocols are implemented here rather than with `crab_nat`, which would add 13 dependencies,
-//! does not report router restarts, and opens its own sockets, bypassing the egress filter
-//! ([`crate::network::egress`]).
+//! The protocols are implemented here rather than with `crab_nat`. That crate would add 13
+//! dependencies and does not report router restarts. It also opens its own sockets, which would
+//! bypass the egress filter ([`crate::network::egress`]).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

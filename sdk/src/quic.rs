@@ -1,11 +1,11 @@
 //! QUIC connections between nodes, running on top of [`Mux`].
 //!
-//! The implementation is quinn, which provides TLS 1.3, prioritized streams, datagrams and
-//! congestion control, and works with custom sockets.
+//! This module is built on quinn, which works with custom sockets and provides TLS 1.3, prioritized
+//! streams, datagrams and congestion control.
 //!
 //! Both sides authenticate with raw public keys (RFC 7250). A node presents its Ed25519 key in
 //! place of a certificate, so there is nothing to issue, parse or renew. The connecting side
-//! accepts only the key of the peer that it meant to reach. The accepting side accepts the keys in
+//! accepts only the key of the peer it intended to reach. The accepting side accepts the keys in
 //! [`PeerAllowlist`], and only on a path that a connectivity check has verified for that key.
 //! Session resumption and early data are disabled, so every connection authenticates both keys.
 //!
@@ -14,9 +14,9 @@
 //! synthetic address are dropped.
 //!
 //! As a consequence, QUIC keeps its congestion window, round-trip estimate and MTU when the path
-//! changes. MTU discovery is therefore enabled only for connections that start on a [jumbo
-//! path](crate::socket::jumbo). If such a connection moves to another path, its large packets may
-//! be split into [pieces](crate::socket::pieces).
+//! changes. Since a larger MTU might not fit the next path, MTU discovery is enabled only for
+//! connections that start on a path that [supports jumbo frames](crate::socket::jumbo). If such a
+//! connection moves to another path, its large packets may be [fragmented](crate::socket::pieces).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! Server discovery from files, HTTP, DNS, the LAN, Consul, etcd and the environment.
 //!
-//! A *source* supplies a node with servers in addition to those that you configure directly. Add
-//! one with [`Builder::source`](crate::Builder::source), or implement [`SeedSource`] to write your
-//! own.
+//! A *source* supplies a node with servers in addition to those you configure directly. Add one
+//! with [`Builder::source`](crate::Builder::source), or implement [`SeedSource`] to write your own.
 //!
 //! All sources run concurrently for the lifetime of the node. The node connects to the first server
 //! that is discovered and remembers the others. While it is disconnected, it uses whichever server
@@ -11,11 +10,10 @@
 //! # Security
 //!
 //! Discovered servers are not trusted automatically. Like any other server, they must authenticate,
-//! for example with a key that matches a fingerprint given to the node, or with a certificate from
-//! a public certificate authority.
+//! for example with a key that matches a pinned fingerprint or with a certificate from a public CA.
 //!
-//! A source can supply fingerprints only if third parties cannot tamper with it. This applies to
-//! files, the environment and lists fetched over HTTPS. It does not apply to LAN discovery, because
+//! A source can supply fingerprints only if third parties cannot tamper with it. Files, the
+//! environment and lists fetched over HTTPS meet this requirement. LAN discovery does not, because
 //! any machine on the LAN can send an announcement.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,8 +2,8 @@
 //!
 //! Each stream is a QUIC connection with the protocol `meetpoint-stream/1/SERVICE`. Both sides open
 //! a unidirectional QUIC stream on it, so either side can send first. When a side stops reading or
-//! closes the connection, it uses the number of bytes that it has read as the error code. This lets
-//! the other side distinguish a clean close from data loss.
+//! closes the connection, it sends the number of bytes it has read as the QUIC error code. This
+//! lets the other side distinguish a clean close from data loss.
 
 use std::io;
 use std::time::Duration;
@@ -69,7 +69,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Waits for the next incoming stream, and returns it together with the peer's identity.
+    /// Waits for the next incoming stream and returns it together with the peer's identity.
     ///
     /// Up to 1,024 streams can be waiting to be accepted.
     ///
@@ -165,7 +165,7 @@ impl Node {
     /// Opens a byte stream to a service on a peer.
     ///
     /// This is the equivalent of [`TcpStream::connect`]. You can specify the peer by name or by ID.
-    /// It must be online, and must have called [`Node::listen`] with the same service name.
+    /// It must be online and must have called [`Node::listen`] with the same service name.
     ///
     /// # Errors
     ///

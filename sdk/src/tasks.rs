@@ -1,4 +1,5 @@
-//! Supervises the background tasks of a node or cluster member, which is called their *owner*.
+//! Supervises background tasks on behalf of their *owner*, which is either a node or a
+//! `meetpoint-cluster` member.
 //!
 //! This module is public only for `meetpoint-cluster` and the language bindings.
 //!
@@ -8,8 +9,8 @@
 //! | [`Tasks::spawn`] | The owner shuts down | Nothing happens |
 //! | [`Tasks::spawn_isolated`] | The panic is logged | Nothing happens |
 //!
-//! This module only logs and records a failure. The owner's driver waits for failures in
-//! [`Tasks::supervise`], and then notifies the application and shuts down.
+//! This module only logs and records failures. The owner's driver waits for them in
+//! [`Tasks::supervise`], then notifies the application and shuts down.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;

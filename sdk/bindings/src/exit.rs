@@ -1,7 +1,7 @@
 //! Gracefully shuts down any nodes that are still running when the process exits.
 //!
 //! With TCP, the kernel keeps sending buffered data after the process has exited. QUIC runs in user
-//! space, so a node has to finish sending its data before the exit.
+//! space, so a node has to finish sending before the process exits.
 
 use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
 

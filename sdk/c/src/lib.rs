@@ -3,12 +3,12 @@
 //! The user-facing API documentation is in `meetpoint.h`.
 //!
 //! Exported functions take `Option<&T>` and `Option<Box<T>>` arguments. These have the same ABI as
-//! C pointers, and allow null checks without unsafe code. Fallible functions run inside
+//! C pointers and allow null checks without unsafe code. Fallible functions run inside
 //! [`ffi::enter`], which records errors for `meetpoint_error_text` and prevents panics from
 //! unwinding into C.
 //!
-//! The API deliberately avoids callbacks, except for fetching passes (JWTs). To wait for several
-//! things concurrently, an application uses multiple threads.
+//! The API deliberately avoids callbacks, except for fetching passes (JWTs). Calls block, so an
+//! application that needs to wait on several operations at once should use multiple threads.
 
 mod connection;
 mod error;

@@ -1,5 +1,5 @@
-//! The C API for generating in-memory node keys, and for fetching passes (JWTs) through an
-//! application callback.
+//! The C API for generating in-memory node keys and fetching passes (JWTs) through an application
+//! callback.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The C API for rooms and their members.
+//! The C API for rooms, which are named groups in which nodes can discover each other.
 
 use std::collections::BTreeMap;
 use std::ffi::{CString, c_char, c_int};

@@ -1,6 +1,6 @@
 //! Cancel-safe queues for incoming connections, streams, data and events.
 //!
-//! `asyncio` can cancel a task after the future that it is awaiting has completed, in which case
+//! `asyncio` can cancel a task after the future it is awaiting has already completed, in which case
 //! the result is lost. To avoid this, the future only signals that an item is available. The item
 //! stays in the queue until Python calls [`Arrivals::take`]. That call is synchronous, so the task
 //! cannot be canceled before it receives the item.

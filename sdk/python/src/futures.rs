@@ -1,4 +1,4 @@
-//! Converts Rust futures to `asyncio` futures, and Rust errors to Python exceptions.
+//! Converts Rust futures to `asyncio` futures and Rust errors to Python exceptions.
 
 use std::convert::Infallible;
 use std::fmt::Display;

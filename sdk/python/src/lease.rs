@@ -1,4 +1,5 @@
-//! Python bindings for leases, which are named locks that one node in a cluster can hold at a time.
+//! Python bindings for leases, which are named locks held by at most one node in a cluster at a
+//! time.
 
 use meetpoint::LeaseError;
 use pyo3::prelude::*;

@@ -1,4 +1,4 @@
-//! The native implementation of `meetpoint.logs`.
+//! The native implementation of `meetpoint.logs`, the client for durable, ordered logs.
 //!
 //! The `readers` module reads logs, either individually or in a consumer group. The `settings`
 //! module converts settings and log state between Python and Rust.

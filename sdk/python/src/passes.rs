@@ -1,5 +1,5 @@
-//! Python bindings for generating in-memory node keys, and for fetching passes (JWTs) through a
-//! Python callback.
+//! Python bindings for generating in-memory node keys and fetching passes (JWTs) through a Python
+//! callback.
 
 use std::sync::Arc;
 

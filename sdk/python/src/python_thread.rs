@@ -2,9 +2,11 @@
 //! loops.
 //!
 //! Tokio worker threads never call into Python, because they would block while waiting for the GIL.
-//! In addition, calling into the interpreter after it has been finalized crashes the process, so
-//! this thread is stopped before finalization. The `pyo3-async-runtimes` crate is not used because
-//! it crashes if the program exits while a task is still pending.
+//! Calling into the interpreter after it has been finalized would crash the process, so this thread
+//! is stopped before finalization.
+//!
+//! This module replaces the `pyo3-async-runtimes` crate, which crashes if the program exits while a
+//! task is still pending.
 
 use std::io;
 use std::iter::once;

@@ -38,7 +38,7 @@ use client::Client;
 pub use error::LogError;
 use error::unexpected;
 pub use group::{Group, Job};
-#[expect(deprecated, reason = "released programs use this name")]
+#[expect(deprecated, reason = "kept for backward compatibility")]
 pub use meetpoint_proto::logs::Aside;
 pub use meetpoint_proto::logs::{DeadLetter, GroupInfo, Limit, LogInfo, MAX_PAYLOAD_LEN, Refusal, Start};
 pub use reader::{Entry, Reader};

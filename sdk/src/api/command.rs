@@ -26,7 +26,7 @@ pub(crate) enum Command {
     ProbeServer,
     /// Adds a server by URL.
     Server(String),
-    /// Reports this node's view of the members of the cluster layer.
+    /// Reports this node's view of the other members, on behalf of `meetpoint-cluster`.
     Members(MemberReport),
     /// Reports the services that this node offers.
     Offers(Vec<Offer>),
@@ -36,15 +36,15 @@ pub(crate) enum Command {
     Power(Power),
     /// Queries whether the node is dormant.
     IsDormant(oneshot::Sender<bool>),
-    /// Acquires a lease. `lease` is the ID by which later commands refer to it.
+    /// Acquires a lease. `lease` is the ID that later commands use to refer to it.
     TakeLease { lease: u32, wish: LeaseWish, reply: LeaseReply },
-    /// Proposes a value for a decision.
+    /// Proposes a value for a decision (a named, write-once value).
     Decide { lease: u32, wish: LeaseWish, reply: DecisionReply },
     /// Stores state with a lease.
     WriteLease { lease: u32, state: Vec<u8>, reply: WriteReply },
     /// Cancels a pending lease request.
     EndLease { lease: u32 },
-    /// Enters a room, and stays in it until the `Room` handle is dropped.
+    /// Enters a room and stays in it until the `Room` handle is dropped.
     EnterRoom { writer: RoomWriter, metadata: BTreeMap<String, String> },
     /// Leaves the cluster.
     Leave,

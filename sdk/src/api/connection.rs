@@ -27,9 +27,9 @@ use crate::socket::paths::PathTable;
 ///
 /// # Closing
 ///
-/// The connection stays open as long as you hold a clone of it or one of its streams. Once they are
-/// all dropped, it [waits](crate::Builder::linger) for the peer to acknowledge the data that has
-/// been written, and then closes. It also closes when its node shuts down, or when you call
+/// The connection stays open as long as you hold a `Connection` handle or one of its streams. Once
+/// they have all been dropped, it [waits](crate::Builder::linger) for the peer to acknowledge any
+/// outstanding data and then closes. It also closes when its node shuts down, or when you call
 /// [`Connection::close`] or [`Connection::close_gracefully`]. Streams and datagrams that arrived
 /// before it closed can still be accepted and read.
 ///
@@ -115,7 +115,7 @@ impl Connection {
         self.local
     }
 
-    /// Returns the ID of the peer, which is the public key that it authenticated with.
+    /// Returns the ID of the peer, which is the public key it authenticated with.
     ///
     /// # Examples
     ///
@@ -198,7 +198,7 @@ impl Connection {
         self.state.attributes.owner.as_deref()
     }
 
-    /// Returns the tags that the peer had when the connection was opened.
+    /// Returns the tags the peer had when the connection was opened.
     ///
     /// Like the [owner](Connection::peer_owner), tags are provided by the server, so the peer
     /// cannot forge them.
@@ -238,10 +238,10 @@ impl Connection {
         self.state.permit.borrow().outbound.contains(action)
     }
 
-    /// Waits until the peer is not allowed to perform `action` on this node.
+    /// Waits until the peer is no longer allowed to perform `action` on this node.
     ///
-    /// Returns immediately if [`Connection::peer_may`] is already `false`. This method does not
-    /// return just because the connection closes, so you may want to combine it with
+    /// Returns immediately if [`Connection::peer_may`] is already `false`. Closing the connection
+    /// does not cause this method to return, so you may want to `select!` on it together with
     /// [`Connection::closed`].
     ///
     /// # Cancel safety
@@ -270,8 +270,8 @@ impl Connection {
 
     /// Returns a watch channel that holds the connection's current path.
     ///
-    /// The channel is updated whenever the path changes. While there is no path, it holds the most
-    /// recent one. Use [`Connection::has_path`] to check for that case.
+    /// The channel is updated whenever the path changes. If the path is lost, the channel keeps its
+    /// last value. Use [`Connection::has_path`] to check whether there is currently a path.
     ///
     /// # Examples
     ///
@@ -478,7 +478,7 @@ impl Connection {
     ///
     /// Datagrams may be lost or arrive out of order, and should be no larger than
     /// [`Connection::max_datagram_size`]. This method never blocks. If the path is congested, the
-    /// datagram is queued, and it is dropped if it cannot be sent within
+    /// datagram is queued and then dropped if it cannot be sent within
     /// [`Builder::datagram_max_age`].
     ///
     /// # Errors
@@ -632,7 +632,7 @@ impl Connection {
         self.state.ended.cancelled().await;
     }
 
-    /// Returns the reason why this side closed the connection.
+    /// Returns the reason this side closed the connection.
     ///
     /// [`ConnectionError::LocallyClosed`] does not include a cause, so this method provides one,
     /// such as "all paths to the peer were lost" or "the node was dropped". Returns `None` if the
@@ -656,7 +656,7 @@ impl Connection {
         self.state.local_close_reason()
     }
 
-    /// Returns the reason why the connection was closed, or `None` if it is still open.
+    /// Returns the reason the connection was closed, or `None` if it is still open.
     ///
     /// # Examples
     ///
@@ -674,7 +674,7 @@ impl Connection {
         self.state.quic.close_reason()
     }
 
-    /// Waits until the connection is closed, and returns the reason.
+    /// Waits until the connection is closed and returns the reason.
     ///
     /// # Cancel safety
     ///

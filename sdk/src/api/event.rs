@@ -21,8 +21,8 @@ use crate::tasks::TaskFailure;
 /// A change in the state of a node or one of its peers.
 ///
 /// Use [`Node::events`] to subscribe to events. [`Event::Rejected`], [`Event::GivenUp`],
-/// [`Event::TaskFailed`] and [`Event::Left`] are final. After one of them, the node has shut down
-/// and cannot be restarted.
+/// [`Event::TaskFailed`] and [`Event::Left`] are final. Each of them means that the node has shut
+/// down and cannot be restarted.
 ///
 /// [`Node::events`]: crate::Node::events
 #[derive(Debug, Clone, PartialEq)]
@@ -36,24 +36,25 @@ pub enum Event {
         cluster: String,
         /// The configured network type of the cluster.
         kind: ClusterNetwork,
-        /// Whether the cluster is currently operating as a private or a public one.
+        /// Whether the cluster is currently operating as private or public.
         effective: EffectiveNetwork,
         /// `true` if the node was already a member and has rejoined. When replicated servers elect
         /// a new leader, the node can rejoin without a preceding [`Event::Disconnected`].
         again: bool,
-        /// The URL or seed address of the server that admitted the node, as it was specified.
+        /// The URL or seed address of the server that admitted the node, exactly as it was given.
         server: String,
     },
     /// The server determined how the node can be reached.
     ///
     /// This event is emitted again whenever [`Classification::reachability`] changes.
     Classified(Classification),
-    /// The cluster changed from effectively private to effectively public, or the reverse.
+    /// The cluster changed from effectively private to effectively public, or vice versa.
     ///
-    /// The server checks all members against its admission rules again. A node that no longer
-    /// qualifies has one minute to do so, and otherwise receives [`Event::Rejected`].
+    /// The server rechecks all members against its admission rules. A node that no longer meets
+    /// them has a one-minute grace period. If it still does not meet them after that, it receives
+    /// [`Event::Rejected`].
     ClusterChanged {
-        /// Whether the cluster is now operating as a private or a public one.
+        /// Whether the cluster is now operating as private or public.
         effective: EffectiveNetwork,
     },
     /// The node discovered how its NAT behaves.
@@ -73,7 +74,7 @@ pub enum Event {
     ///
     /// [`Node::server_error`]: crate::Node::server_error
     Disconnected {
-        /// The reason that the server gave for closing the connection, if any.
+        /// The reason the server gave for closing the connection, if any.
         refusal: Option<Refusal>,
         /// The delay before the next connection attempt.
         retry_in: Duration,

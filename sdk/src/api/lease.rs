@@ -15,8 +15,7 @@ use super::command::{Command, Granted, Hold};
 use super::protocol::Dialer;
 use crate::clock::millis;
 
-/// A named lock that this node holds, and that no other node in the cluster can hold at the same
-/// time.
+/// A named, cluster-wide lock that this node holds exclusively.
 ///
 /// Acquire a lease with [`Node::lease`] or [`Node::try_lease`]. It is renewed automatically,
 /// including after a reconnect, and is released when this value is dropped. If the server is
@@ -67,7 +66,7 @@ pub enum LeaseError {
     /// The name of the lease or decision is invalid.
     #[error("invalid lease name: {0}")]
     Name(NameError),
-    /// The time to live is not between one second and one hour.
+    /// The time to live (TTL) is not between one second and one hour.
     #[error("invalid lease TTL: must be between 1 second and 1 hour")]
     Ttl,
     /// The state passed to [`Lease::write`] is larger than 4 KiB.
@@ -154,7 +153,7 @@ pub(crate) async fn take(
     Ok(Lease { name, token, state, lost, commands: commands.clone(), hold })
 }
 
-/// Proposes a value for a decision, and returns the value that was chosen.
+/// Proposes a value for a decision and returns the value that was chosen.
 pub(crate) fn decide(
     dialer: Dialer,
     name: &str,
@@ -185,7 +184,7 @@ impl Lease {
         self.name.as_str()
     }
 
-    /// Returns the fencing token, which is higher than that of every previous holder.
+    /// Returns the fencing token, which is higher than any previous holder's token.
     #[must_use]
     pub fn token(&self) -> u64 {
         self.token
@@ -204,7 +203,8 @@ impl Lease {
     ///
     /// This happens if the lease cannot be renewed, if the operator revokes it with
     /// `meetpoint leases break`, or if the node shuts down. Unless the operator revoked the lease,
-    /// you have one tenth of its time to live to stop your work before another node can acquire it.
+    /// another node cannot acquire it for one tenth of its TTL, which gives you time to stop your
+    /// work.
     ///
     /// # Cancel safety
     ///
@@ -268,7 +268,7 @@ impl Lease {
         Ok(())
     }
 
-    /// Releases the lease, and waits until the server confirms this or the lease expires.
+    /// Releases the lease and waits until the server confirms the release or the lease expires.
     ///
     /// Dropping the lease also releases it, but does not wait.
     ///

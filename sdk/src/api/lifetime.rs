@@ -1,19 +1,22 @@
-//! Manages the lifetime of connections, and defines what each handle keeps alive.
+//! Manages the lifetime of connections and defines what each handle keeps alive.
 //!
 //! - A `Node` keeps the driver, the sockets and the default protocol alive.
 //! - A `Stream`, `Listener` or `Connector` holds a `Node`, and a `Stream` also holds its
-//!   connection. If the node shuts down anyway, their operations fail with the reason.
-//! - A `Protocol` keeps its name registered, and holds the connections that are waiting to be
+//!   connection. If the node shuts down while these handles still exist, their operations fail with
+//!   the shutdown reason.
+//! - A `Protocol` keeps its name registered and holds the connections that are waiting to be
 //!   accepted. After the node shuts down, `accept` returns `None` and `connect` fails.
 //! - A `Connection`, `SendStream`, `RecvStream` or `WebRtcConn` keeps its connection open. After
-//!   the node shuts down, received data can still be read, and then operations fail.
+//!   the node shuts down, data that was already received can still be read, after which operations
+//!   fail.
 //! - A `Lease`, `Room`, `Events`, `Directory` or `Logs` keeps nothing alive. After the node shuts
-//!   down, it reports the end of its stream or an error.
+//!   down, these handles return end-of-stream or an error.
 //!
 //! Each established connection has a [`Supervisor`] task, which keeps the path to the peer in use.
-//! The supervisor closes the connection immediately if the peer is lost or its permit no longer
-//! allows the connection. It closes the connection after [lingering](crate::quic::linger) if the
-//! application drops the last handle or closes it gracefully, or if the node leaves or is dropped.
+//! The supervisor closes the connection immediately if the peer is lost or access rules no longer
+//! allow the connection. If the application drops the last handle or requests a graceful close, or
+//! if the node leaves or is dropped, the connection first [lingers](crate::quic::linger) to deliver
+//! any outstanding data.
 //!
 //! Connections do not linger after `Connection::close`, or when the node is rejected or fails. The
 //! node's sockets close when the driver exits, regardless of any remaining handles.
@@ -86,7 +89,7 @@ impl Connections {
         self.supervisors.close();
     }
 
-    /// Returns the reason why the node is shutting down, or `None` if it is still running.
+    /// Returns the reason the node is shutting down, or `None` if it is still running.
     pub(crate) fn end_reason(&self) -> Option<&str> {
         self.end_reason.get().map(String::as_str)
     }

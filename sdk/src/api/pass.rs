@@ -21,9 +21,9 @@ pub(crate) const NO_ANSWER: &str = "the backend did not respond in time";
 /// [`Builder::pass`]: crate::Builder::pass
 pub(crate) type Backend = Arc<dyn Fn(NodeId) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
-/// Calls the backend once, and logs the error if the call fails.
+/// Calls the backend once and logs the error if the call fails.
 pub(crate) async fn fetch(backend: &Backend, key: NodeId) -> Result<Pass, String> {
-    // The mutex keeps this future `Sync`, like that of `Builder::start`.
+    // The mutex makes this future `Sync`, like the one returned by `Builder::start`.
     let mut call = Mutex::new(backend(key));
     let answer = timeout(FETCH_TIMEOUT, poll_fn(move |cx| call.get_mut().as_mut().poll(cx))).await;
     let pass = answer.unwrap_or_else(|_| Err(NO_ANSWER.to_owned())).and_then(|text| parse(trim(&text)));

@@ -12,7 +12,7 @@ use meetpoint_proto::NodeId;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PathInfo {
-    /// Whether the path is direct, relayed or a detour.
+    /// Whether the path is direct, relayed or a [`Detour`] through another node.
     pub kind: PathKind,
     /// The address from which the peer's packets arrive.
     ///
@@ -26,7 +26,7 @@ pub struct PathInfo {
     ///
     /// This is measured from the `connect` call to the first verified packet, and excludes any time
     /// spent waiting for the peer to come online. On the accepting side, it is measured from the
-    /// moment that the server introduced the two nodes.
+    /// moment the server introduced the two nodes.
     pub elapsed: Duration,
     /// Details of the detour, if the path is a [`PathKind::Detour`].
     pub detour: Option<Detour>,

@@ -1,4 +1,7 @@
-//! Enforces a peer's permit on connections.
+//! Enforces access rules on connections.
+//!
+//! The server sends a *permit* for each peer, which lists the actions that the two nodes may
+//! perform on each other. A connection stays open only as long as the permit allows it.
 //!
 //! Streams, datagrams and WebRTC flows need no separate checks, because they close together with
 //! their connection.
@@ -18,8 +21,8 @@ pub(super) enum Direction {
     Outbound,
 }
 
-/// Returns `true` if the permit allows the connection. The offer and cluster protocols perform
-/// their own checks for individual offers and operations.
+/// Returns `true` if the permit allows the connection. The protocols for offers (shared services)
+/// and for the cluster add-on perform their own checks on individual offers and operations.
 pub(super) fn allows(permit: &Permit, direction: Direction, protocol: &str) -> bool {
     let allowed = match direction {
         Direction::Inbound => &permit.inbound,

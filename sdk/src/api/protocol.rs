@@ -1,18 +1,19 @@
 //! Named application protocols, each with its own connections.
 //!
-//! All protocols between two nodes share one path, so NAT mappings and consent checks are not
-//! duplicated. On that path, each connection is a separate QUIC connection, so that a bulk transfer
-//! does not delay other protocols.
+//! All protocols between two nodes share one path, which avoids duplicate NAT mappings and consent
+//! checks. Each protocol opens its own QUIC connections over that path, so a bulk transfer on one
+//! protocol does not delay the others.
 //!
-//! This was measured on a 20 Mbit/s link with a round-trip time of 40 ms. While one protocol
-//! transfers data on five streams, a 100-byte message makes a round trip in 73 ms on a separate
-//! connection. On the same connection, it takes 430 ms even with a higher priority, because the
-//! streams share the congestion window, the send buffer and flow control. Each additional
-//! connection costs a handshake of one round trip, 63 KiB of memory at each end, and a keepalive
+//! The benefit was measured on a 20 Mbit/s link with a 40 ms round-trip time, during a bulk
+//! transfer on five streams. A 100-byte message had a round-trip time of 73 ms on a separate
+//! connection. On the transfer's own connection, it took 430 ms even at a higher priority, because
+//! all streams share the congestion window, the send buffer and flow control. Each additional
+//! connection costs one round trip for the handshake, 63 KiB of memory at each end, and a keepalive
 //! every 100 seconds.
 //!
-//! This design is also compatible with older nodes, which reject a handshake for an unknown
-//! protocol (ALPN) with a distinct error, [`HandshakeError::ProtocolNotAccepted`].
+//! This design is also compatible with older nodes, which reject the handshake if they do not
+//! recognize the protocol's ALPN identifier. The caller gets a distinct error in that case,
+//! [`HandshakeError::ProtocolNotAccepted`].
 //!
 //! There are deliberately no priorities between protocols. Streams within one connection can be
 //! prioritized with `SendStream::set_priority`.
@@ -49,8 +50,8 @@ use crate::tasks::{SyncBoxFuture, Tasks};
 use crate::trace::Span;
 
 /// How many times `connect_when_present` retries a failed handshake. A peer that is shutting down
-/// rejects new connections, but appears online until it has notified the server, so the failure may
-/// come from a session that is about to close.
+/// rejects new connections, but still appears online until it has notified the server. A failed
+/// handshake may just mean that the peer is about to go offline.
 const MAX_HANDSHAKE_RETRIES: u32 = 30;
 const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -170,7 +171,7 @@ impl Protocol {
     ///
     /// Use [`Connection::peer`] or [`Connection::peer_name`] to identify the peer. Up to 64
     /// connections can be waiting to be accepted. While that queue is full, new connections are
-    /// closed with a reason that says so.
+    /// closed, and the close reason tells the peer that this node is busy.
     ///
     /// # Cancel safety
     ///
@@ -348,7 +349,8 @@ impl Dialer {
             let mut has_left = false;
             let watching = async {
                 departure(self.shared.subscribe(), trim(&peer.0)).await;
-                // Keep trying, because a peer that has only lost its server may still respond.
+                // Keep trying, because the peer may have only lost its server connection and can
+                // still respond.
                 has_left = true;
                 pending().await
             };
@@ -379,7 +381,7 @@ impl Dialer {
         span: &Span,
     ) -> Result<Connection, ConnectError> {
         let (reply, answer) = oneshot::channel();
-        // Older servers match names case-sensitively, so use the peer's registered spelling.
+        // Older servers match names case-sensitively, so use the casing that the peer registered.
         let word = self.shared.spelling(trim(&peer.0));
         let _traced = self.shared.traced_connects.note(&word, span);
         let command = Command::Connect { peer: word.clone(), wait, reply };
@@ -399,7 +401,7 @@ impl Dialer {
         self.connection(Direction::Outbound, protocol, peer, quic?, in_use)
     }
 
-    /// Converts a rejection into an error, and records a failed path search for [`Node::explain`].
+    /// Converts a rejection into an error and records a failed path search for [`Node::explain`].
     ///
     /// [`Node::explain`]: crate::Node::explain
     fn not_met(&self, word: &str, refusal: Refusal) -> ConnectError {
@@ -422,7 +424,7 @@ impl Dialer {
     ) -> Result<watch::Receiver<Permit>, ConnectError> {
         let permit = self.shared.permit(peer).ok_or(QuicError::NoPath)?;
         if !allows(&permit.borrow(), direction, protocol) {
-            let detail = format!("no access rule allows protocol {protocol} with this peer");
+            let detail = format!("no access rule allows connecting to this peer with protocol {protocol}");
             return Err(ConnectError::Refused(Refusal::new(Code::AccessDenied).detail(detail)));
         }
         Ok(permit)

@@ -85,10 +85,12 @@ pub enum RoomError {
 ///
 /// # Leaving
 ///
-/// Dropping the handle leaves the room, and closes any connections that are allowed only by a
-/// `same-room` access rule. If the cluster has access rules, the node stays in the room until its
-/// closing connections to other members have delivered their data. If you still hold one of those
-/// connections, the node waits for only one second.
+/// Dropping the handle leaves the room and closes any connections that are allowed only by a
+/// `same-room` access rule.
+///
+/// To avoid losing data, a node in a cluster with access rules does not leave right away. It first
+/// waits for any connections to other members that are already closing to deliver their data. If
+/// you still hold an open connection to a member, the node leaves after just one second.
 ///
 /// # Reconnecting
 ///
@@ -196,11 +198,11 @@ impl Room {
         self.wait(|roster| roster.pop().map(|(event, _)| event)).await
     }
 
-    /// Waits for the next new member, and returns it.
+    /// Waits for the next new member and returns it.
     ///
-    /// Nodes that were in the room before this one count as new. This method reads from the same
-    /// queue as [`Room::next`]. It discards departures, updates to known members, and the arrivals
-    /// of members that have already left again.
+    /// Nodes that were already in the room when this node entered also count as new. This method
+    /// reads from the same queue as [`Room::next`]. It discards departures, updates to known
+    /// members, and arrivals of members that have since left.
     ///
     /// # Errors
     ///

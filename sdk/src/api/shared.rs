@@ -1,4 +1,7 @@
-//! Node state that the driver writes, and that the application can read without waiting for it.
+//! Node state that is shared between the driver and the application.
+//!
+//! The driver keeps the state up to date, and the application reads it directly, without a round
+//! trip to the driver task.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -50,7 +53,7 @@ struct State {
     needs_home: bool,
     /// How far the local clock was ahead of the server's when the server last reported its time.
     clock_ahead_ms: Option<i64>,
-    /// The reason why the node is disconnected from the server, or `None` while it is connected.
+    /// Why the node is disconnected from the server, or `None` while it is connected.
     server_error: Option<String>,
     /// The current server, if it is the cluster's home server.
     home: Option<OpenOptions>,
@@ -95,7 +98,7 @@ struct PeerPath {
     black_hole: Option<BlackHole>,
 }
 
-/// The reason why a node is not using UDP.
+/// The reason a node is not using UDP.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum NoUdp {
     /// The server does not respond on this UDP port.
@@ -111,7 +114,8 @@ pub(crate) struct Unused {
     pub(crate) is_reusable: bool,
 }
 
-/// A guard that every connection to a peer holds. The path may be released once it is dropped.
+/// A guard shared by all connections to a peer. Once the guard is dropped, the path may be
+/// released.
 #[derive(Debug)]
 pub(crate) struct PeerUse {
     peer: NodeId,
@@ -259,7 +263,7 @@ impl Shared {
         self.state.lock().server_error.clone()
     }
 
-    /// Returns a watch channel that holds the server that the node is connected to.
+    /// Returns a watch channel that holds the node's current server.
     pub(crate) fn server(&self) -> watch::Receiver<Option<OpenOptions>> {
         self.server.subscribe()
     }
@@ -313,8 +317,8 @@ impl Shared {
         }
     }
 
-    /// Normalizes an ID, or the name of an online peer, to its registered spelling. Any other
-    /// string is returned unchanged.
+    /// Normalizes an ID, or the name of an online peer, to its canonical form. Any other string is
+    /// returned unchanged.
     pub(crate) fn spelling(&self, word: &str) -> String {
         match word.parse::<NodeId>() {
             Ok(id) => id.to_string(),
@@ -478,7 +482,7 @@ impl Shared {
         held
     }
 
-    /// Returns `true` if no connection to the peer remains, and removes its entry in that case.
+    /// Removes the peer's entry and returns `true` if no connections to the peer remain.
     pub(crate) fn unused(&self, peer: &NodeId) -> bool {
         let mut state = self.state.lock();
         let unused = state.uses.get(peer).is_none_or(|held| held.strong_count() == 0);

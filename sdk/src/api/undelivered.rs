@@ -24,6 +24,6 @@ pub struct Undelivered {
     ///
     /// [`SendStream::id`]: crate::SendStream::id
     pub streams: Vec<StreamId>,
-    /// The reason why the connection closed.
+    /// The reason the connection closed.
     pub reason: String,
 }

@@ -33,10 +33,10 @@
 //! They are already encrypted and authenticated, so SCTP does not need DTLS, which would only
 //! encrypt them a second time.
 //!
-//! A packet that does not fit in one datagram is split into fragments, and is lost if any fragment
-//! is lost. This includes packets of SCTP's default size of 1,191 bytes. Sending a packet larger
-//! than [`MAX_PACKET_LEN`] fails with `ErrPacketTooBig`. If the path is congested, sending waits
-//! for space in the queue.
+//! A packet that does not fit in one datagram is split into fragments. This happens even at SCTP's
+//! default packet size of 1,191 bytes. If any fragment is lost, the whole packet is lost. Sending a
+//! packet larger than [`MAX_PACKET_LEN`] fails with `ErrPacketTooBig`. If the path is congested,
+//! sending waits for space in the queue.
 //!
 //! # Flows
 //!
@@ -181,13 +181,13 @@ impl Drop for WebRtcConn {
 
 #[async_trait]
 impl Conn for WebRtcConn {
-    /// Checks that `addr` is the peer's address, and returns an error otherwise. A flow is always
-    /// connected to its peer.
+    /// Returns an error unless `addr` is the peer's address. A flow is always connected to its
+    /// peer.
     async fn connect(&self, addr: SocketAddr) -> Result<(), Error> {
         self.check(addr)
     }
 
-    /// Waits for the next packet, and copies it into `buf`.
+    /// Waits for the next packet and copies it into `buf`.
     ///
     /// If `buf` is too small, the packet is discarded and `ErrBufferShort` is returned. This method
     /// is cancel safe.

@@ -1,11 +1,12 @@
 //! Tracks the application's `connect` calls while they wait for a path.
 //!
-//! Concurrent calls for the same peer share a single request to the agent, and therefore a single
-//! introduction.
+//! Concurrent calls for the same peer share a single request to the agent, so the server only has
+//! to introduce the two nodes once.
 //!
 //! A request is kept for a short time after all of its callers have canceled. Otherwise, a
 //! `connect` future that keeps losing a `select!` would request a new introduction on every
-//! iteration of the loop, exhausting the server's rate limit and the peer's slots for ticket keys.
+//! iteration of the loop, which would quickly hit the server's rate limit. Each introduction also
+//! comes with new keys for connectivity checks, and the peer only stores a few of those at a time.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -58,8 +59,8 @@ impl Request {
 
     /// Removes and returns the callers that should be retried instead of receiving this error.
     ///
-    /// An offline error may be stale for a late caller, because the peer could have joined between
-    /// the server's response and that call.
+    /// A "peer is offline" error may be stale for a late caller, because the peer could have joined
+    /// after the server responded but before that caller called `connect`.
     pub(super) fn take_retryable_callers(&mut self, refusal: &Refusal) -> Vec<ConnectReply> {
         if refusal.code == Code::PeerOffline { std::mem::take(&mut self.late_callers) } else { Vec::new() }
     }

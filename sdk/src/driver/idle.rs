@@ -1,8 +1,8 @@
 //! Keeps the path to a peer open for a short time after the last connection to it has closed.
 //!
 //! QUIC still needs the path to notify the peer of the close, and may have to retransmit that
-//! packet. In addition, an application that reconnects immediately can reuse the path and avoid a
-//! new introduction, which the server rate-limits.
+//! packet. In addition, an application that reconnects immediately can reuse the path instead of
+//! asking the server for a new introduction to the peer, which is rate-limited.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

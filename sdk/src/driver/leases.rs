@@ -1,5 +1,7 @@
-//! Forwards lease requests and results between the application and the agent, and releases leases
-//! that the application has dropped.
+//! The driver's side of leases (distributed locks).
+//!
+//! This module forwards requests and results between the application and the agent. It also
+//! releases a lease when the application drops its handle.
 
 use std::collections::HashMap;
 

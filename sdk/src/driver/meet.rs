@@ -1,8 +1,9 @@
 //! Manages the connections that let peers introduce each other while the server is offline.
 //!
-//! This covers both roles: this node's connections to introducers, and incoming connections from
-//! guests, which are peers that use this node as their introducer. The connections use an internal
-//! protocol that is registered in the same way as the application's protocols ([`crate::quic`]).
+//! A node that introduces its peers to each other is an *introducer*, and the peers that use it are
+//! its *guests*. This module handles both outgoing connections to introducers and incoming
+//! connections from guests. The connections use an internal protocol that is registered in the same
+//! way as the application's protocols ([`crate::quic`]).
 
 use std::collections::HashMap;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Executes the agent's outputs.
+//! Performs the actions that the agent (the node's sans-I/O state machine) requests.
 
 use std::io;
 use std::net::SocketAddr;
@@ -117,7 +117,7 @@ impl Driver {
     fn try_server(&self, server: usize) {
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
         let trials = self.trials.clone();
-        self.spawn("server trial", async move {
+        self.spawn("server probe", async move {
             let trial = control::try_open(options).await;
             // The driver may be gone.
             let _ = trials.send((server, trial)).await;

@@ -1,4 +1,5 @@
-//! Runs route traces ([`crate::network::route`]) in the background on behalf of the agent.
+//! Runs traceroute-style probes ([`crate::network::route`]) in the background on behalf of the
+//! agent.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,13 +1,14 @@
 //! Detects whether application data is flowing between this node and a peer.
 //!
-//! The agent checks an active path every five seconds, but checks an idle path only as often as is
-//! needed to keep the NAT mapping alive.
+//! The agent sends a connectivity check on an active path every five seconds. On an idle path, it
+//! sends only enough of them to keep the NAT mapping alive.
 //!
 //! QUIC does not report what it is sending, so activity is inferred from the packet counters in the
 //! path table ([`crate::socket::paths`]). An occasional burst of a few packets is treated as a QUIC
-//! keepalive rather than as data. If packets are sent but none are received, the path may be
-//! broken. This detects a failure much sooner than QUIC or the consent checks would. The counters
-//! are only polled while there is traffic.
+//! keepalive rather than as data. The counters are only polled while there is traffic.
+//!
+//! If packets are going out but none are coming back, the path may be broken. Watching for this
+//! pattern detects a failure much sooner than QUIC or the periodic connectivity checks would.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

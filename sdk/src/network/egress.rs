@@ -1,9 +1,9 @@
-//! The egress filter, which checks every outgoing datagram, connection and DNS lookup of a node.
+//! The egress filter, which checks every datagram, connection and DNS lookup that leaves a node.
 //!
-//! A node that is configured to require a PRIVATE cluster is *sealed*. It only ever sends to
-//! private and loopback addresses, starting with its first packet and regardless of what a server
-//! or peer requests. The agent follows the same rule, but this module enforces it even if the agent
-//! has a bug. Blocked attempts are counted in `SocketStats::blocked`.
+//! A node that is configured to require a PRIVATE cluster is *sealed*. From its very first packet,
+//! it sends only to private and loopback addresses, no matter what a server or peer asks it to do.
+//! The agent follows the same rule, but this module enforces it even if the agent has a bug.
+//! Blocked attempts are counted in `SocketStats::blocked`.
 //!
 //! A `clippy.toml` forbids socket calls that would bypass the filter. The one exception is the
 //! `mdns-sd` crate, which opens its own sockets, but only on interfaces with private addresses.
@@ -13,9 +13,10 @@
 //!
 //! DNS lookups also send packets, so a sealed node first looks for a name in the hosts file. It
 //! uses the system resolver only if all of the machine's name servers have private or loopback
-//! addresses. If the machine uses a local stub resolver, the upstream servers that systemd reports
-//! are checked too. If the name servers cannot be determined, no lookup is made. Multicast lookups
-//! for `.local` names, where the system supports them, never leave the local link.
+//! addresses. If the machine uses a local stub resolver, the same condition applies to the upstream
+//! servers that systemd reports. If the name servers cannot be determined, no lookup is made.
+//! Multicast lookups for `.local` names, where the system supports them, never leave the local
+//! link.
 //!
 //! This module only filters traffic. It does not decide what to send, or where.
 
@@ -137,7 +138,7 @@ impl Egress {
     ///
     /// # Errors
     /// [`Blocked`] if none may be.
-    #[cfg_attr(not(feature = "portmap"), allow(dead_code, reason = "no router is asked without it"))]
+    #[cfg_attr(not(feature = "portmap"), allow(dead_code, reason = "only used by the portmap feature"))]
     pub(crate) fn check_port_mapping(&self) -> Result<(), Blocked> {
         if self.sealed { Err(self.block(Blocked::PortMapping)) } else { Ok(()) }
     }
@@ -153,7 +154,7 @@ impl Egress {
     ///
     /// # Errors
     /// The operating system's error; `PermissionDenied` with [`Blocked`] inside if nothing may go there.
-    #[allow(clippy::disallowed_methods, reason = "this is the gate")]
+    #[allow(clippy::disallowed_methods, reason = "this is the egress filter")]
     pub(crate) fn send_to(&self, socket: &Socket, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
         self.check(to)?;
         // Not by the runtime's socket, which takes a new socket for busy until the runtime has polled it: the node's
@@ -181,7 +182,7 @@ impl Egress {
     ///
     /// # Errors
     /// The operating system's error; `PermissionDenied` with [`Blocked`] inside if nothing may go there.
-    #[allow(clippy::disallowed_methods, reason = "this is the gate")]
+    #[allow(clippy::disallowed_methods, reason = "this is the egress filter")]
     pub(crate) async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
         self.check(to)?;
         let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
@@ -286,7 +287,7 @@ impl Gate for Egress {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "this is the gate")]
+#[allow(clippy::disallowed_methods, reason = "this is the egress filter")]
 async fn look_up(host: String) -> io::Result<Vec<SocketAddr>> {
     Ok(lookup_host((host, 0)).await?.collect())
 }
@@ -313,7 +314,7 @@ fn send_with_ttl(socket: &Socket, to: SocketAddr, bytes: &[u8], ttl: u8) -> io::
 /// Other systems have this option for a socket, and not for a datagram. A packet that QUIC sends in the same moment gets the short time
 /// to live too, and is repeated like any lost one.
 #[cfg(not(target_os = "linux"))]
-#[allow(clippy::disallowed_methods, reason = "this is the gate")]
+#[allow(clippy::disallowed_methods, reason = "this is the egress filter")]
 fn send_with_ttl(socket: &Socket, to: SocketAddr, bytes: &[u8], ttl: u8) -> io::Result<()> {
     let usual = if to.is_ipv4() { socket.ttl_v4() } else { socket.unicast_hops_v6() }?;
     let set = |ttl| if to.is_ipv4() { socket.set_ttl_v4(ttl) } else { socket.set_unicast_hops_v6(ttl) };

@@ -1,6 +1,6 @@
 //! Limits and the error type for the SDK's HTTP requests.
 //!
-//! They apply to requests for server lists, to routers, and to the block directory.
+//! The SDK uses HTTP to fetch server lists and to talk to routers and the block directory add-on.
 
 use std::io;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A node's NAT64 state, and the virtual IPv4 interface that represents NAT64 to the agent.
+//! Tracks a node's NAT64 state and presents NAT64 to the agent as a virtual IPv4 interface.
 
 use std::ops::Deref;
 

@@ -1,6 +1,6 @@
 //! Finds the addresses of the first few routers on the way to a server, like traceroute.
 //!
-//! A router drops a datagram when its TTL expires, and reports this with an ICMP error (RFC 792).
+//! When a datagram's TTL expires, the router drops it and sends back an ICMP error (RFC 792).
 //!
 //! Each TTL uses a separate socket, so that a late error is never attributed to the wrong router.
 //! Hops are probed one at a time, because most home networks have a single router and the trace can

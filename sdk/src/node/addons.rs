@@ -1,4 +1,5 @@
-//! Access to the clients for the block directory and for logs.
+//! Gives access to the clients for two add-ons: logs, and the block directory, which tracks which
+//! nodes store which data.
 //!
 //! Each client starts on first use, so the linker can remove it from programs that never use it.
 
@@ -10,7 +11,7 @@ use crate::addons::logs::Logs;
 use crate::api::context::NodeContext;
 
 /// A directory client with custom settings. It starts together with the node, because the settings
-/// must be validated and its file may contain unsent updates.
+/// must be validated and the client's journal may contain unsent updates.
 #[derive(Clone)]
 pub(super) struct ConfiguredDirectory {
     settings: Settings,
@@ -44,8 +45,8 @@ impl Addons {
 impl Node {
     /// Returns a client for the cluster's block directory.
     ///
-    /// The directory tracks which nodes store which blocks of data, and lets you download a block
-    /// from any of them. You can configure the client with [`Builder::directory`]. See the
+    /// The directory tracks which nodes store which blocks of data and lets you download a block
+    /// from any node that has it. You can configure the client with [`Builder::directory`]. See the
     /// [`directory`](crate::directory) module for details.
     ///
     /// # Examples

@@ -70,7 +70,7 @@ const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
 const FOREVER: Duration = Duration::from_hours(24 * 365 * 30);
 
 /// The future behind [`Builder::start`], boxed so that it is not compiled into the caller's crate.
-/// It is not `Sync` with the `dns` feature, because SRV lookups are not.
+/// With the `dns` feature, it is not `Sync`, because SRV lookups are not `Sync`.
 #[cfg(feature = "dns")]
 type Starting = futures_util::future::BoxFuture<'static, Result<Node, StartError>>;
 #[cfg(not(feature = "dns"))]
@@ -198,7 +198,7 @@ impl Default for Builder {
 impl Builder {
     /// Adds a server by URL, in the form `https://HOST:PORT` or `http://HOST:PORT`.
     ///
-    /// You can add up to 32 servers of the same cluster. The node is connected to one of them at a
+    /// You can add up to 32 servers for the same cluster. The node is connected to one of them at a
     /// time. If it loses that connection, it first retries the last server that worked, and then
     /// tries the others in random order.
     ///
@@ -222,7 +222,8 @@ impl Builder {
         self
     }
 
-    /// Adds a server by its seed address, in the form `name@host:port`.
+    /// Adds a server by its *seed*, an address in the form `name@host:port` at which nodes can
+    /// reach it.
     ///
     /// The node connects using HTTPS, with two exceptions. It uses plain HTTP if the seed is on the
     /// local machine, or if [`Builder::insecure_http`] is enabled and no certificate fingerprint is
@@ -242,7 +243,7 @@ impl Builder {
     /// # Ok(())
     /// # }
     /// ```
-    #[allow(clippy::needless_pass_by_value, reason = "text and addresses alike")]
+    #[allow(clippy::needless_pass_by_value, reason = "accepts both strings and addresses")]
     pub fn seed(mut self, seed: impl ToString) -> Self {
         self.servers.push(ConfiguredServer::Seed(seed.to_string()));
         self
@@ -251,7 +252,7 @@ impl Builder {
     /// Sets fallback servers that were saved from [`Node::known_servers`] in a previous run.
     ///
     /// This lets the node start even if its configured server is unavailable. The fallback servers
-    /// are tried after all others, and are discarded once the cluster no longer lists them. Invalid
+    /// are tried after all others and are discarded once the cluster no longer lists them. Invalid
     /// URLs are ignored.
     ///
     /// # Examples
@@ -379,9 +380,9 @@ impl Builder {
     /// of them, which lets you rotate secrets while nodes are running. See also
     /// [`Node::set_cluster_secrets`].
     ///
-    /// Over HTTPS, the secret also authenticates the server. If the server's certificate neither
-    /// matches a known fingerprint nor is trusted by the system's root certificates, the server
-    /// must prove that it knows the secret before the node reveals anything about itself.
+    /// Over HTTPS, the secret also authenticates the server. If the server's certificate does not
+    /// match a known fingerprint and is not signed by a CA that the system trusts, the server must
+    /// prove that it knows the secret before the node reveals anything about itself.
     ///
     /// # Examples
     ///
@@ -402,9 +403,9 @@ impl Builder {
 
     /// Sets a membership certificate that was saved from [`Node::membership`] in a previous run.
     ///
-    /// The certificate lets the node join through a foreign server, which is any server other than
-    /// the cluster's home server. The node must use the same key and name as when the certificate
-    /// was issued.
+    /// The certificate lets the node join through servers other than the cluster's home server (the
+    /// one that holds the cluster's registry). The node must use the same key and name as when the
+    /// certificate was issued.
     ///
     /// # Examples
     ///
@@ -527,7 +528,7 @@ impl Builder {
     ///
     /// If the file does not exist, a new key is generated and saved with mode 0600. Without a key
     /// file or a [key](Builder::key), the node generates a new key each time it starts, and the
-    /// server removes it from the registry when it leaves.
+    /// server removes the node from the registry when it leaves the cluster.
     ///
     /// # Examples
     ///
@@ -552,9 +553,9 @@ impl Builder {
 
     /// Sets the node's public address.
     ///
-    /// Use this if the address is not assigned to a local interface, as with the 1:1 NAT of a cloud
-    /// provider. The node binds to the port of this address, unless you also set [`Builder::port`]
-    /// or [`Builder::udp_addr`].
+    /// Use this if the address is not assigned to a local interface, for example behind a cloud
+    /// provider's 1:1 NAT. The node binds to the port in this address unless you also set
+    /// [`Builder::port`] or [`Builder::udp_addr`].
     pub fn node_addr(mut self, addr: SocketAddr) -> Self {
         self.node_addr = Some(addr);
         self
@@ -641,8 +642,8 @@ impl Builder {
     /// The URL has the form `http://[USER:PASSWORD@]HOST:PORT` or
     /// `socks5://[USER:PASSWORD@]HOST:PORT`. An empty string disables the proxy.
     ///
-    /// By default, the node follows the `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` environment
-    /// variables, and falls back to a direct connection if the proxy configured there fails.
+    /// By default, the node honors the `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` environment
+    /// variables and falls back to a direct connection if the proxy they specify fails.
     ///
     /// The node still tries to use UDP when a proxy is set. A node that
     /// [requires](Builder::expect_network) a private cluster never uses a proxy.
@@ -678,8 +679,8 @@ impl Builder {
 
     /// Sets whether the node sends all traffic through the relay, to hide its addresses from peers.
     ///
-    /// If enabled, the node does not use UDP, and connects to the relay over TCP. The server must
-    /// be configured to admit relayed nodes. Defaults to `false`.
+    /// If enabled, the node connects to the relay over TCP and does not use UDP. The server must be
+    /// configured to admit relayed nodes. Defaults to `false`.
     ///
     /// # Examples
     ///
@@ -715,7 +716,7 @@ impl Builder {
 
     /// Sets the initial and maximum delay between attempts to reach a server.
     ///
-    /// The delay doubles after each failure, and is randomized. The defaults are 1 second and 30
+    /// The delay doubles after each failure, with random jitter. The defaults are 1 second and 30
     /// seconds. Values below 10 ms are raised to 10 ms.
     ///
     /// # Examples
@@ -742,9 +743,9 @@ impl Builder {
 
     /// Shuts the node down if it cannot join any server for the given duration.
     ///
-    /// During startup, this limit replaces [`Builder::start_timeout`]. If it is reached later, the
-    /// node emits [`Event::GivenUp`]. By default, a node that has started keeps reconnecting
-    /// indefinitely.
+    /// During startup, this limit replaces [`Builder::start_timeout`]. If the limit is reached
+    /// after the node has started, the node emits [`Event::GivenUp`]. By default, a node that has
+    /// started keeps reconnecting indefinitely.
     ///
     /// [`Event::GivenUp`]: crate::Event::GivenUp
     pub fn give_up_after(mut self, limit: Duration) -> Self {
@@ -805,9 +806,9 @@ impl Builder {
 
     /// Sets the lifetime of the port mappings that the node requests from its router.
     ///
-    /// The node renews a mapping halfway through its lifetime, and removes it when leaving the
+    /// The node renews a mapping halfway through its lifetime and removes it when leaving the
     /// cluster. If the node crashes, the port stays open until the mapping expires. Defaults to 20
-    /// minutes, and is clamped to between four seconds and one day.
+    /// minutes and is clamped to between four seconds and one day.
     ///
     /// Requires the `portmap` feature.
     #[cfg(feature = "portmap")]
@@ -822,7 +823,7 @@ impl Builder {
     /// timeout, such as two hours, connections can survive while a laptop is asleep, as idle TCP
     /// connections do.
     ///
-    /// Defaults to 40 seconds, and is capped at one day. If the two nodes use different timeouts,
+    /// Defaults to 40 seconds and is capped at one day. If the two nodes use different timeouts,
     /// the shorter one applies. If the server reports that the peer has shut down, the connection
     /// closes within 40 seconds regardless of this setting.
     ///
@@ -857,7 +858,7 @@ impl Builder {
     /// shutdown, it also gives up if the peer does not respond for 10 seconds.
     /// [`Node::undelivered`] lists the connections that closed with unacknowledged data.
     ///
-    /// Defaults to 60 seconds, and is capped at one day.
+    /// Defaults to 60 seconds and is capped at one day.
     ///
     /// # Examples
     ///
@@ -885,7 +886,7 @@ impl Builder {
 
     /// Sets how long an outgoing datagram may be queued on a slow path before it is dropped.
     ///
-    /// Defaults to 250 ms, and is capped at one day. Dropped datagrams are counted in
+    /// Defaults to 250 ms and is capped at one day. Dropped datagrams are counted in
     /// [`ConnectionStats::dropped_datagrams`].
     ///
     /// [`ConnectionStats::dropped_datagrams`]: crate::ConnectionStats::dropped_datagrams
@@ -896,13 +897,13 @@ impl Builder {
 
     /// Allows traffic to be routed through another node when that reduces latency.
     ///
-    /// The node switches to such a *detour* once its round-trip time has been at least 10% or 5 ms
-    /// lower than that of the current path for the duration `after`. In return, this node forwards
-    /// up to 50,000 datagrams per second for its peers. The default is `None`, which disables both
-    /// detours and forwarding.
+    /// Such a route is called a *detour*. The node switches to a detour once it has been at least
+    /// 10% or 5 ms faster than the current path, measured by round-trip time, for the duration
+    /// given by `after`. Enabling detours also makes this node forward up to 50,000 datagrams per
+    /// second for its peers. The default is `None`, which disables both detours and forwarding.
     ///
-    /// A node is used for a detour only if it has enabled this setting too, and only while it has
-    /// direct paths to both ends. It cannot read the traffic that it forwards.
+    /// The forwarding node must also have this setting enabled and must have direct paths to both
+    /// ends. It cannot read the traffic it forwards.
     pub fn detours(mut self, after: impl Into<Option<Duration>>) -> Self {
         self.detours = after.into();
         self
@@ -916,7 +917,7 @@ impl Builder {
         self
     }
 
-    /// Starts the node, and waits until it has joined the cluster.
+    /// Starts the node and waits until it has joined the cluster.
     ///
     /// If the server is unreachable, this method retries until the [start
     /// timeout](Builder::start_timeout) expires. If no server or source is configured, it logs a
@@ -983,7 +984,8 @@ impl Builder {
         })
     }
 
-    /// Joins again after a failed attempt, retrying until that attempt has released the UDP port.
+    /// Starts a new join attempt after a failed one. Retries until the failed attempt has released
+    /// the UDP port.
     async fn join_again(self) -> Result<Node, StartError> {
         let until = Instant::now() + PORT_RELEASE_TIMEOUT;
         loop {
@@ -1014,7 +1016,7 @@ impl Builder {
             servers.extend(timeout_at(deadline, first).await.ok().flatten());
         }
         if servers.is_empty() {
-            // The sources include the SRV domains, so their errors are the more recent ones.
+            // The sources repeat the initial SRV lookups, so their errors are more recent.
             let last = sources.failures();
             if !last.is_empty() {
                 failures = last;
@@ -1175,13 +1177,13 @@ impl Node {
     /// # Ok(())
     /// # }
     /// ```
-    #[allow(clippy::needless_pass_by_value, reason = "owned and borrowed text alike")]
+    #[allow(clippy::needless_pass_by_value, reason = "accepts both owned and borrowed strings")]
     pub fn builder(url: impl Text) -> Builder {
         Builder::default().server(url.to_text())
     }
 }
 
-/// Returns the registered spelling of the cluster name, if the server rejected the configured name
+/// Returns the cluster name with its registered casing, if the server rejected the configured name
 /// only because it differs in case.
 fn registered_name(refusal: &Refusal, written: &str) -> Option<String> {
     let name = refusal.detail.as_deref().filter(|_| refusal.code == Code::UnknownCluster)?;
@@ -1226,8 +1228,8 @@ fn bind(
     Mux::bind(binds, &key.id(), Arc::new(PathTable::default()), Arc::clone(egress))
 }
 
-/// Builds the error for a start that cannot succeed. A contradictory configuration is reported
-/// directly. Otherwise, the error lists the failure of each server.
+/// Builds the error to return when startup cannot succeed. A contradictory configuration is
+/// reported directly. Otherwise, the error lists the failure of each server.
 fn hopeless_error(failures: &ConnectFailures) -> StartError {
     match failures.hopeless() {
         Some(error) if matches!(*error, OpenError::PlainRefused { .. }) => StartError::PlainHttp(error),

@@ -1,7 +1,9 @@
-//! Explains why the path to a peer is direct, relayed or missing, using the node's local knowledge.
+//! Explains why the path to a peer is direct, relayed or unavailable, based on what this node
+//! knows.
 //!
 //! The node learns about a peer's NAT only when it is introduced to that peer, whereas the server
-//! (`meetpoint explain`) always knows both sides. Both use the same function to build the message.
+//! (`meetpoint explain`) always knows about both NATs. The node and the server use the same
+//! function to build the message.
 
 use std::time::Instant;
 

@@ -1,8 +1,7 @@
 //! Waits for the outcome of a node's first join.
 //!
 //! The driver retries failed attempts in the background and publishes its progress as a [`Stage`].
-//! This module watches those stages while the node starts, and logs a warning if the join is
-//! delayed.
+//! This module watches that progress during startup and logs a warning if the join is delayed.
 
 use std::time::Duration;
 
@@ -12,8 +11,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::driver::Stage;
 
-/// The upper limit on the server's retry delay when the deadline is extended for a node that is
-/// waiting for approval.
+/// While a node is waiting for approval, its deadline is extended based on the retry delay that the
+/// server suggests. This constant caps that delay.
 const MAX_APPROVAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// How far the deadline is extended behind a captive portal. This must be longer than the interval
 /// between two attempts.
@@ -39,8 +38,9 @@ pub(super) async fn wait_for_first_join(
     loop {
         let stage = stages.borrow_and_update().clone();
         let failures = match &stage {
-            // The user may sign in to a portal just after it has intercepted an attempt. That
-            // attempt then appears to fail with an untrusted certificate, so wait for one more.
+            // If the user signs in just after the portal has intercepted an attempt, the portal is
+            // no longer detected and the attempt looks like a permanent certificate error. Wait for
+            // one more attempt before giving up.
             Stage::Starting(failures) if was_behind_portal || failures.hopeless().is_none() => failures,
             _ => return Some(stage),
         };

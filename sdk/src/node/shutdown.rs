@@ -131,7 +131,7 @@ impl Node {
 
     /// Returns the connections that closed before the peer had acknowledged all stream data.
     ///
-    /// The node keeps the last 1,024 reports, and returns the oldest first. To check a single
+    /// The node keeps the last 1,024 reports and returns them oldest first. To check a single
     /// stream instead, use [`SendStream::stopped`].
     ///
     /// # Examples
@@ -157,7 +157,7 @@ impl Node {
             && timeout(STEP_TIMEOUT, logs.flush()).await.is_err()
         {
             tracing::warn!(
-                "server did not confirm the last log changes; some entries or messages may be redelivered"
+                "server did not confirm the final log operations; some entries or messages may be redelivered"
             );
         }
         self.dialer().connections.closed().await;

@@ -17,9 +17,8 @@ use crate::sources::ServerError;
 
 /// An error returned by [`Builder::start`] or [`Node::set_cluster_secrets`].
 ///
-/// The error message includes the underlying cause. The cause is not also returned by
-/// [`source`](std::error::Error::source), so that it does not appear twice when you print the error
-/// chain.
+/// The error message includes the underlying cause. To keep it from appearing twice when you print
+/// the error chain, [`source`](std::error::Error::source) does not return it.
 ///
 /// [`Builder::start`]: crate::Builder::start
 /// [`Node::set_cluster_secrets`]: crate::Node::set_cluster_secrets
@@ -52,7 +51,7 @@ pub enum StartError {
     /// The value passed to [`Builder::membership`] is malformed.
     ///
     /// [`Builder::membership`]: crate::Builder::membership
-    #[error("invalid membership: {0}")]
+    #[error("invalid membership certificate: {0}")]
     Membership(ParseMembershipCertificateError),
     /// The node's capabilities, datacenter, rack or metadata are invalid or exceed their limits.
     #[error(transparent)]
@@ -111,7 +110,8 @@ impl From<ParseMembershipCertificateError> for StartError {
     }
 }
 
-/// Formats the details of a rejected pass, because the generic hint does not identify the claim.
+/// Formats the details of a rejected pass, because the generic hint does not say which JWT claim is
+/// at fault.
 fn pass_fault(refusal: &Refusal) -> String {
     let detail = refusal.detail.as_ref().filter(|_| refusal.code == Code::BadPass);
     detail.map(|detail| format!(" ({detail})")).unwrap_or_default()

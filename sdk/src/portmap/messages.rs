@@ -1,4 +1,5 @@
-//! PCP (RFC 6887) and NAT-PMP (RFC 6886) messages, and detection of router restarts from them.
+//! Encodes and decodes PCP (RFC 6887) and NAT-PMP (RFC 6886) messages, and uses the responses to
+//! detect router restarts.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -15,10 +15,10 @@ impl PortMap {
         (Self, std::future::ready(()))
     }
 
-    #[allow(clippy::unused_self, reason = "as with the feature")]
+    #[allow(clippy::unused_self, reason = "mirrors the real implementation")]
     pub(crate) fn want(&self, _wanted: bool) {}
 
-    #[allow(clippy::unused_self, reason = "as with the feature")]
+    #[allow(clippy::unused_self, reason = "mirrors the real implementation")]
     pub(crate) fn recheck_gateway(&self) {}
 
     pub(crate) async fn changed(&mut self) -> Option<SocketAddr> {

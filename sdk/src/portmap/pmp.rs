@@ -1,7 +1,7 @@
 //! Port mapping using PCP (RFC 6887), with a fallback to NAT-PMP (RFC 6886).
 //!
-//! The router is probed with both protocols concurrently, because many routers silently ignore a
-//! protocol that they do not support.
+//! The router is probed with both protocols concurrently, because many routers silently ignore
+//! protocols they do not support.
 //!
 //! Every response includes the age of the router's mapping table ([`Epoch`]), which is reset when
 //! the router restarts. A router also announces a restart by multicast. That announcement can be

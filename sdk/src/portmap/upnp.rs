@@ -2,7 +2,7 @@
 //!
 //! The client discovers the router with SSDP, reads the control URL from its XML description, and
 //! then sends it SOAP requests. A description may list several port mapping services, in which case
-//! the client uses the service that is connected to the internet.
+//! the client uses the one that is connected to the internet.
 //!
 //! Only five short messages are needed, so they are implemented here. The `igd-next` crate would
 //! add 15 dependencies, including an HTTP/2 client. It also opens its own sockets, which would

@@ -38,7 +38,7 @@ enum AcceptError {
     Handshake(#[from] ConnectionError),
     #[error("the handshake timed out")]
     TimedOut,
-    #[error("the peer's key does not match the path it connected on")]
+    #[error("the peer's key does not match the key that was verified for this path")]
     WrongPath,
     #[error("the handshake task failed: {0}")]
     Task(#[from] JoinError),
@@ -112,7 +112,7 @@ async fn handshake(
     let connection = outcome?;
     // An admitted peer must not use another one's path.
     if raw_key::peer_of(&connection) != Some(peer) {
-        connection.close(CLOSE_WRONG_PATH, b"your key does not match this path");
+        connection.close(CLOSE_WRONG_PATH, b"this path was verified for a different key");
         return Err(AcceptError::WrongPath);
     }
     Ok((peer, connection))

@@ -41,7 +41,7 @@ pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
 #[non_exhaustive]
 pub enum ConnectError {
     /// There is no path to the peer, because it has not responded to any connectivity check.
-    #[error("no path to the peer is available yet; wait for a path event before connecting")]
+    #[error("no path to the peer is available yet; try connecting again")]
     NoPath,
     /// The node at the peer's address presented a different key than expected.
     #[error("the node at the peer's address presented the wrong key")]

@@ -4,10 +4,13 @@
 //! section 10.2).
 //!
 //! quinn reports when a finished stream has been acknowledged, but has no such signal for streams
-//! that are still open or were reset. For those, this module sends probes. Once a later packet is
-//! acknowledged, QUIC detects any earlier loss within the loss delay (RFC 9002, section 6.1.2) and
-//! retransmits the data with the next packet. All data has therefore arrived if no stream data is
-//! sent during the loss delay or during one further probe.
+//! that are still open or were reset. For those streams, this module sends probe packets and
+//! watches for retransmissions.
+//!
+//! Once a probe is acknowledged, QUIC declares any earlier unacknowledged packet lost within the
+//! loss delay (RFC 9002, section 6.1.2) and retransmits its data with the next packet. The module
+//! keeps probing for the length of the loss delay and then sends one final probe. If QUIC sends no
+//! stream data in that time, nothing was lost and all data has arrived.
 
 use std::time::Duration;
 

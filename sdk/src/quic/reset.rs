@@ -1,8 +1,8 @@
 //! Support for QUIC stateless resets (RFC 9000, section 10.3) across restarts of a node.
 //!
-//! If a node is killed and restarted with the same key, it resets the connections that its peers
-//! still hold to the old process, as TCP would. To make this possible, the keys for connection IDs
-//! and reset tokens are derived from the node's key.
+//! If a node is killed and restarted with the same key, its peers may still have connections to the
+//! old process. The new process resets them, as TCP would. To make this possible, the keys for
+//! connection IDs and reset tokens are derived from the node's key.
 
 use std::sync::Arc;
 

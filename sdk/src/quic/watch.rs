@@ -1,11 +1,11 @@
-//! Detects when the peer of a connection has been lost.
+//! Detects when the peer at the other end of a connection is gone.
 //!
-//! Connections should survive interruptions in the way that TCP connections do, for example when a
-//! laptop sleeps, a router restarts or an address changes. QUIC's idle timeout cannot distinguish
-//! these from a lost peer, because QUIC knows nothing about the path. The idle timeout is therefore
-//! set longer than any of the timeouts here, and a connection is considered lost:
+//! Connections should survive interruptions just as TCP connections do, for example when a laptop
+//! sleeps, a router restarts or an address changes. QUIC's idle timeout cannot distinguish these
+//! from a lost peer, because QUIC knows nothing about the path. The idle timeout is set longer than
+//! any of the timeouts here, so that this module gets to decide. It considers a connection lost:
 //!
-//! * When it has had no path for longer than the node's path loss timeout.
+//! * When there has been no path for longer than the node's path loss timeout.
 //! * Shortly after the server reports that the peer has shut down, or immediately if the peer has
 //!   restarted.
 //! * When a path exists but none of the connection's packets arrive on it, which means that the

@@ -1,7 +1,7 @@
 //! Runs the task that exchanges control messages with a server.
 //!
-//! The task only encodes, decodes and forwards messages, and leaves their interpretation to the
-//! agent. The driver queues outgoing messages on a [`Channel`], and receives incoming messages as
+//! The task only encodes, decodes and forwards messages. Interpreting them is up to the agent. The
+//! driver queues outgoing messages on a [`Channel`] and receives incoming messages as
 //! [`ControlEvent`]s.
 
 use std::net::SocketAddr;
@@ -47,7 +47,7 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    /// Creates a channel, and returns it together with the task that opens and runs it.
+    /// Creates a channel and returns it together with the task that opens and runs it.
     ///
     /// The task tags each event with `channel_id`, because an old channel can still produce events
     /// after it has been replaced. See [`transport::open`] for `polling_first`.
@@ -168,7 +168,7 @@ async fn run_websocket(
                 }
                 // tungstenite responds to pings automatically.
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
-                // Apart from that, the protocol only uses text frames.
+                // Apart from pings and pongs, the protocol only uses text frames.
                 Some(Ok(_)) | None => return,
                 Some(Err(error)) => {
                     tracing::debug!(%error, "control channel failed");

@@ -1,4 +1,4 @@
-//! A test connection to a server, used by `meetpoint netcheck`.
+//! Opens a test connection to a server for `meetpoint netcheck`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! HTTP long polling sessions for the logs add-on and the relay, on networks that block WebSockets.
+//! HTTP long polling sessions that the logs add-on and the relay use on networks that block
+//! WebSockets.
 //!
 //! A failed request closes the session.
 

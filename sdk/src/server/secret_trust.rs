@@ -2,13 +2,13 @@
 //!
 //! A node that has a cluster secret but no fingerprint accepts any certificate during the TLS
 //! handshake. Before the node reveals anything about itself, both sides then prove that they know
-//! the secret, with proofs that are bound to that TLS channel
+//! the secret, using proofs that are bound to that TLS channel
 //! ([`meetpoint_proto::secret::channel`]). This step is skipped if the certificate matches a
-//! fingerprint or is trusted by the system's root certificates.
+//! fingerprint or is signed by a CA that the system trusts.
 //!
 //! Once a server has proven that it knows the secret, its certificate remains trusted for as long
-//! as the node runs. This is needed for TURN over TLS, which has no such proof, and it lets a
-//! member reconnect after the secret has been rotated. A server that presents a different
+//! as the node runs. This is needed for TURN over TLS, which has no way to exchange proofs. It also
+//! lets the node reconnect after the secret has been rotated. A server that presents a different
 //! certificate has to repeat the proof.
 
 use meetpoint_io::http::HeaderMap;

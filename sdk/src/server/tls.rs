@@ -3,14 +3,14 @@
 //! A certificate is accepted if either of these conditions holds:
 //!
 //! * Its public key matches the fingerprint from the join token. The rest of the certificate is
-//!   then ignored, so a server with a self-signed certificate can renew it as long as it keeps its
-//!   key, and can be reached under any host name.
-//! * It is valid for the host name according to the system's root certificates, as for any web
+//!   then ignored, so the server can be reached under any host name. It can also renew a
+//!   self-signed certificate, provided that the key stays the same.
+//! * It is valid for the host name and signed by a CA that the system trusts, as with any web
 //!   server. This applies even if the node has a fingerprint, so an operator can switch to a
 //!   publicly trusted certificate without issuing new tokens to every node.
 //!
-//! A node that has a cluster secret but no fingerprint also accepts any other certificate. Before
-//! revealing anything about itself, it then requires the server to prove that it knows the secret
+//! A node that has a cluster secret but no fingerprint also accepts any other certificate. In that
+//! case, the node reveals nothing about itself until the server has proven that it knows the secret
 //! ([`crate::server::secret_trust`]).
 
 use std::fmt;

@@ -1,6 +1,6 @@
 //! Chooses the transport for a control channel.
 //!
-//! The node prefers a WebSocket, and falls back to HTTP long polling if the network blocks
+//! The node prefers a WebSocket and falls back to HTTP long polling if the network blocks
 //! WebSockets. Each new channel tries a WebSocket again, because the machine may have moved to
 //! another network. If both transports fail, the WebSocket error is reported.
 
@@ -54,8 +54,8 @@ pub(crate) fn open(
             upgraded = &mut upgrade => upgraded,
             (Ok(Some(polling)), polling_time) = delayed_polling => {
                 // The first upgrade may be stuck on a server that has since failed, so race it
-                // against a new one. That should take about as long as opening the polling channel
-                // did.
+                // against a new one. The new upgrade should take about as long as the polling
+                // channel took to open.
                 let either = select_ok([upgrade, Box::pin(websocket::open(options))]);
                 let upgraded = timeout(polling_time.min(UPGRADE_DELAY) + UPGRADE_GRACE_PERIOD, either).await;
                 let upgraded = upgraded.ok().and_then(Result::ok).map(|(control, _)| control);
@@ -96,7 +96,7 @@ async fn fall_back_to_polling(
     Ok(prefer_websocket(upgraded, polling, &error).await)
 }
 
-/// Returns the WebSocket if it has opened, and closes the polling channel in that case. Otherwise,
+/// If the WebSocket has opened, closes the polling channel and returns the WebSocket. Otherwise,
 /// returns the polling channel.
 async fn prefer_websocket(
     upgraded: Option<Control>,
@@ -109,7 +109,7 @@ async fn prefer_websocket(
     Transport::WebSocket(Box::new(control))
 }
 
-/// Selects long polling, and logs why the WebSocket could not be used.
+/// Selects long polling and logs why the WebSocket could not be used.
 fn use_polling(polling: Polling, cause: &dyn std::fmt::Display) -> Transport {
     tracing::info!(%cause, "WebSocket unavailable; falling back to HTTP long polling");
     Transport::Polling(Box::new(polling))

@@ -2,9 +2,9 @@
 //!
 //! Once the WebSocket is open, [`crate::server::control`] exchanges messages over it.
 //!
-//! If the node relies only on the cluster secret to authenticate the server, both sides prove here
-//! that they know the secret. The proofs are sent in the headers of the upgrade request and
-//! response.
+//! If the node relies only on the cluster secret to authenticate the server, both sides prove that
+//! they know the secret during the upgrade. The proofs are sent in the request and response
+//! headers.
 
 use std::net::SocketAddr;
 
@@ -93,7 +93,7 @@ pub(super) fn config() -> WebSocketConfig {
 
 /// Builds the upgrade request.
 ///
-/// The scheme is always `ws`, even with TLS. It would only matter if tungstenite opened the
+/// The scheme is always `ws`, even with TLS. The scheme would only matter if tungstenite opened the
 /// connection itself.
 pub(super) fn request(server: &ServerUrl) -> tungstenite::Result<tungstenite::handshake::client::Request> {
     format!("ws://{}{CONTROL_PATH}", server.authority()).into_client_request()

@@ -1,11 +1,10 @@
 //! Combines outgoing QUIC datagrams into batches of up to 64 KB for segmentation offload.
 //!
-//! quinn transmits ten datagrams at a time, and yields after twenty. Each transmit costs a system
-//! call and wakes the receiver. To reduce this overhead, QUIC's tasks run on [`BatchingRuntime`],
-//! which immediately polls a task again if it has more to send, and flushes the batch when the task
-//! yields. The kernel or the network card then splits the batch into datagrams. Batching never
-//! waits for a timer or another task, and only combines datagrams that QUIC's pacer released
-//! together.
+//! quinn transmits ten datagrams at a time and yields after twenty. Each transmit costs a system
+//! call and wakes the receiver. To reduce this overhead, QUIC's tasks run on [`BatchingRuntime`].
+//! If a task has more to send, this runtime polls it a few more times in a row before flushing the
+//! batch. The kernel or the network card then splits the batch into datagrams. Batching never waits
+//! for a timer or another task, and only combines datagrams that QUIC's pacer released together.
 //!
 //! A batch appears on the wire as a burst, which can overflow the short queues of slow links.
 //! Batching is therefore enabled only for tasks that send at least one full batch per millisecond.

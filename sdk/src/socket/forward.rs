@@ -1,9 +1,9 @@
 //! The wire format and rate limit for datagrams that a node forwards between two of its peers.
 //!
 //! The forwarding node is called the carrier. A forwarded datagram has a 16-byte header, which
-//! consists of a type byte and the last 15 bytes of a synthetic address ([`SyntheticAddr`]). On the
-//! way to the carrier, the address identifies the receiver. The carrier replaces it with the
-//! address of the sender.
+//! consists of a type byte and the last 15 bytes of a synthetic address ([`SyntheticAddr`]). The
+//! sender puts the receiver's address in the header, and the carrier replaces it with the sender's
+//! address before passing the datagram on.
 //!
 //! The type byte is in the range 4 to 15, which STUN, QUIC and TURN ChannelData never use as a
 //! first byte (RFC 7983). The payload is encrypted and authenticated end to end, so the carrier

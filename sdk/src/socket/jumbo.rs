@@ -4,8 +4,10 @@
 //! frames. Most of QUIC's processing cost is per packet, so large packets increase throughput by
 //! about 50%.
 //!
-//! Other paths stay at 1,200 bytes, because the 1,452 bytes that Ethernet allows make no measurable
-//! difference. Laptops, which change paths most often, do not use jumbo frames.
+//! All other paths use 1,200-byte packets, because raising the size to the 1,452 bytes that
+//! Ethernet allows makes no measurable difference. A connection rarely has to move off a jumbo
+//! path, since the machines that change paths most often are laptops, which do not use jumbo
+//! frames.
 
 use std::net::SocketAddr;
 

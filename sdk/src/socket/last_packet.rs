@@ -1,9 +1,9 @@
 //! Retransmits the packet that closes a QUIC connection.
 //!
-//! QUIC only resends this packet in response to a packet from the peer. If it is lost, a peer that
-//! is just waiting for data would not notice the close for minutes. The closing packet is the last
-//! one that the connection's task sends, and it may be retransmitted unchanged (RFC 9000,
-//! section 10.2.1).
+//! QUIC only resends this packet in response to a packet from the peer. If the closing packet is
+//! lost and the peer is just waiting for data, the peer would not notice the close for minutes. To
+//! prevent this, the module resends the last packet that the connection's task sent, which is the
+//! closing packet. QUIC allows it to be retransmitted unchanged (RFC 9000, section 10.2.1).
 
 use std::cell::RefCell;
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
 //! The node's main socket, which is shared by STUN, connectivity checks and QUIC.
 //!
-//! A check opens the NAT only for the port that it was sent from, so data for the peer has to be
-//! sent from the same port.
+//! A connectivity check only creates a NAT mapping for its source port, so data for the peer has to
+//! be sent from that same port.
 //!
 //! Underneath, there is one IPv4 socket and, if the system supports it, one IPv6-only socket. A
 //! dual-stack socket would save a file descriptor, but a node in a PRIVATE cluster must be able to
@@ -14,8 +14,7 @@
 //!
 //! **Socket errors are never returned to QUIC**, because they would close a connection or the whole
 //! endpoint. If a network becomes unreachable, the agent replaces the path, and QUIC retransmits
-//! the data that was lost in the meantime. The only error that is propagated is a shutdown of the
-//! runtime.
+//! the data that was lost in the meantime. The only error that is propagated is a runtime shutdown.
 
 use std::fmt;
 use std::future::Future;

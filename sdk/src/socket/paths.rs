@@ -5,13 +5,14 @@
 //! (RFC 4193) and never appears on the wire. It is the same on every node, which makes it easy to
 //! compare the logs of two nodes.
 //!
-//! The table translates the synthetic address to the real route for outgoing datagrams, and the
-//! real source to the synthetic address for incoming ones. A path can therefore change, even
-//! between relayed and direct, without QUIC noticing.
+//! For outgoing datagrams, the table translates the synthetic address to the real route. For
+//! incoming datagrams, it translates the real source back to the synthetic address. This lets a
+//! path change, even between relayed and direct, without QUIC noticing.
 //!
 //! A path must not be set until an authenticated connectivity check has succeeded on it. Synthetic
-//! addresses bypass QUIC's own path validation, so this table is all that keeps the node from
-//! sending data to a victim, and keeps datagrams from unknown senders away from QUIC.
+//! addresses bypass QUIC's own path validation, so this table is the only safeguard against being
+//! tricked into flooding a third party. It is also the only thing that keeps datagrams from unknown
+//! senders away from QUIC.
 //!
 //! The table does not choose paths. The agent decides which path is best and when to switch.
 
@@ -35,7 +36,7 @@ use super::jumbo;
 /// node only connects to a few of its members.
 pub(crate) const MAX_PEERS: usize = 4096;
 
-/// Maximum number of validated pairs per peer from which datagrams are accepted.
+/// Maximum number of validated candidate pairs per peer from which datagrams are accepted.
 ///
 /// Pairs other than the selected one stay valid, because datagrams may still be in flight on them
 /// and the peer may switch pairs at any time. If hole punching guesses ports, there can be one pair
@@ -156,8 +157,8 @@ impl PathTable {
     /// Routes data for `peer` over `pair`. Data is accepted from this pair and from the peer's
     /// earlier pairs.
     ///
-    /// If the pair belonged to another peer, that peer loses it. A NAT mapping belongs to one host
-    /// at a time, and the most recent check identifies that host.
+    /// If the pair belonged to another peer, it is reassigned. A NAT mapping belongs to one host at
+    /// a time, and the most recent connectivity check identifies that host.
     pub(crate) fn set(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
         let is_jumbo = pair.base == Base::Main && jumbo::is_jumbo(normalize(pair).remote);
 
@@ -205,9 +206,9 @@ impl PathTable {
     /// Waits until `peer` restarts, which means that its process identifier differs from
     /// `previous`. If `previous` is `None`, the first identifier that the server reports is used.
     ///
-    /// A machine that loses power does not close its connections, and looks the same as one that is
-    /// asleep, so the connections keep waiting. Once the node comes back as a new process, there is
-    /// no point in waiting any longer.
+    /// A machine that loses power does not close its connections. It is indistinguishable from one
+    /// that is asleep, so connections to it keep waiting. Once the peer comes back as a new
+    /// process, there is no point in waiting any longer.
     pub(crate) async fn restarted(&self, peer: &NodeId, mut previous: Option<u32>) {
         self.wait_until(|| {
             let current = self.process(peer);
@@ -272,9 +273,9 @@ impl PathTable {
 
     /// Accepts data from `peer` on `pair` as well, without sending anything on it.
     ///
-    /// This only takes effect once the peer has a route. Before that, QUIC's response would be lost
-    /// and only retransmitted after a second, whereas the peer retransmits a dropped packet within
-    /// milliseconds.
+    /// This only takes effect once the peer has a route. If a packet were accepted earlier, QUIC's
+    /// response would have nowhere to go and would not be retransmitted for a full second. Dropping
+    /// the packet is faster, because the peer retransmits it within milliseconds.
     pub(crate) fn accept_from(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
         self.table.write().accept_from(peer, normalize(pair))?;
         Ok(())
@@ -282,14 +283,14 @@ impl PathTable {
 
     /// Removes a peer's path, so that nothing is sent to it or accepted from it.
     ///
-    /// Its validated pairs are kept, and are accepted again once it has a new path. The peer may
+    /// Its validated pairs are kept and are accepted again once it has a new path. The peer may
     /// still consider the old path valid and respond on it.
     pub(crate) fn remove(&self, peer: &NodeId) {
         self.table.write().remove(peer);
         self.changed.notify_waiters();
     }
 
-    /// Records that the server reported the peer as departed (`Some`) or online (`None`).
+    /// Records whether the server reported the peer as offline (`Some`) or online (`None`).
     pub(crate) fn set_departure(&self, peer: &NodeId, departure: Option<Departure>) {
         let mut table = self.table.write();
         let entry = table.peers.get_mut(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer);

@@ -1,13 +1,14 @@
-//! Splits large packets into pieces after a connection has moved off a [jumbo path](super::jumbo).
+//! Splits large packets into pieces after a connection has moved off a path that [supports jumbo
+//! frames](super::jumbo).
 //!
 //! There is no way to notify QUIC that the MTU has shrunk. It would keep sending large packets
-//! until it had lost four rounds of them, and after an outage its next probe may be seconds away.
-//! Splitting the packets lets them through immediately. If the path loses or reorders pieces, QUIC
-//! falls back to small packets by itself.
+//! until four rounds of them had been lost. That can take a long time, because after an outage its
+//! next probe may be seconds away. Splitting the packets lets them through immediately. If the path
+//! loses or reorders pieces, QUIC falls back to small packets by itself.
 //!
-//! Each piece starts like a QUIC long header packet with a custom version (RFC 8999, section 5.1),
-//! so relays and forwarding peers deliver it unchanged. Pieces are only sent to peers that have
-//! advertised support for large packets.
+//! Each piece starts with a QUIC long header that has a custom version number (RFC 8999, section
+//! 5.1), so relays and forwarding peers deliver it unchanged. Pieces are only sent to peers that
+//! have advertised support for large packets.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};

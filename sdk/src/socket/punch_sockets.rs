@@ -1,7 +1,7 @@
 //! The additional UDP sockets that are used to punch through a symmetric NAT.
 //!
-//! Many sockets are open while ports are being guessed. Afterward, only those with a valid
-//! candidate pair are kept.
+//! The node opens many sockets while it is guessing ports. Afterward, it keeps only those on which
+//! a connectivity check has succeeded.
 //!
 //! Each socket is read by its own task, one datagram at a time. These sockets also carry QUIC
 //! traffic, using the peer's usual synthetic address, so a path can move between them and the main

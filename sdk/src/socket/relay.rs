@@ -1,11 +1,12 @@
 //! Framing and queues for QUIC packets that travel through a TURN relay.
 //!
 //! Outgoing packets are wrapped in ChannelData messages. If the relay is reached over a stream,
-//! they are then queued in [`Streams`]. Incoming packets that cannot be handed to QUIC in the
-//! socket's receive buffer, such as those from a stream, are queued in [`Relayed`].
+//! they are then queued in [`Streams`]. Incoming packets are normally handed to QUIC directly from
+//! the socket's receive buffer. When that is not possible, for example because they arrived on a
+//! stream, they are queued in [`Relayed`].
 //!
-//! [`crate::socket::paths`] maps channels to peers. The agent decides whether a peer is relayed,
-//! and sends all requests to the relay.
+//! [`crate::socket::paths`] maps channels to peers. The agent decides whether a peer is relayed and
+//! sends all requests to the relay.
 
 use std::collections::{HashMap, VecDeque};
 use std::io::IoSliceMut;
@@ -19,8 +20,8 @@ use tokio::sync::mpsc;
 
 use super::paths::SyntheticAddr;
 
-/// Maximum number of relayed packets waiting for QUIC, which is 1.2 MB, or 6.6 MB of jumbo packets.
-/// When the queue is full, the oldest packet is dropped and QUIC recovers from the loss.
+/// Maximum number of relayed packets waiting for QUIC (1.2 MB, or 6.6 MB with jumbo packets). When
+/// the queue is full, the oldest packet is dropped and QUIC recovers from the loss.
 const MAX_QUEUED_PACKETS: usize = 1024;
 /// Maximum number of frames waiting to be written to a stream. Further frames are dropped, as they
 /// would be by a congested router.
@@ -119,7 +120,7 @@ impl Relayed {
 pub(crate) struct Streams(Mutex<HashMap<StreamId, mpsc::Sender<Box<[u8]>>>>);
 
 impl Streams {
-    /// Registers a stream, and returns the receiver for the frames to write to it.
+    /// Registers a stream and returns the receiver for the frames to write to it.
     pub(crate) fn open(&self, stream: StreamId) -> mpsc::Receiver<Box<[u8]>> {
         let (sender, frames) = mpsc::channel(MAX_QUEUED_FRAMES);
         self.0.lock().insert(stream, sender);

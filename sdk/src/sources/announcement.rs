@@ -1,4 +1,5 @@
-//! The message that announces a server on the LAN, and the choice of interfaces for LAN discovery.
+//! Defines the message that announces a server on the LAN and selects the network interfaces to use
+//! for discovery.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};

@@ -138,7 +138,7 @@ impl Announcer {
 }
 
 /// Sends one datagram on the link of this address. It does not leave the link, so the gate need not be asked.
-#[allow(clippy::disallowed_methods, reason = "a server's announcement, which no router passes on")]
+#[allow(clippy::disallowed_methods, reason = "announcements never leave the local link")]
 fn send(socket: &Socket, by: Ipv4Addr, group: SocketAddrV4, message: &[u8]) -> io::Result<()> {
     socket.set_multicast_if_v4(&by)?;
     socket.send_to(message, &SocketAddr::V4(group).into()).map(|_| ())

@@ -1,8 +1,8 @@
 //! Server discovery using the HTTP APIs of Consul and etcd.
 //!
-//! A seed can also register itself. Its entry expires within a minute after the seed stops, and is
-//! recreated if Consul or etcd loses it. The full list is fetched every 15 seconds, so servers that
-//! have been removed are not tried again.
+//! A server can also register its seed address. The entry expires within a minute after the server
+//! stops and is recreated if Consul or etcd loses it. Nodes fetch the full list every 15 seconds,
+//! so servers that have been removed are not tried again.
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;

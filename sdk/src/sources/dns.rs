@@ -4,9 +4,9 @@
 //! were listed at startup may be gone by the time the node needs them. A server that is no longer
 //! listed is withdrawn, which means that the node does not connect to it again.
 //!
-//! A failed lookup or an empty response withdraws nothing, so that a network with broken or
-//! filtered DNS cannot leave the node without servers. To declare that it has no servers, a domain
-//! publishes a record with the target `.`.
+//! If a lookup fails or returns no records, the node keeps the servers it already knows, so broken
+//! or filtered DNS cannot leave it without any. A domain can explicitly declare that it has no
+//! servers by publishing a record with the target `.`.
 //!
 //! DNS responses are not authenticated. A discovered server must therefore present a certificate
 //! for the domain that was queried, or a key that matches a pinned fingerprint (RFC 6125,

@@ -1,4 +1,4 @@
-//! The error type for an invalid configuration of servers or discovery sources.
+//! The error type for misconfigured servers or discovery sources.
 
 use meetpoint_proto::seed::ParseSeedError;
 use meetpoint_proto::shown::without_passwords;

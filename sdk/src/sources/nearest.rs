@@ -1,7 +1,7 @@
 //! Ranks nearby servers ahead of distant ones, based on how long a TCP connection takes to open.
 //!
 //! Servers are only compared if they have the same priority and weight. If the operator has
-//! assigned different weights, nodes are distributed according to those instead.
+//! assigned different weights, nodes are distributed by weight instead of by distance.
 
 use std::sync::Arc;
 use std::time::Duration;

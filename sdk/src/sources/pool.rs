@@ -1,4 +1,4 @@
-//! The pool of servers that a node knows, along with the most recent failure for each.
+//! The pool of servers known to a node, along with the most recent failure for each.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -66,7 +66,7 @@ pub(crate) async fn all(
     egress: &Egress,
 ) -> Result<InitialServers, ServerError> {
     let mut known = InitialServers::default();
-    #[cfg_attr(not(feature = "dns"), allow(unused_mut, reason = "only with the feature there are domains"))]
+    #[cfg_attr(not(feature = "dns"), allow(unused_mut, reason = "only mutated with the dns feature"))]
     let mut domains = Vec::new();
     for one in given {
         match one {
@@ -131,7 +131,7 @@ impl InitialServers {
     }
 
     #[cfg(not(feature = "dns"))]
-    #[allow(clippy::unused_async, clippy::needless_pass_by_value, reason = "as with the feature")]
+    #[allow(clippy::unused_async, clippy::needless_pass_by_value, reason = "mirrors the real implementation")]
     async fn look_up(&mut self, _: Vec<std::convert::Infallible>, _: bool, _: &Egress) {}
 }
 

@@ -1,4 +1,4 @@
-//! The [`Stream`] type, and its implementations of `AsyncRead` and `AsyncWrite`.
+//! The [`Stream`] type and its `AsyncRead` and `AsyncWrite` implementations.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ type Waiting<T> = Pin<Box<dyn Future<Output = T> + Send + Sync>>;
 ///
 /// # Closing
 ///
-/// Calling [`shutdown`](tokio::io::AsyncWriteExt::shutdown) closes the sending direction, and waits
+/// Calling [`shutdown`](tokio::io::AsyncWriteExt::shutdown) closes the sending direction and waits
 /// until the peer has acknowledged all data. You can continue to read afterward. If you drop the
 /// stream instead, the remaining data is [delivered in the background](crate::Builder::linger).
 ///

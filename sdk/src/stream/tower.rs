@@ -15,8 +15,8 @@ use crate::node::Node;
 
 /// A connector that lets hyper and tonic clients send requests to peers.
 ///
-/// Create one with [`Node::connector`], and pass it to hyper's `Client` or tonic's `Endpoint`. It
-/// keeps the node alive.
+/// Create one with [`Node::connector`] and pass it to hyper's `Client` or tonic's `Endpoint`. The
+/// connector keeps the node alive.
 ///
 /// The host in a URI is the name or ID of the peer, as in `http://bob/`. The scheme and port are
 /// ignored, because streams are always encrypted and are addressed by service name.

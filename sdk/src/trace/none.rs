@@ -1,5 +1,5 @@
 //! No-op spans, used when the `opentelemetry` feature is disabled.
-#![allow(clippy::unused_self, reason = "as with the feature")]
+#![allow(clippy::unused_self, reason = "mirrors the real implementation")]
 
 use std::fmt::Display;
 use std::time::SystemTime;

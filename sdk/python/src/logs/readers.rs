@@ -1,6 +1,7 @@
 //! Python bindings for reading a log, either individually or in a consumer group.
 //!
-//! Errors are queued in the same way as entries, so neither is lost if a task is canceled.
+//! Log entries and errors both go through a cancel-safe queue, so canceling a task does not lose
+//! either of them.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};

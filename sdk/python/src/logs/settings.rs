@@ -1,4 +1,5 @@
-//! Converts log and consumer group settings from Python, and log state to Python.
+//! Converts the settings for logs and consumer groups from Python to Rust, and log state from Rust
+//! to Python.
 //!
 //! Durations are expressed in seconds.
 

@@ -1,4 +1,4 @@
-//! Tracks the members of a room, and queues a bounded number of membership events.
+//! Tracks the members of a room and queues a bounded number of membership events.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -43,7 +43,8 @@ impl Roster {
         }
     }
 
-    /// Removes the next event, and returns it along with whether its member is new to the reader.
+    /// Removes and returns the next event, along with a flag that is `true` if the member is new to
+    /// the reader.
     pub(super) fn pop(&mut self) -> Option<(RoomEvent, bool)> {
         let event = self.events.pop_front()?;
         let former = match &event {

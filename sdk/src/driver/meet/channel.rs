@@ -1,8 +1,8 @@
 //! The message channel between a node and a peer that introduces it to other nodes.
 //!
-//! The channel carries [`meetpoint_proto::meet`] messages on a single stream. They are interpreted
-//! by the agent on one end, and by the introducer ([`crate::driver::meet::introducer`]) on the
-//! other.
+//! The channel carries [`meetpoint_proto::meet`] messages on a single stream. The agent handles
+//! them at the node's end, and [`crate::driver::meet::introducer`] handles them at the introducing
+//! peer's end.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Lets a publicly reachable node introduce its peers to each other while no server is reachable.
 //!
 //! A peer that uses this service is called a guest. This module owns the connections to the guests,
-//! and [`Introducer`] makes the decisions.
+//! while the protocol logic lives in [`Introducer`].
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

@@ -55,8 +55,8 @@ impl Builder {
     /// Authenticates the node with a *pass*, which is a JWT that your application's backend signs
     /// for this node's key.
     ///
-    /// The `fetch` callback receives the node's ID and returns a new pass. The node calls a clone
-    /// of it at startup, before the current pass expires, and when entering a
+    /// The `fetch` callback receives the node's ID and returns a new pass. The node clones and
+    /// calls it at startup, before the current pass expires, and when entering a
     /// [room](crate::Node::room) that the current pass does not allow. If a call fails or takes
     /// longer than 20 seconds, the error is logged and the call is retried with
     /// [backoff](Builder::backoff). The [start timeout](Builder::start_timeout) applies separately

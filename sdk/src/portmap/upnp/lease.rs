@@ -1,4 +1,4 @@
-//! The lease on a port mapping that was created using UPnP.
+//! Manages the lifetime of a UPnP port mapping.
 
 use std::net::SocketAddr;
 use std::time::Duration;

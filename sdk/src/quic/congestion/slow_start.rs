@@ -1,7 +1,7 @@
 //! Pauses slow start while the round-trip time indicates a standing queue.
 //!
-//! The CUBIC implementation in quinn lacks HyStart (RFC 9406). Without this pause, it would fill a
-//! router buffer of any size within seconds.
+//! The CUBIC implementation in quinn lacks HyStart (RFC 9406). Without this pause, it would fill
+//! even the largest router buffer within seconds.
 
 use std::time::{Duration, Instant};
 

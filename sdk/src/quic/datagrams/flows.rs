@@ -1,4 +1,5 @@
-//! Dispatches a connection's incoming datagrams to the application's queue and to per-flow queues.
+//! Dispatches a connection's incoming datagrams to either the application's queue or the queue for
+//! their WebRTC flow.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};

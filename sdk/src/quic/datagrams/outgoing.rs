@@ -1,7 +1,7 @@
 //! A queue for outgoing datagrams that drops them once they have waited too long.
 //!
 //! The send queue in quinn is limited only by size, and datagrams cannot be removed from it.
-//! Datagrams therefore wait here, and are handed to quinn one small batch at a time.
+//! Datagrams wait here instead and are handed to quinn one small batch at a time.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

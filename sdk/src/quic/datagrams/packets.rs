@@ -1,4 +1,4 @@
-//! Fragmentation and reassembly of flow packets that do not fit in a single QUIC datagram.
+//! Fragmentation and reassembly of WebRTC packets that do not fit in a single QUIC datagram.
 //!
 //! The flow number (see [`super`]) is followed by one byte. Its high four bits hold the number of
 //! fragments minus one, and its low four bits hold the index of this fragment. If there is more

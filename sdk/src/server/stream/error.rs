@@ -43,7 +43,7 @@ impl std::fmt::Display for OpenStage {
             }
             Self::Tls => {
                 "the server accepted the connection, but the TLS handshake did not finish; check the port \
-                 and, if this is a seed, its home server"
+                 and, if this is a seed, check that its home server is running"
             }
             Self::Upgrade => {
                 "the server accepted the connection, but the WebSocket upgrade did not finish; check the \
@@ -291,11 +291,11 @@ fn certificate_fault(error: &rustls::Error) -> String {
 fn tls_hint(error: &io::Error) -> &'static str {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_)) => {
-            "the response is not TLS, so check that TLS is enabled on this port"
+            "the response is not TLS; check that TLS is enabled on this port"
         }
-        Some(_) => "the handshake was rejected, so check the logs of the server and any proxy in front of it",
+        Some(_) => "the handshake was rejected; check the logs of the server and any proxy in front of it",
         None => {
-            "the connection was closed during the handshake, so check the server and any proxy or seed in front of it"
+            "the connection was closed during the handshake; check the server and any proxy or seed in front of it"
         }
     }
 }

@@ -1,9 +1,11 @@
-//! Detects a seed that is not connected to its home server.
+//! Detects when a remote seed has lost its connection to the home server.
 //!
-//! A seed forwards TLS traffic without decrypting it and does not have the server's key, so it
-//! cannot report an error inside the TLS session. It sends an `internal_error` alert instead. Other
-//! software sends that alert too, so the node confirms the cause by querying the seed's `/readyz`
-//! endpoint. The response is not authenticated, and is only used to choose the error message.
+//! A remote seed is a process on a public machine that forwards connections to the cluster's home
+//! server. It passes TLS traffic through without decrypting it and does not have the server's key,
+//! so it cannot report an error inside the TLS session. It sends an `internal_error` alert instead.
+//! Other software sends that alert too, so the node confirms the cause by querying the seed's
+//! `/readyz` endpoint. The response is not authenticated and is only used to choose the error
+//! message.
 
 use meetpoint_proto::seed::HOME_OFFLINE;
 use rustls::AlertDescription;

@@ -1,5 +1,5 @@
-//! Opens the TCP connection to a server, adding the SDK's restrictions and error types to the
-//! shared dialer.
+//! Opens the TCP connection to a server. This wraps the shared dialer in `meetpoint-io` with the
+//! SDK's address restrictions and error types.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! Buffers the first packets of a connection if they arrive before their source has been verified.
 //!
 //! A peer sends its first QUIC packet together with its response to this node's connectivity check.
-//! The response has to go through the driver, so the QUIC packet is processed first. If the packet
-//! were dropped, QUIC would take three round trips to retransmit it.
+//! That response is what verifies the source, but it has to pass through the driver, so the QUIC
+//! packet is processed first. If the packet were dropped, QUIC would take three round trips to
+//! retransmit it.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -1,4 +1,5 @@
-//! Sends and receives datagrams that travel through a third peer ([`crate::socket::forward`]).
+//! Sends and receives datagrams that another node forwards between this node and a peer
+//! ([`crate::socket::forward`]).
 
 use std::io;
 use std::time::Instant;

@@ -1,4 +1,5 @@
-//! A stub introducer that accepts no guests, used when the `rendezvous` feature is disabled.
+//! A stub that rejects all introduction requests from peers, used when the `rendezvous` feature is
+//! disabled.
 
 use std::net::SocketAddr;
 use std::time::Instant;
