@@ -51,7 +51,7 @@ pub enum StartError {
     /// The value passed to [`Builder::membership`] is malformed.
     ///
     /// [`Builder::membership`]: crate::Builder::membership
-    #[error("invalid membership certificate: {0}")]
+    #[error("invalid saved membership: {0}")]
     Membership(ParseMembershipCertificateError),
     /// The node's capabilities, datacenter, rack or metadata are invalid or exceed their limits.
     #[error(transparent)]
