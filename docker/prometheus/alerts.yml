@@ -152,7 +152,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} is the leader, but is not accepting log entries or kept messages"
+          summary: "{{ $labels.instance }} is the leader, but is not accepting log entries or stored messages"
           action: "Free up disk space, or start any servers that are down. The error from `meetpoint log append` shows the cause."
       - alert: MeetpointLogsNearQuota
         expr: max by (job) (meetpoint_logs_largest_cluster_bytes / meetpoint_logs_quota_bytes) > 0.8
@@ -165,7 +165,7 @@ groups:
         expr: sum by (job) (increase(meetpoint_logs_refused_full_total[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Log entries or kept messages are being rejected because a limit was reached"
+          summary: "Log entries or stored messages are being rejected because a limit was reached"
           action: "The error returned to the sender identifies the limit. Run `meetpoint log list` and `meetpoint log mailboxes` to see the current sizes."
       - alert: MeetpointGroupFallsBehind
         expr: max by (job) (min_over_time(meetpoint_logs_most_behind[30m]) > 1000 and delta(meetpoint_logs_most_behind[30m]) >= 0)
@@ -185,5 +185,5 @@ groups:
         expr: sum by (job) (increase(meetpoint_kept_messages_expired_total[1h])) > 0
         labels: { severity: info }
         annotations:
-          summary: "Kept messages expired before they could be delivered"
+          summary: "Stored messages expired before they could be delivered"
           action: "Run `meetpoint log mailboxes` to see the affected member and name. Start that member, or check that the name is correct."

@@ -74,7 +74,7 @@ impl Broker {
             }
             Err(Obstacle::Unavailable) if wait => self.park(conn, request, &peer),
             Err(Obstacle::Unavailable) if self.has_rules(conn) => {
-                self.conceal_peer(now, conn, request, &peer)
+                self.conceal_peer(now, conn, request, &peer);
             }
             Err(Obstacle::Unavailable) => self.search_registry(conn, request, peer),
             Err(Obstacle::Rejected(code)) => self.fail_request(conn, request, code),

@@ -112,7 +112,7 @@ async fn todays_commands_reach_a_released_machine_and_send_it_files() {
     let empty = tempfile::tempdir().expect("a directory");
     let mut send = cluster.command(&["send", &empty.path().display().to_string(), &film, "former"]);
     block_in_place(|| {
-        fails(&mut send, "empty directories; upgrade it\nmeetpoint: failed to send 1 of 2 files")
+        fails(&mut send, "empty directories; upgrade it\nmeetpoint: failed to send 1 of 2 files");
     });
     let mut proxy = cluster.command(&["proxy", "--listen", "127.0.0.1:0", "--via", "former"]);
     block_in_place(|| {
