@@ -1,8 +1,8 @@
-//! The commands provided by add-ons.
+//! Commands provided by add-ons (optional features built on top of the core).
 //!
 //! Each add-on has its own module and a Cargo feature that is enabled by default. If a feature is
-//! disabled, its commands still appear in the help, but running one fails with an error that names
-//! the required feature.
+//! disabled, its commands still appear in the help, but running one fails with an error explaining
+//! which feature is missing.
 
 #[cfg(feature = "cluster")]
 mod cluster;

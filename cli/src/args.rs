@@ -1,6 +1,6 @@
 //! Command-line definitions.
 //!
-//! The doc comments in this module are the `--help` text. They are also used to generate
+//! The doc comments in this module become the `--help` text and are also used to generate
 //! `docs/reference/configuration.md`.
 
 use clap::{Parser, Subcommand};

@@ -1,7 +1,7 @@
 //! Custom layouts for `meetpoint --help` and `meetpoint serve -h`.
 //!
-//! These pages need their own templates because clap cannot group subcommands under headings, and
-//! its short help lists every flag.
+//! Both need custom templates: clap can't group subcommands under headings, and its default `-h`
+//! output lists every flag.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;

@@ -4,9 +4,9 @@
 //! temporary node with a name derived from the invitation. The invited machine connects to that
 //! node and receives a long-lived join token over the encrypted connection.
 //!
-//! The temporary node's name is visible to the rest of the cluster, so both sides authenticate by
-//! signing with the invitation's key. This prevents other nodes from obtaining the token or
-//! supplying a fake one.
+//! The temporary node's name is visible to the rest of the cluster, so knowing the name proves
+//! nothing. Instead, each side authenticates with a signature made with the invitation's key. This
+//! prevents other nodes from stealing the long-lived token or handing out a fake one.
 //!
 //! Invitations created through the REST API do not involve a temporary node. They are redeemed
 //! directly with the server (see `join::own_token`).
@@ -135,7 +135,7 @@ pub(crate) async fn next_invitee(
         match timeout(STEP_TIMEOUT, greet(connection, pair, invitation)).await {
             Ok(Ok(invitee)) => return Some(invitee),
             Ok(Err(error)) => {
-                tracing::warn!(node = name, %error, "ignoring node that failed to present the invitation");
+                tracing::warn!(node = name, %error, "ignoring node that did not present a valid invitation");
             }
             Err(_) => tracing::warn!(node = name, "timed out waiting for node to present the invitation"),
         }
@@ -174,7 +174,7 @@ pub(crate) async fn accept(args: &JoinArgs, invitation: &JoinToken, name: &str) 
     let builder = join::temporary(args, "login", STEP_TIMEOUT)?.join_token(invitation.reveal());
     let node = builder.start().await.map_err(|error| match error {
         StartError::Rejected(refusal) if refusal.code == Code::BadToken => Failure::rejected(
-            "this invitation has already been used, has expired or was revoked; run `meetpoint \
+            "this invitation has expired, been revoked or already been used; run `meetpoint \
              invite` to create a new one",
         ),
         error => join::refused(error),
@@ -216,7 +216,7 @@ async fn ask(node: &Node, invitation: &JoinToken, name: &str) -> Result<String, 
     let answer =
         answer.map_err(|error| format!("failed to receive a token from the inviting machine: {error}"))?;
     if !pair.is_proven(Side::Host, &invitation.public_key(), &answer.proof) {
-        return Err("the responding node failed to prove that it issued the invitation".to_owned());
+        return Err("failed to verify that the responding node issued this invitation".to_owned());
     }
     Ok(answer.join_token)
 }

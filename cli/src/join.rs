@@ -1,7 +1,7 @@
 //! Helpers for commands that join a cluster as a temporary node.
 //!
-//! The submodules store the settings saved by `meetpoint login`, send requests to the server this
-//! machine is logged in to, and log server outages.
+//! The submodules handle the settings saved by `meetpoint login`, HTTP requests to the server, and
+//! outage logging.
 
 pub(crate) mod home_server;
 pub(crate) mod known_servers;
@@ -70,9 +70,9 @@ pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
             return Err(Failure::no_server(remedy));
         }
         return Err(Failure::no_server(format!(
-            "this machine is not logged in, and no server is running at {LOCAL_URL}; run \
-             `meetpoint invite` on the server, then run the printed command on this machine, or \
-             specify a server with --rendezvous URL"
+            "this machine is not logged in, and no server is running at {LOCAL_URL}; to log in, \
+             run `meetpoint invite` on the server, then run the command it prints on this machine. \
+             Alternatively, specify a server with --rendezvous URL"
         )));
     }
     resolve(args)
@@ -151,7 +151,7 @@ pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
             "{peer} is listed as online but has not responded yet; finding a path can take up to \
              10 s, and a node can take up to 30 s to reconnect after its seed or server fails"
         ),
-        None => "the server does not list that node as online".to_owned(),
+        None => "the peer is not in the server's list of online nodes".to_owned(),
     };
     format!("failed to connect to {peer} within {after:?}: {why}")
 }

@@ -1,8 +1,8 @@
 //! The entry point of the `meetpoint` binary.
 //!
 //! All of the code lives in the library crate to speed up builds. Cargo can start compiling a
-//! library while code generation for its dependencies is still running, whereas a binary has to
-//! wait until they have finished.
+//! library while its dependencies are still in code generation, but a binary has to wait for them
+//! to finish building.
 
 use std::process::ExitCode;
 

@@ -2,8 +2,8 @@
 //!
 //! With systemd, the flags are stored in the unit file. Other service managers run
 //! `meetpoint --service FILE` instead, which reads the flags and the log file path from a settings
-//! file (see `settings`). The file is needed because those service managers do not capture logs and
-//! cannot change a service's definition without stopping it.
+//! file (see `settings`). This works around two limitations of those service managers: they don't
+//! capture logs, and they can't update a service's definition while the service is running.
 
 #[cfg(unix)]
 mod launchd;

@@ -1,5 +1,5 @@
-//! Exports traces using OTLP over HTTP when a collector is configured in the OpenTelemetry
-//! environment variables.
+//! Exports traces using OTLP over HTTP if the standard OpenTelemetry environment variables specify
+//! a collector.
 //!
 //! The OpenTelemetry SDK samples spans and queues them for a dedicated export thread. Spans are
 //! dropped if the queue is full or the collector does not accept a batch in time.

@@ -144,8 +144,8 @@ async fn configure(args: &ConfigureArgs) -> Result<(), Failure> {
 fn warn_if_old(log: &Log) {
     if let Some(age_ms) = log.age_ms.and_then(|age| i64::try_from(age).ok()) {
         output::warn(format_args!(
-            "this data may be stale: it has not been confirmed by a majority of the servers, and \
-             this server has received no updates for {}",
+            "this data may be stale: this server could not confirm it with a quorum and has not \
+             received an update in {}",
             date::span(age_ms / 1000)
         ));
     }

@@ -64,7 +64,7 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
         Some(PublishingCommand::Deny { publisher }) => {
             client.delete(&item("publishers", &publisher)).await?;
             show(&server, &json!({ "publisher": publisher, "denied": true }), || {
-                format!("revoked the publishing grant for {publisher}")
+                format!("revoked publishing permission for {publisher}")
             })
         }
         Some(PublishingCommand::Release { address }) => {
@@ -93,7 +93,7 @@ fn warn_if_off(ingress: &Ingress) {
 
 fn allowed(grant: &Grant) -> String {
     match grant.addresses.is_empty() {
-        true => "any unused name under the public domain, and any unused public port".to_owned(),
+        true => "any unused subdomain of the server's public domain and any unused public port".to_owned(),
         false => format!("OFFER-MACHINE, {}", grant.addresses.join(", ")),
     }
 }

@@ -1,8 +1,8 @@
 //! `--help` headings for options shared by several commands.
 //!
-//! A command's own options have no heading, so clap lists them first. Set these headings on each
-//! field with `help_heading`. Avoid `next_help_heading` on a shared struct: when the struct is
-//! flattened into a command, the heading carries over to the fields declared after it.
+//! Command-specific options have no heading, which makes clap list them first. For shared options,
+//! set `help_heading` on each field. Avoid `next_help_heading` on a shared struct: when the struct
+//! is flattened into a command, the heading carries over to the fields declared after it.
 
 pub(super) const CA: &str = "CA options";
 pub(super) const CONNECTION: &str = "Connection options";

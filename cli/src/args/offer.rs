@@ -1,7 +1,7 @@
-//! Parser for the offer syntax shared by `meetpoint up` and `meetpoint invite`.
+//! Parser for the `--offer` syntax used by `meetpoint up` and `meetpoint invite`.
 //!
-//! An offer is a local service that a machine shares with its cluster under a name, such as
-//! `ssh=22`.
+//! Each value names a local service to share with the cluster. For example, `ssh=22` shares port 22
+//! as `ssh`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -58,7 +58,8 @@ impl FromStr for Offer {
         let (name, address) = text
             .split_once('=')
             .ok_or("expected NAME=ADDRESS, for example ssh=22, or the keyword `internet` or `lan`")?;
-        let name = super::node::name(name.trim()).map_err(|error| format!("invalid offer name: {error}"))?;
+        let name =
+            super::node::name(name.trim()).map_err(|error| format!("invalid service name: {error}"))?;
         let address = address.trim();
         let found = match address.split_once(':') {
             Some(("unix", _)) if cfg!(windows) => {

@@ -235,8 +235,8 @@ fn recipient(text: &str) -> Result<String, String> {
     match text.split_once(':') {
         Some((node, "")) => Ok(node.to_owned()),
         Some((node, _)) => Err(format!(
-            "destination paths are not supported, because files are always saved to the node's \
-                 inbox; specify just {node:?}"
+            "destination paths are not supported (files are always saved to the recipient's \
+             inbox); use {node:?} instead"
         )),
         None => Ok(text.to_owned()),
     }

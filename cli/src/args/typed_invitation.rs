@@ -1,4 +1,4 @@
-//! Parser for invitations entered on the command line, in either the short or the full format.
+//! Parser for invitations entered on the command line, in either short or full form.
 
 use std::str::FromStr;
 

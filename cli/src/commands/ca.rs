@@ -124,7 +124,7 @@ fn rotate(dir: &Path, force: bool) -> Result<(), Failure> {
     write(&old_file, &old.serialize_pem())?;
     write(&key_file, &new.serialize_pem())?;
     output::print(format_args!(
-        "{} now contains both the new and the old CA certificate. Distribute it to all \
+        "{} now contains both the old and new CA certificates. Distribute this file to all \
          clients, then renew the server certificates with `meetpoint ca issue --force`.",
         cert_file.display()
     ))

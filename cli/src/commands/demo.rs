@@ -1,10 +1,12 @@
-//! Implements `meetpoint demo`, a single-machine walkthrough of how a private cluster becomes
-//! public once it has a public seed (an address where nodes can reach the server).
+//! Implements `meetpoint demo`, a walkthrough that runs on a single machine.
+//!
+//! The demo starts with a private cluster, then makes it public by registering a public seed (an
+//! internet-facing address for the server).
 //!
 //! When run as root on Linux, the demo uses network namespaces to simulate the internet, with an
-//! office network and a home network behind port-restricted NATs. Otherwise, it runs on loopback
-//! and explains which steps it had to skip. The server and the nodes run as child processes of the
-//! same binary.
+//! office network and a home network behind port-restricted NATs. In any other environment, it runs
+//! on loopback and explains which steps it had to skip. The server and nodes are child processes
+//! launched from the same binary.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

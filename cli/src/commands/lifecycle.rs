@@ -1,8 +1,8 @@
 //! The run loop and signal handling shared by standalone servers, replicated servers and seeds.
 //!
 //! SIGHUP reloads the configuration. The first SIGTERM starts a graceful drain. SIGINT or a second
-//! SIGTERM skips the rest of the drain and starts the shutdown. If another SIGINT or SIGTERM
-//! arrives during shutdown, the process exits immediately.
+//! SIGTERM skips the rest of the drain and starts the shutdown. Any further SIGINT or SIGTERM exits
+//! the process immediately.
 
 use std::sync::Arc;
 

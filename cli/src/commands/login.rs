@@ -1,5 +1,5 @@
 //! Implements `meetpoint login`, which saves the cluster settings and this machine's node name so
-//! that other commands can run without flags.
+//! you don't have to pass them to every command.
 
 use std::io::{self, BufRead};
 use std::time::Duration;

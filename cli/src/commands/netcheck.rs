@@ -1,8 +1,8 @@
 //! Implements `meetpoint netcheck`, which probes the local network the same way a node does, but
 //! without joining a cluster.
 //!
-//! The command only sends packets to the specified servers and to the local router. It queries the
-//! router for port mapping support but does not create a mapping.
+//! The command only sends packets to the specified servers and to the local router. It checks
+//! whether the router supports port mapping but never creates a mapping.
 
 mod report;
 mod stun;
@@ -199,13 +199,14 @@ async fn reach(
 async fn udp_obstacle(to: SocketAddr, has_answered: bool) -> Option<String> {
     if !has_answered {
         return Some(format!(
-            "no UDP response from {to}; to enable direct paths, allow UDP through both this \
-             network's firewall and the server's"
+            "no UDP response from {to}; to enable direct paths, allow UDP traffic through the \
+             firewalls at both ends"
         ));
     }
     let is_dropped = stun::by_udp(to, stun::FULL_PACKET_LEN).await.is_err();
-    is_dropped
-        .then(|| format!("1,200-byte UDP packets do not reach {to}; increase the MTU to enable direct paths"))
+    is_dropped.then(|| {
+        format!("1,200-byte UDP packets are not reaching {to}; increase the MTU to enable direct paths")
+    })
 }
 
 /// The server's public status.

@@ -321,7 +321,7 @@ async fn meet(
         let outcome = echo_and_ping(&connection, &peer, &printer, interval).await;
         drop(path);
         if let Err(error) = outcome {
-            tracing::warn!(target: target::NODE, %peer, %error, "connection lost; waiting for the peer to return");
+            tracing::warn!(target: target::NODE, %peer, %error, "connection lost; waiting for the peer to come back online");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Implements `meetpoint seed`, which runs a seed in the foreground or installs it as a service.
 //!
-//! A seed process gives nodes another address at which to reach the server.
+//! A seed is an additional entry point that nodes can use to reach the server.
 
 use meetpoint_server::{Seed, Setting};
 
@@ -22,8 +22,8 @@ pub(crate) async fn run(args: SeedCommand, settings: &[Setting]) -> Result<(), F
         let seed = Seed::bind(args.seed.clone()).await.map_err(Failure::not_started)?;
         let note = |command| {
             format!(
-                "if the home server does not know this seed's address yet, run this on the home \
-                 server: {command}"
+                "if you have not registered this seed's address yet, run this on the home server: \
+                 {command}"
             )
         };
         let notes = seed.registration().map(note).into_iter().collect();

@@ -1,9 +1,9 @@
 //! Implements `meetpoint upgrade`, which replaces the current binary with one downloaded from the
 //! server.
 //!
-//! The server only acts as a mirror. The download must have a valid release signature (unless you
-//! pass `--unsigned`), which prevents a compromised server from downgrading the machines in its
-//! cluster or running arbitrary code on them.
+//! The server only acts as a mirror. Releases must be signed, so a compromised server can't
+//! downgrade clients or run arbitrary code on them. Passing `--unsigned` skips signature
+//! verification.
 
 mod download;
 
@@ -114,7 +114,7 @@ fn manager_of(program: &Path) -> Option<&'static str> {
 async fn signed(source: &Source, key: Option<&VerifyingKey>) -> Result<(ProgramList, Version), Failure> {
     let key = key.ok_or_else(|| {
         Failure::usage(format!(
-            "this build has no release key to verify upgrades with; provide one with \
+            "cannot verify the upgrade because this build has no release key; provide one with \
              --release-key, or {UNSIGNED_REMEDY}"
         ))
     })?;

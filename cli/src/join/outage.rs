@@ -1,10 +1,10 @@
-//! Logs when a long-running command loses its connection to the server, and when it reconnects.
+//! Logs server disconnects and reconnects for long-running commands.
 //!
 //! During an outage, existing peer connections keep working, but new ones cannot be opened.
 //!
-//! If the server's key has changed, the user needs different instructions than for an ordinary
-//! outage. `Node::server_error` only returns a string, so this module probes the server to tell the
-//! two cases apart.
+//! A changed server key looks like an ordinary outage but requires the user to take action.
+//! `Node::server_error` only returns a string, so this module probes the server to find out which
+//! one it is dealing with.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -80,15 +80,15 @@ fn log_cause(server: &str, cause: &Cause) {
             target: target::OUTAGE,
             server,
             error,
-            "connection to the server lost; reconnecting (new peer connections are unavailable \
-             until then)"
+            "connection to the server lost; reconnecting (new peer connections will fail in the \
+             meantime)"
         ),
         Cause::OtherKey => tracing::warn!(
             target: target::OUTAGE,
             server,
-            "server key has changed. If the server was reinstalled, run `meetpoint invite` on \
-             it, run the printed command here, and restart this process. Otherwise, someone may \
-             be impersonating the server (no credentials were sent)"
+            "server key has changed. If the server was reinstalled, run `meetpoint invite` there, \
+             run the command it prints on this machine, and restart this process. Otherwise, \
+             someone may be impersonating the server (no credentials were sent)"
         ),
         Cause::Refuses(why) => {
             tracing::warn!(target: target::OUTAGE, server, why, "server rejected this machine; retrying");

@@ -1,9 +1,9 @@
-//! Exchanges an invitation for a join token that is specific to this machine.
+//! Exchanges an invitation for a per-machine join token.
 //!
 //! The server supports this exchange for invitations created through the REST API and for join
-//! tokens that require operator approval. For other tokens, or if the server does not support the
-//! exchange, `meetpoint login` falls back to the original token. If that token is invalid, the
-//! error surfaces when the machine tries to join.
+//! tokens that require operator approval. With any other token, or with a server that doesn't
+//! support the exchange, `meetpoint login` uses the token as is. In that case, an invalid token
+//! isn't detected until the machine tries to join.
 
 use std::time::Duration;
 

@@ -5,8 +5,8 @@
 //! is logged once per minute.
 //!
 //! Messages from the same call site often differ only in an ID or an address. Up to [`MAX_TEXTS`]
-//! distinct messages are logged per call site; the rest are counted together. This keeps the log
-//! readable and limits how fast it can grow, whatever the failure.
+//! distinct messages are logged per call site; any others share a single counter. This keeps the
+//! log readable and caps its growth rate during any kind of failure.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};

@@ -1,8 +1,8 @@
-//! Writes user-facing messages and log lines to stderr, or to the log file if one is configured for
-//! the service.
+//! Writes user-facing messages and log lines to stderr, or to the service's log file if there is
+//! one.
 //!
-//! If a log line cannot be written, it is dropped. A server must keep running even if the process
-//! that reads its log exits or the disk fills up.
+//! Lines that can't be written are dropped, so the server keeps running if the disk fills up or the
+//! process reading the log exits.
 
 use std::fmt::Display;
 use std::io::{self, Write};

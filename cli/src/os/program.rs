@@ -1,4 +1,4 @@
-//! Locates the current executable and replaces it while it is running.
+//! Helpers for locating and replacing the running executable.
 
 use std::ffi::OsStr;
 use std::fs;

@@ -1,7 +1,7 @@
 //! Manages the service with launchd on macOS.
 //!
-//! For root, the service is installed as a launch daemon. For other users, it is installed as a
-//! launch agent, which only runs while the user is logged in to the desktop.
+//! When installed by root, the service is a launch daemon. Otherwise, it is a launch agent, which
+//! only runs while the user is logged in to the desktop.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

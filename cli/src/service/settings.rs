@@ -1,4 +1,4 @@
-//! The settings file from which `meetpoint --service FILE` reads its arguments.
+//! The settings file that holds the arguments for `meetpoint --service FILE`.
 //!
 //! Anyone who can write to this file controls what the service does, so the file is owned by the
 //! account the service runs as.

@@ -31,8 +31,8 @@ pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failur
     } else {
         Err(Failure::failed(format!(
             "no supported service manager found (systemd, OpenRC or launchd); configure this \
-             machine to run `{} up --keep-trying` with your other flags at boot, for example \
-             with an @reboot entry in `crontab -e`",
+             machine to run `{} up --keep-trying` (plus any other flags you need) at boot, for \
+             example with an @reboot entry in `crontab -e`",
             program::path()?.display()
         )))
     }
@@ -55,8 +55,8 @@ pub(crate) fn warn_of_owner(program: &Path) {
     let is_foreign = |path: &&Path| path.metadata().is_ok_and(|found| found.uid() != 0);
     if let Some(path) = program.ancestors().find(is_foreign).filter(|_| Uid::effective().is_root()) {
         output::warn(format_args!(
-            "the service runs as root, but the owner of {} can replace the service's binary; \
-             install the binary as root in /usr/local/bin",
+            "the service runs as root, but {} is owned by a non-root user who could replace the \
+             binary; install Meetpoint in /usr/local/bin as root",
             path.display()
         ));
     }

@@ -20,9 +20,10 @@ pub(super) fn config(setting: impl Fn(&str) -> Option<String>) -> Result<Arc<Cli
         (None, None) => {}
         (Some(chain), Some(path)) => {
             // The parser's errors may quote the file.
-            let key = PrivateKeyDer::from_pem_file(path).map_err(
-                |_| "OTEL_EXPORTER_OTLP_CLIENT_KEY: expected a readable PEM file with an unencrypted key",
-            )?;
+            let key = PrivateKeyDer::from_pem_file(path).map_err(|_| {
+                "OTEL_EXPORTER_OTLP_CLIENT_KEY: expected a readable PEM file containing an \
+                     unencrypted private key"
+            })?;
             let identity = CertifiedKey::from_der(chain, key, config.crypto_provider()).map_err(|error| {
                 format!("OTEL_EXPORTER_OTLP_CLIENT_KEY: {error}; the key must match the client certificate")
             })?;
@@ -41,9 +42,12 @@ pub(super) fn config(setting: impl Fn(&str) -> Option<String>) -> Result<Arc<Cli
 
 fn certificates(name: &str, path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Option<Vec<_>> = CertificateDer::pem_file_iter(path).and_then(Iterator::collect).ok();
-    found
-        .filter(|found| !found.is_empty())
-        .ok_or_else(|| format!("OTEL_EXPORTER_OTLP_{name}: expected a readable PEM file with certificates"))
+    found.filter(|found| !found.is_empty()).ok_or_else(|| {
+        format!(
+            "OTEL_EXPORTER_OTLP_{name}: expected a readable PEM file containing at least one \
+             certificate"
+        )
+    })
 }
 
 pub(super) async fn handshake(

@@ -79,7 +79,7 @@ pub(super) async fn restart(args: &RestartArgs) -> Result<(), Failure> {
                         step["after_ms"].as_f64().unwrap_or(0.0) / 1e3
                     )
                 }
-                _ => "restarting this member last".to_owned(),
+                _ => "finally, restarting this member".to_owned(),
             }
         })?;
     }
@@ -205,7 +205,7 @@ fn event_text(event: &Value) -> String {
             event["members"]
         ),
         "expired" => format!(
-            "stored {} messages for {} expired before delivery (count: {})",
+            "queued {} messages for {} expired before they could be delivered (count: {})",
             event["name"],
             text(&event["to"]),
             event["count"]

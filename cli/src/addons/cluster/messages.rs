@@ -100,7 +100,7 @@ pub(super) async fn listen(
             _ = stop.wait() => return Ok(()),
         };
         if let Some(missed) = message["missed"].as_u64().filter(|_| !args.at.json) {
-            output::warn(format_args!("the subscriber is reading too slowly (messages missed: {missed})"));
+            output::warn(format_args!("this subscriber is falling behind (messages missed: {missed})"));
         }
         let mut handled = pin!(handle(&socket, message));
         tokio::select! {

@@ -34,7 +34,7 @@ impl Socket {
                 "no member socket file found in the current directory; specify one with --socket",
             )),
             several => Err(Failure::usage(format!(
-                "found several member socket files; choose one with --socket: {}",
+                "found multiple member socket files ({}); choose one with --socket",
                 several.join(", ")
             ))),
         }

@@ -77,7 +77,10 @@ async fn append_lines(args: &AppendArgs, client: &Client) -> Result<(), Failure>
     match open.len() {
         0 if tally.entries == 0 => {}
         0 => output::warn(tally.sentence()),
-        open => output::warn(format_args!("{}; {open} more may have been appended", tally.sentence())),
+        open => output::warn(format_args!(
+            "{}; another {open} were not acknowledged but may have been appended",
+            tally.sentence()
+        )),
     }
     Err(failure)
 }

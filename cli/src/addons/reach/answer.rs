@@ -31,7 +31,7 @@ pub(super) async fn serve_user(
     let user = OfferUser::from(&connection);
     let serve = async |stream| {
         if let Err(error) = answer(&table, &node, &user, Stream::new(framing, stream)).await {
-            tracing::debug!(peer = user.name, %error, "offer connection failed");
+            tracing::debug!(peer = user.name, %error, "connection to offered service failed");
         }
     };
     let mut uses = InOrder::new();

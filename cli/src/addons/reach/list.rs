@@ -58,7 +58,7 @@ async fn of_all(args: &OffersArgs) -> Result<(), Failure> {
         return output::print(Value::from_iter(machines.iter().map(of)));
     }
     if machines.is_empty() {
-        return output::print("no offers found; run `meetpoint up --offer ...` on a machine to add one");
+        return output::print("no services found; run `meetpoint up --offer ...` on a machine to share one");
     }
     let mut table = Table::new(&["MACHINE", "OFFERS"]);
     for Machine { name, offers } in &machines {
@@ -106,10 +106,10 @@ async fn ask(access: &Access, node: &str) -> Result<Vec<Offer>, Failure> {
     match ask.await {
         Ok(OpenResponse::Offers(offers)) => Ok(offers),
         Ok(OpenResponse::Refused(reason)) => {
-            Err(Failure::failed(format!("{node} rejected the request to list its offers: {reason:?}")))
+            Err(Failure::failed(format!("{node} rejected the request to list its services: {reason:?}")))
         }
-        Ok(_) => Err(Failure::failed(format!("unexpected response from {node} when listing its offers"))),
-        Err(error) => Err(Failure::failed(format!("failed to list the offers on {node}: {error}"))),
+        Ok(_) => Err(Failure::failed(format!("unexpected response from {node} while listing its services"))),
+        Err(error) => Err(Failure::failed(format!("failed to list the services on {node}: {error}"))),
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) async fn connect(address: &Address) -> io::Result<Local> {
             Err(io::Error::other("the offer is a UDP port; use `meetpoint forward` with udp:PORT"))
         }
         Address::Network(_) => {
-            Err(io::Error::other("the offer is a network, not a port; use it with `meetpoint proxy --via`"))
+            Err(io::Error::other("this service exposes a network, not a port; use `meetpoint proxy --via`"))
         }
     }
 }

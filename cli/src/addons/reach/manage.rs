@@ -29,7 +29,9 @@ pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
     let Changed { summary, is_kept } = changed.map_err(refused)?;
     output::print(format_args!("{summary}{}", if is_kept { "" } else { " (until `meetpoint up` exits)" }))?;
     if publishes && !print_reports(&client).await {
-        return Err(Failure::failed("some offers are not published yet; `meetpoint up` will keep trying"));
+        return Err(Failure::failed(
+            "some services have not been published yet; `meetpoint up` will keep trying",
+        ));
     }
     Ok(())
 }
@@ -61,8 +63,8 @@ async fn print_reports(client: &Client) -> bool {
 async fn running(join: &JoinArgs) -> Result<Client, Failure> {
     Client::running(&join::resolve(join)?).await.ok_or_else(|| {
         Failure::failed(
-            "`meetpoint up` is not running for this user on this machine; start it with --offer. If \
-             it runs as a system service, run this command as root",
+            "`meetpoint up` is not running for this user on this machine; start it with `meetpoint \
+             up --offer ...`, or rerun this command as root if it is installed as a system service",
         )
     })
 }
@@ -75,8 +77,8 @@ fn texts(values: &[impl ToString]) -> Vec<String> {
 fn refused(reason: String) -> Failure {
     if reason.starts_with("expected NAME=ADDRESS") {
         return Failure::failed(
-            "the running `meetpoint up` is an older build that does not support this kind of offer; \
-             restart it",
+            "the running `meetpoint up` is an older build that does not support this type of \
+             service; restart it",
         );
     }
     Failure::usage(reason)

@@ -77,7 +77,7 @@ impl Manager {
         let is_kept = service::update(before, &self.flags()).unwrap_or_else(|failure| {
             tracing::warn!(
                 error = failure.message(),
-                "failed to save the offers; the change will be lost when the service restarts"
+                "failed to save the list of offered services; this change will be lost on restart"
             );
             false
         });

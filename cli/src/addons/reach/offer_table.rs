@@ -72,11 +72,11 @@ fn add(offers: &mut Offers, added: &[args::Offer], allowed: &[Allowed]) -> Resul
     for allowed in allowed {
         let mut named = offers.iter_mut().filter(|(name, _)| is_same_name(name, &allowed.offer));
         let offer = named.next().map(|(_, offer)| offer);
-        let unknown = || format!("--allow: no offer named {}", allowed.offer);
+        let unknown = || format!("--allow: this machine does not offer {}", allowed.offer);
         offer.ok_or_else(unknown)?.allowed.insert(allowed.node.clone());
     }
     if network(offers, Network::Lan).is_some() && network(offers, Network::Internet).is_none() {
-        return Err("the `lan` offer requires the `internet` offer; offer both or remove both".to_owned());
+        return Err("`lan` requires `internet`; offer both or remove both".to_owned());
     }
     Ok(())
 }
@@ -110,7 +110,7 @@ impl OfferTable {
             args.offers[..*at].iter().any(|other| is_same_name(&other.name, &offer.name))
         };
         if let Some((_, twice)) = args.offers.iter().enumerate().find(is_twice) {
-            return Err(Failure::usage(format!("--offer: duplicate offer name {}", twice.name)));
+            return Err(Failure::usage(format!("--offer: duplicate service name {}", twice.name)));
         }
         let mut offers = Offers::new();
         add(&mut offers, &args.offers, &args.allowed).map_err(Failure::usage)?;
@@ -221,8 +221,8 @@ impl OfferTable {
         let sender = &user.name;
         if !user.may_use(INBOX) {
             return Err(format!(
-                "no access rule grants {sender} the permission offer:{INBOX} on {name}; ask the \
-                 operator to add one"
+                "the access rules do not allow {sender} to send files to {name}; ask the operator \
+                 to add a rule that grants offer:{INBOX}"
             ));
         }
         let is_accepted = user.is_in(&self.accepted);
@@ -276,8 +276,8 @@ impl OfferTable {
             let name = self.name();
             let user_name = &user.name;
             return Err(Cause::NotAllowed.because(format!(
-                "{name} does not offer internet access to {user_name}; its owner can allow it by \
-                 running `meetpoint offer internet --allow internet=NODE` on that machine"
+                "{name} does not offer internet access to {user_name}; to grant access, run \
+                 `meetpoint offer internet --allow internet=NODE` on {name}"
             )));
         }
         Ok(if has(Network::Lan) { Network::Lan } else { Network::Internet })

@@ -76,5 +76,8 @@ impl<R: Read> Read for InboxReader<R> {
 }
 
 fn denial() -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, "the access rules no longer allow using this offer")
+    io::Error::new(
+        io::ErrorKind::PermissionDenied,
+        "the access rules no longer allow you to use this service",
+    )
 }

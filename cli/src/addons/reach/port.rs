@@ -43,8 +43,8 @@ impl Listener {
 /// The failure for a port that can't be bound, with a remedy.
 pub(super) fn unavailable(port: impl Display, error: &io::Error) -> Failure {
     let remedy = match error.kind() {
-        io::ErrorKind::AddrInUse => "; another process is using this port, so choose a different one",
-        io::ErrorKind::PermissionDenied => "; ports below 1024 require root, so choose a higher one",
+        io::ErrorKind::AddrInUse => "; stop the process that is using this port or choose a different port",
+        io::ErrorKind::PermissionDenied => "; ports below 1024 require root privileges; choose a higher port",
         io::ErrorKind::AddrNotAvailable => "; this address is not assigned to this machine",
         _ => "",
     };

@@ -16,11 +16,11 @@ pub(crate) async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     let listener = bound.map_err(|error| unavailable(format_args!("--listen {}", args.listen), &error))?;
     let addr = listener.local_addr().map_err(Failure::failed)?;
     let mut told = format!(
-        "socks5h://{addr} and http://{addr} proxy connections to NODE{HOST_SUFFIX}:PORT (in \
-         browsers, use NODE{BROWSER_HOST_SUFFIX}:PORT)"
+        "socks5h://{addr} and http://{addr} now forward connections to NODE{HOST_SUFFIX}:PORT \
+         (in browsers, use NODE{BROWSER_HOST_SUFFIX}:PORT)"
     );
     if let Some(exit) = &args.via {
-        told = format!("{told}, and to the internet via {exit}");
+        told = format!("{told}; internet traffic goes through {exit}");
         if !addr.ip().to_canonical().is_loopback() {
             output::warn(format_args!(
                 "the proxy has no authentication, so anyone who can reach {addr} can access the \

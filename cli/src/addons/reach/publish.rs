@@ -144,7 +144,8 @@ impl Publisher {
             Some(args::Address::Tcp(_) | args::Address::Unix(_)) => Ok(()),
             Some(_) => Err(format!("--publish {offer}: only a TCP port or a Unix socket can be published")),
             None => Err(format!(
-                "--publish {offer}: no such offer; add it first, for example with --offer {offer}=8080"
+                "--publish {offer}: this service is not being offered; add it first, for example \
+                 with --offer {offer}=8080"
             )),
         }
     }
@@ -183,7 +184,7 @@ impl Publisher {
             State::Asking(_) | State::Refused(_) => Vec::new(),
         };
         if links.is_empty() {
-            Err(format!("{offer} currently has no public address; see the `meetpoint up` log for the reason"))
+            Err(format!("{offer} currently has no public address; see the `meetpoint up` log for details"))
         } else {
             Ok(links)
         }
@@ -217,10 +218,10 @@ impl Publisher {
         match &*self.state.borrow() {
             _ if self.flags.borrow().published.is_empty() => Vec::new(),
             State::Asking(_) => {
-                vec![Report::Waiting("waiting for the server to confirm the published offers".to_owned())]
+                vec![Report::Waiting("waiting for the server to confirm the published services".to_owned())]
             }
             State::Refused(reason) => {
-                vec![Report::Failed(printable(&format!("failed to publish offers: {reason}")))]
+                vec![Report::Failed(printable(&format!("failed to publish services: {reason}")))]
             }
             State::Answered(server, outcomes) => {
                 outcomes.iter().map(|outcome| report(server, self.client.complete(outcome))).collect()

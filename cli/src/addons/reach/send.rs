@@ -158,13 +158,15 @@ async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) 
 fn unsupported(accepted: &Ask, path: &Path, entry: &Entry) -> Option<&'static str> {
     if entry.special.is_some() && *accepted != Ask::Tree {
         return Some(
-            "the receiver's Meetpoint version does not support symlinks or empty directories; \
-             upgrade it",
+            "the receiving machine runs a Meetpoint version that does not support symlinks or \
+             empty directories; upgrade it",
         );
     }
     let is_long = path.file_name().is_some_and(|name| name.len() > MAX_FORMER_NAME_LEN);
-    (is_long && *accepted == Ask::Files)
-        .then_some("the file name is too long for the receiver's Meetpoint version; upgrade the receiver")
+    (is_long && *accepted == Ask::Files).then_some(
+        "the file name is too long for the receiving machine's version of Meetpoint; upgrade \
+             that machine",
+    )
 }
 
 /// Opens a stream for files, and returns it with the request that the other node has accepted.

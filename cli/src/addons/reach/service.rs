@@ -25,7 +25,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     if args.join.right.join_token.is_some() {
         return Err(Failure::usage(
             "--install does not store join tokens in service files; save the token with `meetpoint \
-             login URL`, then run this command without it",
+             login URL`, then rerun this command without the token",
         ));
     }
     // A service that knows no server would be restarted forever.
@@ -53,7 +53,9 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
             "the service is running but has not joined the cluster yet; see `{log}` for details"
         ));
     }
-    output::print(format_args!("{summary}; the service starts automatically after a reboot (see {log})"))?;
+    output::print(format_args!(
+        "{summary}; the service will start automatically after a reboot (logs: {log})"
+    ))?;
     if !args.published.is_empty() {
         manage::print_published(&login).await;
     }

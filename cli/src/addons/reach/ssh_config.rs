@@ -78,7 +78,7 @@ fn check(host: &str, own: &OwnEntries) -> Result<(), String> {
     if own.claim(host) == Claim::Route {
         return Err(format!(
             "cannot add an entry for {host}: your SSH config already sets HostName, ProxyJump or \
-             ProxyCommand for it; remove that setting or rename the machine"
+             ProxyCommand for this host; remove that setting or rename the machine"
         ));
     }
     Ok(())

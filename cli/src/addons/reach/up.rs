@@ -108,8 +108,8 @@ async fn stay(
     match &key {
         Some(file) => builder = builder.key_file(file),
         None => tracing::warn!(
-            "no usable home directory for the key file, so this machine may not be able to reclaim \
-             its name after a restart; specify a key file with --key"
+            "cannot save this machine's key because there is no usable home directory, so the \
+             machine may lose its name after a restart; specify a key file with --key"
         ),
     }
     let node = tokio::select! {
@@ -182,8 +182,8 @@ fn follow_name(node: &Node, table: &OfferTable, connections: &Connections) {
 async fn check_alone(login: &Login, name: &str) -> Result<(), Failure> {
     match Client::id_of(login, name).await {
         Some(_) => Err(Failure::rejected(format!(
-            "`meetpoint up` is already running on this machine as {name}, possibly as a service; use \
-             `meetpoint offer` to change its offers"
+            "`meetpoint up` is already running on this machine as {name}, possibly as a service; \
+             use `meetpoint offer` to change which services it shares"
         ))),
         None => Ok(()),
     }
@@ -195,7 +195,7 @@ fn remember(name: &str, key: Option<&Path>) {
         tracing::warn!(error = failure.message(), "failed to save the machine name");
     }
     if let Some(Err(error)) = key.map(config_dir::give) {
-        tracing::warn!(%error, "key file is owned by root, but its directory is not");
+        tracing::warn!(%error, "failed to change the key file's owner to match its directory");
     }
 }
 

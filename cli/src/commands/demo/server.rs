@@ -1,4 +1,5 @@
-//! Runs the server process for the demo and registers its seed through the REST API.
+//! Runs the server process for the demo and registers the server's public address as a seed through
+//! the REST API.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};

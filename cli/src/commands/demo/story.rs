@@ -1,4 +1,4 @@
-//! The steps of the demo, in two variants: behind NATs and on loopback.
+//! The two demo scenarios: one runs behind NATs, the other on loopback.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -43,8 +43,8 @@ impl Hosts {
 
 pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> Result<Processes, Failure> {
     output::print(format_args!(
-        "This demo runs an office (alice, bob) and a home (carol) behind real NAT routers in \
-         network namespaces.\n\
+        "This demo uses network namespaces to put an office network (alice, bob) and a home \
+         network (carol) behind real NATs.\n\
          The server's private address is {SERVER_PRIVATE_ADDR} (reachable from the office), \
          and its public address is {PUBLIC_ADDR}."
     ))?;
@@ -71,7 +71,7 @@ pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> 
         node.reachable(timeline, "hole_punching")?;
     }
 
-    output::print("\n4. The home node joins and connects through both NATs using hole punching.")?;
+    output::print("\n4. The home node joins and uses hole punching to connect through both NATs.")?;
     let mut carol = start_carol()?;
     carol.joined(timeline)?;
     carol.connected(timeline)?;
@@ -89,8 +89,8 @@ pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processe
     let nodes = connect_privately(timeline, &server, Ipv4Addr::LOCALHOST, None)?;
 
     output::print(
-        "\n2. A dry run previews the effect of a public seed, without changing anything or \
-         contacting it.",
+        "\n2. A dry run shows what adding a public seed would do, without changing anything or \
+         contacting the seed.",
     )?;
     server.put_seed(timeline, PUBLIC_ADDR, "?dry_run=true")?;
     output::print(
@@ -125,7 +125,7 @@ fn measure_nat(timeline: &Timeline, lab: &Lab, site: &str, host: &Host) -> Resul
     let found = probe::measure(lab.server(), host).map_err(Failure::failed)?;
     if found != NAT.promise() {
         return Err(Failure::failed(format!(
-            "expected a port-restricted NAT at the {site}, but measured {found:?}"
+            "expected a port-restricted NAT on the {site} network, but detected {found:?}"
         )));
     }
     timeline

@@ -1,4 +1,4 @@
-//! Loads a node's membership certificate from a file and writes it back whenever it is renewed.
+//! Loads a node's membership certificate from a file and updates the file after each renewal.
 //!
 //! The certificate is a signed statement that the node belongs to the cluster.
 

@@ -1,4 +1,4 @@
-//! Prints the events of `meetpoint node`, one per line, as text or JSON.
+//! Prints node events for `meetpoint node` as text or JSON, one per line.
 
 use std::time::Duration;
 

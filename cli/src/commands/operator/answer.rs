@@ -1,8 +1,8 @@
 //! Deserializes REST responses into typed structs.
 //!
 //! Each command declares only the fields it needs (see `openapi.yaml`) and ignores the rest. Fields
-//! that older servers do not send are optional. Enumerated values such as states and kinds are kept
-//! as strings, because newer servers may add variants.
+//! that may be missing on older servers are optional. Enumerated values such as states and kinds
+//! are kept as strings, because newer servers may add variants.
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -50,8 +50,11 @@ pub(super) async fn rotate(
     if let Err(error) = put(file, &token) {
         // The server shows the token only once, so it is printed here.
         let fate = match show(server, &made, || token) {
-            Ok(()) => "the new token was printed instead",
-            Err(_) => "the new token could not be printed either, so rotate it again",
+            Ok(()) => "the new token was printed to stdout instead",
+            Err(_) => {
+                "the new token could not be printed either; rerun this command to generate another \
+                 one"
+            }
         };
         return Err(Failure::failed(format!("failed to write {}: {error}; {fate}", file.display())));
     }

@@ -189,8 +189,8 @@ async fn restore_from(args: &RestoreArgs, stop: &mut Stop) -> Result<(), Failure
     print(args.json, &result, || {
         let further = match &restored.kept {
             Some(kept) => format!("The previous files were moved to {}.", kept.display()),
-            None => "If the original server is still running, stop it before you start this one, \
-                because both have the same keys and serve the same nodes."
+            None => "If the original server is still running, stop it before starting the restored \
+                 server. The two share the same keys and serve the same nodes."
                 .to_owned(),
         };
         format!("Restored the backup to {data}.\n\n{}\n{further}", text(info))

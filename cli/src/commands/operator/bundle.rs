@@ -64,7 +64,7 @@ pub(crate) async fn bundle(args: BundleArgs) -> Result<(), Failure> {
             format!("\nCould not collect: {}", missing.join(", "))
         };
         format!(
-            "Wrote {file} with: {}{missing}\n\
+            "Wrote {file}, which contains: {}{missing}\n\
              Tokens, passwords and keys were redacted. The bundle still contains names and \
              addresses.",
             whole.join(", ")

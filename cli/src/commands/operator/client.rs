@@ -1,7 +1,7 @@
 //! A client for the server's REST API.
 //!
-//! The client opens connections the same way as the SDK, so it trusts the same certificates and
-//! applies the same restrictions to plain HTTP.
+//! It connects the same way the SDK does, with the same trusted certificates and the same
+//! restrictions on plain HTTP.
 
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -256,8 +256,8 @@ impl Client {
     fn refused(&self, status: StatusCode, value: &Value) -> Failure {
         match &self.token {
             Some(Token { file, .. }) if status == StatusCode::UNAUTHORIZED => Failure::failed(format!(
-                "{} rejected the token in {}; if the token belongs to a different server, set \
-                 --server or MEETPOINT_SERVER; otherwise, use a different token file",
+                "{} rejected the token in {}; check that the token file is correct and that \
+                 --server or MEETPOINT_SERVER points to the right server",
                 self.server,
                 file.display()
             )),

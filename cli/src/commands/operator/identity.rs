@@ -184,9 +184,7 @@ impl LockedOut {
 
     fn text(&self, word: &str) -> String {
         let tokens = if self.tokens.is_empty() {
-            ", but no join token was revoked, because the node did not join with a token that is \
-             still valid in this cluster"
-                .to_owned()
+            "; no join token was revoked because this node has no valid join token in the cluster".to_owned()
         } else {
             let noun = if self.tokens.len() == 1 { "token" } else { "tokens" };
             format!(" and revoked its join {noun} {}", self.tokens.join(", "))
@@ -195,16 +193,16 @@ impl LockedOut {
             String::new()
         } else {
             format!(
-                "\nOther nodes joined with the same token: {}\n\
-                 They remain in the cluster, but you should log them in again using `meetpoint \
-                 invite`.",
+                "\nThese nodes used the same token: {}\n\
+                 They are still in the cluster, but you should give them new tokens with \
+                 `meetpoint invite`.",
                 self.others.join(", ")
             )
         };
         let aliases = if self.aliases.is_empty() {
             String::new()
         } else {
-            format!("\nAlso locked out its other keys: {}", self.aliases.join(", "))
+            format!("\nAlso locked out the node's other keys: {}", self.aliases.join(", "))
         };
         format!("locked out {word}{tokens}{aliases}{others}")
     }

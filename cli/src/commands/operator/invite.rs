@@ -1,12 +1,14 @@
-//! Implements `meetpoint invite`, which prints the commands to install Meetpoint on another machine
-//! and log it in.
+//! Implements `meetpoint invite`, which prints the commands another machine needs to install
+//! Meetpoint and log in.
 //!
-//! The printed commands contain a short-lived join token that can be used twice. `meetpoint invite`
-//! uses it once to join the cluster as a temporary node, then waits for the invited machine to join
-//! with the same token. The `invitation` module implements the exchange between the two nodes.
+//! The printed commands contain a short-lived join token that is valid for two uses.
+//! `meetpoint invite` spends the first use to join the cluster as a temporary node, then waits for
+//! the invited machine to join with the same token. The `invitation` module implements the exchange
+//! between the two nodes.
 //!
-//! Access rules could block that exchange. If the cluster has rules, or the caller cannot read them
-//! to find out, the invitation is redeemed directly with the server instead (see `at_server`).
+//! Access rules could prevent the two nodes from connecting. If the cluster has rules, the invited
+//! machine gets its token directly from the server instead (see `at_server`). The same fallback
+//! applies if the caller isn't able to read the rules.
 
 use std::time::Duration;
 
@@ -172,7 +174,7 @@ impl Inviter {
                 target: target::INVITE,
                 url = self.url,
                 "this machine cannot reach the server at the invitation URL; the invited machine \
-                 may need the server's relay (--relay-ip)"
+                 may need to connect through the server's relay (see --relay-ip)"
             );
             joined = by(&near, JOIN_TIMEOUT).await;
         }

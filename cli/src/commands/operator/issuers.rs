@@ -1,5 +1,7 @@
-//! Implements `meetpoint issuers`, which manages the application backends that are trusted to sign
-//! passes (JWTs).
+//! Implements `meetpoint issuers`, which manages trusted JWT issuers.
+//!
+//! An issuer is an application backend that signs passes, the JWTs that nodes present to join a
+//! cluster.
 
 use std::path::Path;
 

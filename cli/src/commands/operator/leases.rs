@@ -1,5 +1,5 @@
-//! Implements `meetpoint leases`, which lists leases and their holders and can forcibly release a
-//! lease.
+//! Implements `meetpoint leases`, which shows who holds each lease and lets an operator force a
+//! release.
 
 use meetpoint_proto::url::segment;
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! Implements `meetpoint users`, which locks users out, unlocks them and lists current lockouts.
+//! Implements `meetpoint users`, which creates, lifts and lists user lockouts.
 
 use meetpoint_io::date;
 use meetpoint_io::http::Method;

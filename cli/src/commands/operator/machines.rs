@@ -80,7 +80,8 @@ fn waiting<'a>(list: &'a [PendingMachine], word: &str) -> Result<&'a PendingMach
              list pending machines"
         ))),
         ref several => Err(Failure::usage(format!(
-            "{} pending machines match {word}: {}; specify the ID shown on the intended machine",
+            "{} pending machines match {word}: {}; specify the ID displayed on the machine you \
+             want to select",
             several.len(),
             several.iter().map(|machine| described(machine)).collect::<Vec<_>>().join(", ")
         ))),

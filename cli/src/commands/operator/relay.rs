@@ -142,7 +142,7 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
             let list = Client::new(&server, Access::Read)?.list_pages(SESSIONS, PAGE_SIZE, note).await?;
             for MissingRelay { relay, reason } in missing {
                 let reason = if reason == "silent" { "not responding" } else { reason.as_str() };
-                warn(format!("allocations on relay {relay} are not listed because it is {reason}"));
+                warn(format!("cannot list allocations on relay {relay} because the relay is {reason}"));
             }
             show_answer(&server, &list, session_table)?;
         }

@@ -121,8 +121,8 @@ async fn send(
     let answer = Client::new(server, Access::Change)?.call(method, &path, body).await?;
     if change.dry_run && !parse::<SeedChanged>(&answer)?.dry_run {
         return Err(Failure::failed(
-            "the server does not support --dry-run and applied the change; check the result with \
-             `meetpoint seeds list`, and upgrade the server",
+            "the change was applied because this server does not support --dry-run; review the \
+             result with `meetpoint seeds list` and upgrade the server",
         ));
     }
     Ok(answer)
@@ -150,16 +150,16 @@ async fn invite(
     let made: Invitation = parse(&made)?;
     output::print(made.docker.trim_end())?;
     output::warn(
-        "run the command above on the public machine; without Docker, run only the final \
-         `meetpoint seed ...` part",
+        "run the command above on the public host; if you are not using Docker, run just the \
+         `meetpoint seed ...` part at the end",
     );
     if let Some(install) = made.install {
-        output::warn(format_args!("alternatively, install Meetpoint there as a service: {install}"));
+        output::warn(format_args!("alternatively, install the seed as a service on that host: {install}"));
     }
     if made.needs_address {
         output::warn(format_args!(
-            "this server is not public, so it has to initiate the connection to the seed; once the \
-             seed is running, register its address: meetpoint seeds put --cluster {cluster} \
+            "this server is not publicly reachable and must connect out to the seed; once the seed \
+             is running, register its address: meetpoint seeds put --cluster {cluster} \
              {name}@HOST:8080"
         ));
     }

@@ -164,7 +164,9 @@ fn table(servers: Vec<Server>) -> String {
             "warning: with 2 servers, writes fail if either one is down; add a third server".to_owned(),
         ),
         4 => warnings.push(
-            "warning: 4 servers tolerate only one failure, the same as 3; add a fifth server".to_owned(),
+            "warning: 4 servers are no more fault-tolerant than 3 (both tolerate one failure); add \
+             a fifth server"
+                .to_owned(),
         ),
         _ => {}
     }

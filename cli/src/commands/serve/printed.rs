@@ -4,11 +4,11 @@
 //! change.
 //!
 //! On a terminal, these lines are followed by a summary that shows the dashboard URL, the token
-//! files and the commands for adding a node. If the log format is JSON, the summary only contains
+//! files and the commands for adding a node. If the log format is JSON, the summary is limited to
 //! the API docs URL, any newly generated admin token and the join command.
 //!
-//! If stdout is not a terminal, as under journald or in a container, no summary is printed. The
-//! dashboard URL and certificate fingerprint still appear in the `serving` log line.
+//! If stdout is not a terminal (for example, under systemd or in a container), no summary is
+//! printed. The dashboard URL and certificate fingerprint still appear in the `serving` log line.
 
 use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Downloads files from the `/programs` endpoint of the server that this machine is logged in to.
+//! Downloads files from the server's `/programs` endpoint.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! User directories and file ownership on Unix.
 //!
 //! On many systems, `sudo` does not change `HOME`, so root may end up using another user's
-//! configuration directory. When root creates a file there, this module hands ownership to the user
-//! who owns the directory. Otherwise, that user would be unable to access the file.
+//! configuration directory. When root creates a file there, this module changes the file's owner to
+//! match the directory so that the user can still access it.
 
 use std::fs::{self, File};
 use std::io;
@@ -38,7 +38,7 @@ pub(crate) fn sudo_remedy() -> Option<String> {
     let config = user.dir.join(".config");
     config.join("meetpoint/login.json").exists().then(|| {
         format!(
-            "user {} is logged in to Meetpoint, but sudo changed HOME; prefix the command with \
+            "user {} is logged in to Meetpoint, but sudo changed HOME; rerun the command with \
              `sudo XDG_CONFIG_HOME={}`",
             user.name,
             shell::path(&config)

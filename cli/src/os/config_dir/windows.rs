@@ -1,7 +1,7 @@
 //! User directories on Windows.
 //!
-//! Unlike on Unix, file ownership never has to be changed, because the ACL of a private file is set
-//! when the file is created.
+//! Private files get their ACL when they are created, so there is no need to fix up ownership
+//! afterward as there is on Unix.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,7 @@
 //! Handles console control events and service stop requests on Windows.
 //!
-//! Windows has no equivalent of SIGHUP, so a server must be reloaded with `POST /v1/reload`.
+//! Windows has no equivalent of SIGHUP, so use `POST /v1/reload` to reload the server's
+//! configuration.
 
 use std::future::pending;
 use std::io;

@@ -41,7 +41,9 @@ pub(super) fn check_path(inbox: &Path, place: &Path) -> io::Result<()> {
         if folder.read_link().is_ok_and(|target| target.is_relative())
             && !folder.canonicalize()?.starts_with(top.canonicalize()?)
         {
-            return Err(io::Error::other("a relative symlink in the path points outside the directory"));
+            return Err(io::Error::other(
+                "the path contains a relative symlink that points outside its top-level directory",
+            ));
         }
     }
     Ok(())

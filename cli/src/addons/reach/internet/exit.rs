@@ -114,10 +114,11 @@ fn refusal(name: &str, user: &OfferUser, host: &str, found: &[(SocketAddr, Zone)
     if found.iter().any(|(_, zone)| *zone == Zone::Lan) {
         let user_name = &user.name;
         format!(
-            "{host} is on a private network behind {name}, and {name} does not offer `lan` to {user_name}"
+            "cannot connect to {host}: the address is on a private network, and {name} does not \
+             offer `lan` to {user_name}"
         )
     } else {
-        format!("{name} does not forward to {host}, because it is a loopback, link-local or reserved address")
+        format!("{name} does not forward to {host}, which is a loopback, link-local or reserved address")
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) async fn keep_linked(publisher: &Publisher, node: &Node) {
             Ok(None) => {}
             Err(UpgradeError::Refused(reason)) => drop(publisher.state.send_replace(State::Refused(reason))),
             Err(UpgradeError::Io(error)) => {
-                tracing::info!(%error, "failed to open the tunnel for published offers");
+                tracing::info!(%error, "failed to open the tunnel for published services");
             }
         }
         if publisher.stop.is_cancelled() {

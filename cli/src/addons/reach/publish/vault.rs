@@ -32,8 +32,8 @@ impl FileVault {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 tracing::warn!(
                     error = config_dir::unusable(path, &error),
-                    "failed to load publishing state; existing links to this machine's offers are no \
-                     longer valid"
+                    "failed to load publishing state; existing links to this machine's services \
+                     are no longer valid"
                 );
                 None
             }

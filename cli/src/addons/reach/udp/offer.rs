@@ -22,15 +22,18 @@ use crate::args::Address;
 /// Serves a connection, which uses one offer.
 pub(in crate::addons::reach) async fn serve_user(table: Arc<OfferTable>, connection: Connection) {
     if let Err(error) = serve(&table, &connection).await {
-        tracing::debug!(peer = connection.peer_name(), %error, "UDP offer connection closed");
+        tracing::debug!(peer = connection.peer_name(), %error, "connection to UDP service closed");
     }
 }
 
 async fn serve(table: &Arc<OfferTable>, connection: &Connection) -> io::Result<()> {
     let (mut send, mut recv) = timeout(ANSWER_TIMEOUT, connection.accept_bi()).await??;
     let Ask::Open(offer) = timeout(ANSWER_TIMEOUT, wire::read(&mut recv)).await?? else {
-        return refuse(&mut send, "unsupported request: expected a request to open an offer".to_owned())
-            .await;
+        return refuse(
+            &mut send,
+            "unsupported request: expected a request to connect to a service".to_owned(),
+        )
+        .await;
     };
     let user = OfferUser::from(connection);
     let opened = match table.take(&user, &offer) {

@@ -1,7 +1,7 @@
 //! Redacts secrets from the text files in a support archive.
 //!
-//! The server does not expose or log secrets, so this is a second line of defense. It catches
-//! accidental leaks, as well as secrets in other programs' logs.
+//! The server already keeps secrets out of its diagnostics and logs. Redaction is a second line of
+//! defense against accidental leaks and secrets logged by other programs.
 
 use meetpoint_io::text_file::read_text;
 use std::path::Path;

@@ -35,8 +35,8 @@ pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failu
     }
     let url = near(client).await.ok_or_else(|| {
         Failure::usage(
-            "the server has no known address that other machines can reach; specify one with --url \
-             https://HOST:PORT, and make sure the server is listening on it (`meetpoint serve \
+            "failed to find a server address that other machines can reach; specify one with --url \
+             https://HOST:PORT and make sure the server is listening there (see `meetpoint serve \
              --http`)",
         )
     })?;

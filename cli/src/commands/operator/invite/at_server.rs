@@ -1,8 +1,9 @@
 //! Creates and monitors invitations that are redeemed directly with the server.
 //!
 //! Normally, the invited machine gets its token by connecting to a temporary node run by
-//! `meetpoint invite`. Access rules could block that connection, so this flow is used if the
-//! cluster has rules, or if the caller cannot read them to find out.
+//! `meetpoint invite`. Access rules could block that connection, so clusters with rules use this
+//! module instead. It is also the fallback when the caller isn't able to check whether the cluster
+//! has rules.
 
 use std::time::Duration;
 

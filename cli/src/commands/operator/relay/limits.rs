@@ -66,7 +66,7 @@ pub(super) async fn quotas(command: QuotasCommand) -> Result<(), Failure> {
 pub(super) async fn revoke(server: &ServerArgs, user: &str) -> Result<(), Failure> {
     let path = format!("/v1/relay/revocations/{}", segment(user));
     Client::new(server, Access::Change)?.call(Method::PUT, &path, None).await?;
-    show(server, &json!({ "user": user, "revoked": true }), || format!("revoked the credentials of {user}"))
+    show(server, &json!({ "user": user, "revoked": true }), || format!("revoked credentials for {user}"))
 }
 
 fn usage_table(days: Vec<Usage>) -> String {

@@ -63,7 +63,8 @@ async fn wait_until_empty(
         let seed: Option<Seed> = parse(&answer)?;
         if seed.as_ref().is_some_and(|seed| !seed.draining) {
             return Err(Failure::failed(format!(
-                "draining of seed {name} was canceled before it finished; see the audit log for details"
+                "the drain was canceled before seed {name} finished draining; see the audit log \
+                 for details"
             )));
         }
         let allocations = seed.and_then(|seed| seed.allocations);

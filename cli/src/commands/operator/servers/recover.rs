@@ -1,5 +1,5 @@
-//! Implements `meetpoint servers recover`, which lets one replicated server continue alone after
-//! the others have been permanently lost.
+//! Implements `meetpoint servers recover`, which lets one replicated server continue on its own
+//! after the others have been permanently lost.
 
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
@@ -20,10 +20,9 @@ pub(super) async fn run(data: &Path, yes: bool) -> Result<(), Failure> {
     let others = survivor.others().join(", ");
     output::warn(format_args!(
         "the most recent change on this server was made {newest}.\n\
-         ALL LATER CHANGES WILL BE LOST, even if they exist on the other servers \
-         ({others}).\n\
-         Those servers will exit the next time they connect to this one. They can rejoin \
-         with an empty data directory. On each of them, {}.",
+         ALL LATER CHANGES WILL BE LOST, even if they exist on the other servers ({others}).\n\
+         Those servers will exit the next time they connect to this one. They can rejoin with an \
+         empty data directory. To reset each server, {}.",
         MoveAside("the data directory")
     ));
     if !yes {
@@ -36,10 +35,7 @@ pub(super) async fn run(data: &Path, yes: bool) -> Result<(), Failure> {
             left_out.join("\n  ")
         ));
     }
-    output::print(
-        "recovery complete; this is now the only server, and you can start it with the same \
-         flags as before",
-    )
+    output::print("recovery complete; this is now the only server. Start it with the same flags as before")
 }
 
 fn confirm() -> Result<(), Failure> {

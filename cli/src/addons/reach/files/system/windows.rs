@@ -40,7 +40,7 @@ pub(in crate::addons::reach) fn check_links(inbox: &Path, place: &Path) -> io::R
 
 /// Refuses a received link: only privileged users can create one.
 pub(in crate::addons::reach) fn link_target(_bytes: &[u8]) -> io::Result<PathBuf> {
-    Err(io::Error::other("an inbox on Windows does not accept symlinks"))
+    Err(io::Error::other("receiving symlinks is not supported on Windows"))
 }
 
 /// A service's private files could be the system's alone, so they take the access list of the inbox.
