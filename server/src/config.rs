@@ -1,10 +1,10 @@
-//! Server configuration, which is parsed from flags, environment variables and the configuration
-//! file and then checked for consistency.
+//! Parses and validates the server configuration from flags, environment variables and the
+//! configuration file.
 //!
-//! Validation reads the files that the flags refer to but does not open any sockets or touch the
-//! data directory. Settings that depend on the machine's sockets and addresses are checked in
-//! [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`]. Those checks also run before
-//! anything is written to disk.
+//! Validation reads any files referenced by flags, but does not open sockets or touch the data
+//! directory. Settings that depend on the host's network configuration are validated later, in
+//! [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`], but still before anything is
+//! written to disk.
 
 mod api_tokens;
 pub(crate) mod args;

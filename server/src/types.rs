@@ -1,5 +1,5 @@
-//! Plain data types shared by several layers of the server. Apart from DNS lookups, they perform no
-//! I/O.
+//! Plain data types shared across the server's layers. This module performs no I/O other than DNS
+//! lookups.
 
 pub(crate) mod api_scope;
 pub(crate) mod audit_chain;

@@ -21,8 +21,8 @@ pub enum DirectoryError {
     Question(#[from] QuestionError),
     /// Another program has opened the folder.
     #[error(
-        "the block directory in {folder} is in use by another process; stop the other server, or use \
-         a different data directory for this one"
+        "the block directory at {folder} is in use by another process; stop the other server, or \
+         use a different data directory for this one"
     )]
     InUse {
         /// The folder of the directory.
@@ -48,7 +48,7 @@ pub enum DirectoryError {
     )]
     Broken,
     /// The files can't be read or written.
-    #[error("failed to read or write the block directory's files: {0}")]
+    #[error("block directory I/O error: {0}")]
     Io(Arc<io::Error>),
     /// The files are corrupt.
     #[error(
@@ -160,8 +160,7 @@ pub enum BatchError {
     /// The batch is too old to tell whether it is a duplicate.
     #[error(
         "the batch is too old: its timestamp is {age_s} seconds in the past (limit 1 day); send a \
-         new batch with the node's current state, and make sure the timestamp is in milliseconds \
-         since the Unix epoch"
+         new batch with the node's current state, timestamped in milliseconds since the Unix epoch"
     )]
     Late {
         /// The age of the batch in seconds.

@@ -63,7 +63,7 @@ impl Proposer {
                 let outcome = outcome.map_err(|error| DirectoryError::Unavailable(error.to_string()))?;
                 Ok(postcard::from_bytes(&outcome)?)
             }
-            Role::Leaderless => Err(DirectoryError::Unavailable("no leader is elected".to_owned())),
+            Role::Leaderless => Err(DirectoryError::Unavailable("no leader has been elected".to_owned())),
         }
     }
 }

@@ -166,8 +166,10 @@ impl WriteBatch<'_> {
     /// Updates the counts and the index after a node has dropped a block.
     pub(crate) fn count_down(&mut self, node: u32, block: &BlockKey) -> Result<(), DirectoryError> {
         let left_ms = self.now_ms;
-        let record =
-            self.record(block)?.as_mut().ok_or(DirectoryError::Unreadable("location of an unknown block"))?;
+        let record = self
+            .record(block)?
+            .as_mut()
+            .ok_or(DirectoryError::Unreadable("location refers to an unknown block"))?;
         record.holders -= 1;
         record.left_ms = left_ms;
         self.known_node(node)?.blocks -= 1;

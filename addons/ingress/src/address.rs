@@ -34,7 +34,7 @@ pub struct AddressPattern(String);
 /// Why a text is no address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
-#[allow(missing_docs, reason = "the error messages document the variants")]
+#[allow(missing_docs, reason = "each variant is documented by its error message")]
 pub enum AddressError {
     #[error("expected a host name such as www.example.com, without a scheme, port or path")]
     Url,

@@ -183,7 +183,7 @@ impl TunnelClient {
                 Some(service) => self.sealed.tasks.spawn("visitor", async move {
                     let _ = service.serve(stream, visit).await;
                 }),
-                None => debug!("server requested an offer that is not published"),
+                None => debug!("server requested a service that is not published"),
             }
         }
     }
@@ -219,7 +219,7 @@ impl Origin for Service {
             let opened =
                 timeout(CONNECT_TIMEOUT, self.open(&visit)).await.unwrap_or_else(|late| Err(late.into()));
             opened.inspect_err(
-                |error| warn!(offer = visit.offer, %error, "failed to connect to published offer"),
+                |error| warn!(offer = visit.offer, %error, "failed to connect to published service"),
             )
         })
     }

@@ -172,7 +172,7 @@ impl Logs {
         loop {
             let Err(error) = self.lead_term().await;
             if !matches!(*self.role.borrow(), Role::Reading(_)) {
-                warn!(%error, "logs are read-only; retrying");
+                warn!(%error, "logs are not writable; retrying");
             }
             self.only_read(&error.to_string());
             sleep(RETRY_INTERVAL).await;
@@ -344,8 +344,8 @@ impl Logs {
                 Err(_) if !is_confirmed => (age_ms, is_confirmed) = (self.catch_up().await?, true),
                 Err(_) if age_ms.is_some() => {
                     return Err(Refusal::Unavailable(
-                        "a majority of the servers is unreachable, and this server's copy does not \
-                         contain the requested data"
+                        "this server cannot reach a quorum, and its local replica does not have \
+                         the requested data"
                             .to_owned(),
                     ));
                 }

@@ -113,7 +113,7 @@ impl Confirmations {
             .ok()
             .and_then(|own| own.ok()?.clone());
         known.ok_or_else(|| {
-            failed("the server has not yet determined which changes it acknowledged before it restarted")
+            failed("the server has restarted and is still determining which changes it had acknowledged")
         })
     }
 

@@ -249,7 +249,7 @@ impl Consensus {
         self.groups
             .iter()
             .find(|group| group.settings.name == store)
-            .ok_or_else(|| failed("the server does not have this store"))
+            .ok_or_else(|| failed("the requested store does not exist on the server"))
     }
 
     /// Makes the proposer of this server's changes. A server needs only one.
@@ -309,7 +309,7 @@ impl Consensus {
         if !channel.takes_terminated_clients() {
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                "the leader runs an older Meetpoint version",
+                "the leader is running an older Meetpoint version",
             ));
         }
         channel.send(&Request::Control { via: self.id, site }).await?;

@@ -122,7 +122,7 @@ impl Group {
         self.folder.parent().map_or(Ok(()), sync_folder)?;
         let log = Log::open(&self.folder.join(LOG_FILE)).await.map_err(|error| {
             failed(format!(
-                "failed to open {}: {error}. If it is damaged, stop this server, {}",
+                "failed to open {}: {error}. If the directory is corrupt, stop this server, {}",
                 self.folder.display(),
                 MoveAside("that directory")
             ))
@@ -188,7 +188,11 @@ impl Group {
             return machine.enter(self.id, generation).await;
         }
         if machine.generation != Generation::default() {
-            warn!(store, "too few up-to-date servers remain; continuing from this server's replica");
+            warn!(
+                store,
+                "not enough up-to-date servers remain; recreating the replication group \
+                from this server's replica"
+            );
         }
         machine.found(generation, self.servers()).await?;
         loss.map_or(Ok(()), |loss| loss.report(&self.diverged, store).map(drop))

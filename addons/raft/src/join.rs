@@ -151,8 +151,8 @@ impl Consensus {
                 info!(
                     first = self.join.first(),
                     "no server is initialized yet; waiting for the first server in --join to \
-                     initialize replication. All servers must use the same --join list, and each \
-                     server's own address must be in it"
+                     initialize replication. Every server must use the same --join list, which \
+                     must include its own address"
                 );
                 NextStep::Wait
             }

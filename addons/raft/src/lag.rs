@@ -27,7 +27,7 @@ impl Consensus {
     pub async fn own_lag(&self) -> io::Result<Lag> {
         let now = state(&self.raft);
         let (id, address) =
-            now.current_leader.zip(leader(&now)).ok_or_else(|| failed("no leader is elected"))?;
+            now.current_leader.zip(leader(&now)).ok_or_else(|| failed("no leader has been elected"))?;
         if id == self.id {
             return self.report_lag(id);
         }
@@ -41,7 +41,7 @@ impl Consensus {
     /// The leader's response to a server that asks for its lag.
     pub(crate) fn report_lag(&self, server: u64) -> io::Result<Lag> {
         if !self.registry.has_lease() {
-            return Err(failed("no leader is elected"));
+            return Err(failed("no leader has been elected"));
         }
         let lag = self.address_of(server).and_then(|address| self.lag_of(server, &address));
         lag.ok_or_else(|| failed("the leader cannot reach this server"))

@@ -149,11 +149,13 @@ impl Consensus {
         match timeout(limit, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => {
-                info!(%error, "cannot become leader: too few servers are responding");
+                info!(%error, "cannot become leader: not enough servers are responding");
                 return false;
             }
             Err(_) => {
-                warn!("cannot become leader: too few servers acknowledged this server's initial log entry");
+                warn!(
+                    "cannot become leader: not enough servers acknowledged this server's initial log entry"
+                );
                 self.hand_over().await;
                 return false;
             }
@@ -162,7 +164,7 @@ impl Consensus {
         let last = state(&self.raft).last_log_index;
         let has_all = |now: &Metrics| now.last_applied.map(|log_id| log_id.index) >= last;
         if let Err(error) = until(&self.raft, Some(APPLY_TIMEOUT), has_all).await {
-            info!(%error, "cannot become leader: too few servers have the latest changes");
+            info!(%error, "cannot become leader: the latest changes were not committed and applied in time");
             return false;
         }
         true
@@ -195,8 +197,8 @@ impl Consensus {
                 && let Some(other) = self.first_fit(&now, &self.network.followers.of(&now)).await
             {
                 warn!(
-                    "transferring leadership: this server's disk is nearly full or failing, or its \
-                     replicas are far behind"
+                    "transferring leadership: this server has a failing or nearly full disk, or \
+                     its replicas are too far behind"
                 );
                 self.hand_over_to(other).await;
             }

@@ -29,7 +29,7 @@ impl Loss {
     pub(crate) fn report(&self, diverged: &Path, what: &str) -> io::Result<PathBuf> {
         let folder = diverged.join(format!("{}-{what}", self.found_unix_ms));
         let loss = format!(
-            "the other servers' disks were rolled back or lost, so they continued without this \
+            "the other servers' disks were rolled back or lost, so those servers are missing this \
              server's latest changes to the {what} (up to change {})",
             self.last.index
         );

@@ -141,7 +141,7 @@ impl Network {
         if !channel.speaks(request.since()) {
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                "the server runs an older Meetpoint version",
+                "the server is running an older Meetpoint version",
             ));
         }
         let mut converted = None;

@@ -78,7 +78,7 @@ impl Proposer {
                     warn!(%error, "failed to replicate change");
                 }
             }
-            () = sleep(AGREEMENT_TIMEOUT) => warn!("too few servers are responding; stepping down as leader"),
+            () = sleep(AGREEMENT_TIMEOUT) => warn!("lost quorum; stepping down as leader"),
         }
         self.handover.forget();
         self.has_failed.send_replace(true);

@@ -54,9 +54,9 @@ impl Participant {
                     store,
                     newest = has.map(|log_id| log_id.index),
                     confirmed = heard.had.last.map(|log_id| log_id.index),
-                    "this server's disk is missing changes that it previously acknowledged, for \
-                     example because it was restored from a backup. It cannot become leader until it \
-                     has reached a majority of the other servers and caught up"
+                    "this server is missing changes that it previously acknowledged, possibly \
+                     because its disk was restored from a backup; it cannot become leader until it \
+                     contacts a majority of the other servers and catches up"
                 );
             }
             if is_enough(id, &servers, &heard.by, has_forgotten) {

@@ -134,7 +134,7 @@ impl RpcServer {
                 Request::Blocks | Request::Logs => return Ok(()),
                 Request::Lag(server) => self.consensus.report_lag(server).map(Response::Lag),
                 Request::IsFit if self.consensus.is_fit() => Ok(Response::Done),
-                Request::IsFit => Err(failed("the server is not ready to lead all stores")),
+                Request::IsFit => Err(failed("the server is not ready to take over as leader")),
                 Request::Order { store, order } => self.consensus.group(&store)?.obey(order).await,
                 Request::Group { store, generation } => {
                     let Err(error) = self.consensus.group(&store)?.serve(&mut channel, generation).await

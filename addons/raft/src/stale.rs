@@ -52,9 +52,9 @@ impl SecondService {
         if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned_at = Some(Instant::now());
             warn!(
-                "a server from a different deployment expects to find one of its peers at this \
-                 address. This server will keep running because it has its own data; stop \
-                 whichever deployment is out of date"
+                "another deployment still lists this address as one of its servers. This server \
+                 has its own data and will keep running; shut down whichever deployment is \
+                 obsolete"
             );
         }
         Ok(())

@@ -203,9 +203,9 @@ impl StateMachine {
             None if applied < last_purged_log_id => Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
                 format!(
-                    "the registry is missing changes that are no longer in the Raft log. If this is \
-                     the only remaining server, run `meetpoint servers recover`. To rejoin the other \
-                     servers with an empty data directory, {}",
+                    "the registry is missing changes that are no longer in the Raft log. If this \
+                     is the only remaining server, run `meetpoint servers recover`. Otherwise, \
+                     rejoin the other servers with an empty data directory: {}",
                     MoveAside("the current data directory")
                 ),
             )),

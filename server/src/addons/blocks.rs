@@ -79,9 +79,9 @@ async fn forget_locations(blocks: &Blocks) {
         tick.tick().await;
         match blocks.forget_gone(UnixMs::now()).await {
             Ok(0) => {}
-            Ok(forgotten) => info!(forgotten, "removed block locations of departed nodes"),
+            Ok(forgotten) => info!(forgotten, "removed block locations for nodes that have left"),
             Err(error) => {
-                warn!(%error, "failed to remove block locations of departed nodes");
+                warn!(%error, "failed to remove block locations for nodes that have left");
             }
         }
     }

@@ -86,14 +86,14 @@ pub(super) async fn upkeep(app: &App) {
     loop {
         sleep(ORPHAN_INTERVAL).await;
         if let Err(error) = delete_orphans(app).await {
-            warn!(%error, "failed to delete logs of removed clusters");
+            warn!(%error, "failed to delete logs for removed clusters");
         }
     }
 }
 
 pub(super) async fn cluster_removed(app: &App) {
     if let Err(error) = delete_orphans(app).await {
-        warn!(%error, "failed to delete logs of removed cluster; will retry within a day");
+        warn!(%error, "failed to delete logs for removed cluster; will retry within a day");
     }
 }
 

@@ -85,7 +85,7 @@ use stores::Stores;
 static DAMAGE_REMEDY: LazyLock<String> = LazyLock::new(|| {
     format!(
         "if this is the only remaining server, restore a backup with `meetpoint restore --force`. \
-         To rejoin the other servers with an empty data directory, {}",
+         Otherwise, rejoin the other servers with an empty data directory: {}",
         MoveAside("the current data directory")
     )
 });
@@ -295,7 +295,7 @@ impl RaftServer {
             if has_no_leader {
                 let read_only = Box::pin(self.serve_read_only(shutdown));
                 if let Err(error) = self.watch_disks_during(read_only, shutdown).await {
-                    warn!(%error, "no leader available, and failed to serve in read-only mode");
+                    warn!(%error, "no leader available; failed to serve in read-only mode");
                 }
                 continue;
             }
@@ -394,9 +394,10 @@ async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> 
     let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
     if joins && data.join(files::REGISTRY).exists() && !has_log {
         let why = format!(
-            "joining would overwrite the restored or standalone registry in this directory. To \
-             keep this data, start exactly one server without --join and have the other servers \
-             join it. To join an existing Raft group instead, {}, and start with an empty directory",
+            "this directory contains a registry from a restored backup or a standalone server, and \
+             joining would overwrite it. To keep this data, start exactly one server without \
+             --join and have the other servers join it. To join an existing Raft group instead, \
+             start with an empty directory: {}",
             MoveAside("the directory")
         );
         return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));

@@ -1,4 +1,4 @@
-//! Reads and validates the REST API tokens that are configured with flags.
+//! Reads and validates REST API tokens supplied through flags.
 
 use meetpoint_io::text_file::read_secret;
 use std::path::{Path, PathBuf};
@@ -42,7 +42,7 @@ fn checked_api_token(flag: &'static str, secret: Secret) -> Result<Secret, Confi
         let kind = match found {
             ' ' => "a space",
             '\r' | '\n' => "a line break",
-            _ => "not visible ASCII",
+            _ => "not a visible ASCII character",
         };
         return Err(ConfigError::TokenCharacter { flag, position: index + 1, kind });
     }

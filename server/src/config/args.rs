@@ -1,5 +1,5 @@
-//! The flags of `meetpoint serve`, with one struct per subsystem. `docs/reference/configuration.md`
-//! is generated from their help text.
+//! Command-line flags for `meetpoint serve`, grouped into one struct per subsystem. Their help
+//! text is used to generate `docs/reference/configuration.md`.
 //!
 //! The parsers in this module check individual values. [`ServeArgs::validate`] checks that the
 //! values are consistent with each other.

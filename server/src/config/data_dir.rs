@@ -1,8 +1,8 @@
 //! Manages the data directory.
 //!
-//! The directory has mode 0700, and the secret files in it have mode 0600. A lock ensures that only
-//! one server uses it at a time. All files belong to the directory's owner, even if they were
-//! written by root.
+//! The directory has mode 0700, and secret files have mode 0600. A lock prevents two servers from
+//! using the directory at the same time. Files written by root are reassigned to the directory's
+//! owner.
 
 use std::fs::{File, TryLockError};
 use std::io;

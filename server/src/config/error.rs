@@ -59,7 +59,7 @@ pub enum ConfigError {
     },
     /// Two STUN addresses of one family that can't be a primary and an alternate.
     #[error(
-        "--stun {addr}: two addresses in the same address family must have the same port and different, \
+        "--stun {addr}: the primary and alternate addresses must use the same port and different, \
          non-wildcard IP addresses"
     )]
     StunPair {
@@ -113,9 +113,9 @@ pub enum ConfigError {
     NoRelayAddress,
     /// `--public auto` finds no address.
     #[error(
-        "--public auto: no public address found on this machine; if it is behind a cloud \
-         provider's NAT, a router or a Docker bridge network, specify its public IP address or \
-         host name with --public ADDRESS"
+        "--public auto: no public address found on this machine; if it is behind NAT (for example \
+         a cloud VM, a router or a Docker bridge network), specify its public IP address or host \
+         name with --public ADDRESS"
     )]
     NoPublicAddress,
     /// The host of `--public` has no public address.
@@ -164,8 +164,8 @@ pub enum ConfigError {
     SeedToken(ParseTokenError),
     /// None of the seeds is this server, so there is no name to register it under.
     #[error(
-        "--register-with: none of the --seed values refers to this server; add one with this server's \
-         externally reachable address"
+        "--register-with: this server is not listed in --seed; add a seed with its externally \
+         reachable address"
     )]
     RegisterWhom {
         /// True if no seed is given at all. Else a name may resolve, or an address may be here, later.

@@ -1,5 +1,5 @@
-//! Redacts secrets from command-line parsing errors. These errors often end up in logs, because
-//! service managers capture a service's output.
+//! Redacts secrets from command-line parsing errors, which often end up in logs when the server
+//! runs as a service.
 
 use std::ffi::OsString;
 

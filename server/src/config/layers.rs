@@ -1,15 +1,16 @@
 //! Merges flags, environment variables and the configuration file, and tracks where each value came
 //! from.
 //!
-//! The order of precedence is flag, environment variable, configuration file, default. Values from
-//! the environment and the file are added to the command line as arguments, so all three sources go
-//! through the same parsers. Surrounding whitespace is trimmed and empty values are treated as
-//! unset, because Compose files and shells often produce stray whitespace and empty strings. Quotes
-//! around an environment variable's value are also removed, since `docker run --env-file` preserves
-//! them.
+//! Flags take precedence, followed by environment variables, the configuration file and defaults.
+//! Values from the environment and the file are converted to command-line arguments, so all three
+//! sources go through the same parsers.
 //!
-//! The flags and environment of a process are fixed, but the file can change. An [`Invocation`]
-//! stores the flags and environment, and every call to [`Invocation::read`] reads the file again.
+//! Compose files and shells often produce stray whitespace and empty strings, so values are trimmed
+//! and empty values are treated as unset. Surrounding quotes are also stripped from environment
+//! variables, because `docker run --env-file` passes them through literally.
+//!
+//! Only the configuration file can change while the server is running. An [`Invocation`] captures
+//! the flags and environment once, and [`Invocation::read`] rereads the file on every call.
 
 mod argv;
 mod error;

@@ -1,5 +1,5 @@
-//! Expands `--public` into the individual flags that a public server needs. Flags that are set
-//! explicitly are not overridden.
+//! Expands the `--public` shorthand into the individual flags needed to run an internet-facing
+//! server. Explicitly set flags take precedence.
 //!
 //! `--public auto` only inspects the machine's network interfaces and does not query an external
 //! service. A server behind a 1:1 NAT must be given its public address explicitly.
@@ -103,7 +103,7 @@ impl ServeArgs {
         };
         let name = name.and_then(|name| name.as_str().parse().ok());
         let name = name.ok_or_else(|| {
-            wrong("failed to derive a seed name from this host; specify the seed with --seed")
+            wrong("failed to derive a seed name from this address; specify the seed with --seed")
         })?;
         Ok(SeedAddr { name, host: host.clone(), port: port.get() })
     }

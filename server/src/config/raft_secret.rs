@@ -1,7 +1,7 @@
 //! The shared secret that replicated servers use to authenticate each other.
 //!
-//! Anyone who knows this secret can join as a server and read or modify all data. It must differ
-//! from the server's other secrets, which are handed out to nodes and applications.
+//! Anyone who knows this secret can join as a server and read or modify all data. For this reason,
+//! it must not be reused for any token or secret that is handed out to nodes or applications.
 
 use std::path::Path;
 

@@ -1,13 +1,15 @@
-//! Secrets stored in the data directory: the join token, the server's seed key, and the secret for
-//! time-limited relay credentials. The REST API tokens are handled in `api_tokens`.
+//! Secrets stored in the data directory: the join token, the seed key (the server's identity key),
+//! and the secret for time-limited relay credentials. REST API tokens are handled in `api_tokens`.
 //!
-//! A join token is an Ed25519 private key rather than an HMAC key. Nodes sign with it and the
-//! registry stores only the public key, so the contents of the registry are not enough to join.
+//! A join token is an Ed25519 private key rather than an HMAC key. Nodes sign with the token, and
+//! the registry stores only the public key, so a leaked registry does not allow an attacker to
+//! join.
 //!
-//! The secrets for relay credentials are stored in the registry, because a rotation must replace
-//! the secret and record the old one's expiry in a single transaction. The current secret is also
-//! written to a file, for applications that generate credentials themselves. If that file contains
-//! a different secret at startup, the server adopts it, which lets an operator choose the secret.
+//! Relay credential secrets are stored in the registry so that a rotation can install the new
+//! secret and set the old one's expiry in a single transaction. The current secret is also written
+//! to a file for applications that generate their own credentials. Operators can supply their own
+//! secret by editing this file: if it differs from the registry at startup, the file takes
+//! precedence.
 
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::id::Fingerprint;
@@ -49,8 +51,8 @@ pub enum SecretsError {
     SameToken,
     /// The record of a replaced token is damaged.
     #[error(
-        "the {file} file in the data directory is corrupted. Restore the file. To stop accepting the \
-         previous token instead, {MOVE_FILE}"
+        "the {file} file in the data directory is corrupted. Restore the file. Alternatively, to \
+         stop accepting the previous token, {MOVE_FILE}"
     )]
     TokenBefore {
         /// The file.
@@ -64,8 +66,9 @@ pub enum SecretsError {
     Credential(#[from] meetpoint_turn::SecretError),
     /// The stored seed key is malformed.
     #[error(
-        "the {SEED_KEY} file in the data directory is corrupted. Restore the file. To generate a new key \
-         instead, {MOVE_FILE}. Servers that pinned the old key will then reject this server"
+        "the {SEED_KEY} file in the data directory is corrupted. Restore the file. To generate a \
+         new key instead, {MOVE_FILE}. Servers that have pinned the old key will reject the new \
+         one"
     )]
     SeedKey,
     /// The system's random number generator failed.

@@ -1,4 +1,5 @@
-//! The flags for `meetpoint seed`, a subset of those for `meetpoint serve`.
+//! Command-line flags for `meetpoint seed`, which accepts a subset of the `meetpoint serve`
+//! flags.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

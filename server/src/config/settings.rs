@@ -1,4 +1,4 @@
-//! The validated configuration that the server runs with.
+//! The server's validated runtime configuration.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -209,7 +209,8 @@ impl ProgramSources {
             Some(path) if path.exists() && !path.is_dir() => {
                 let source = io::Error::new(
                     io::ErrorKind::NotADirectory,
-                    "expected a directory; extract the programs archive and specify the resulting directory",
+                    "expected a directory; if this is an archive, extract it first and specify the \
+                     resulting directory",
                 );
                 Err(ConfigError::File { flag: "--programs", path, source })
             }

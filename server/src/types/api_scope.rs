@@ -1,4 +1,4 @@
-//! The scopes and names of API tokens.
+//! API token scopes and names.
 
 use std::fmt;
 use std::str::FromStr;

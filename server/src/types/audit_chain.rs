@@ -1,4 +1,4 @@
-//! The hash chain of the audit log: how entries are hashed and how a log is verified.
+//! Hashing and verification for the audit log's hash chain.
 //!
 //! An entry's hash is the SHA-256 of [`DOMAIN`], the previous entry's hash (32 zero bytes for the
 //! first entry), the sequence number, the timestamp, and the text fields, in that order. The
@@ -9,13 +9,12 @@
 //! `true`, `false` and `null`.
 //!
 //! If `--audit-retention` is set, the server prunes the oldest entries. The registry stores the
-//! sequence number and hash of the last pruned entry, and verification starts from there. The log
-//! must also contain a [`SHORTEN`] entry that records the same two values.
+//! sequence number and hash of the last pruned entry, and verification starts from there. A pruned
+//! log is only valid if it contains a [`SHORTEN`] entry recording that sequence number and hash.
 //!
-//! The chain proves that no entry within it was modified, removed or inserted. On its own, it
-//! cannot detect that the log was truncated or completely rewritten. To detect that, compare the
-//! log with an [`AuditHead`] (the sequence number and hash of the latest entry) that was saved
-//! elsewhere at an earlier time.
+//! The chain reveals whether entries were modified, removed or inserted, but not whether the log
+//! was truncated or rewritten entirely. To detect those cases, save an [`AuditHead`] (the sequence
+//! number and hash of the latest entry) outside the server and verify the log against it later.
 
 use std::fmt;
 use std::str::FromStr;
@@ -63,7 +62,7 @@ impl fmt::Display for AuditHash {
 
 /// The text is not a valid [`AuditHash`] or [`AuditHead`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("expected 64 lowercase hexadecimal digits, or NUMBER:HASH for an audit log head")]
+#[error("expected 64 lowercase hexadecimal digits, or NUMBER:HASH (an audit log entry number and its hash)")]
 pub struct ParseHashError;
 
 impl FromStr for AuditHash {
@@ -168,7 +167,7 @@ pub enum AuditBroken {
         seq: u64,
     },
     /// The log is consistent, but it is not the one whose head was noted.
-    #[error("entry {seq} does not match the saved head; the log has been rewritten")]
+    #[error("entry {seq} does not match the saved head hash; the log has been rewritten")]
     MadeAnew {
         /// The number of the entry whose hash differs from the noted one.
         seq: u64,

@@ -1,4 +1,5 @@
-//! Builds the invitation commands that `meetpoint invite` prints and the REST API returns.
+//! Builds the commands that an invited machine runs to join a cluster. They are printed by
+//! `meetpoint invite` and returned by the REST API.
 
 use clap::ValueEnum;
 use data_encoding::BASE64;

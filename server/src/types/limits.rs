@@ -1,13 +1,13 @@
 //! Rate limits for REST requests, joins and introductions (requests to connect to a peer).
 //!
-//! Events are counted per [`Key`]. For an authenticated caller, the key is the principal: a node
-//! that signed the request, or an API token. Otherwise it is the source address of the TCP
-//! connection, which cannot be spoofed. An invalid token is never used as a key, so attempts to
-//! guess a token count against their source address.
+//! Usage is tracked per [`Key`]. Authenticated requests are keyed by the API token or by the node
+//! that signed them. All other requests are keyed by the TCP source address, which cannot be
+//! spoofed. This includes requests with an invalid token, so brute-force attempts count against the
+//! attacker's address.
 //!
-//! Datagrams are deliberately not limited here. Their source address can be spoofed, which would
-//! let an attacker get other clients blocked. UDP traffic is limited by the budgets in
-//! `meetpoint-turn` instead, and open connections by [`meetpoint_relay::ConnectionLimiter`].
+//! UDP traffic is deliberately not limited here, because an attacker could spoof another client's
+//! source address to get that client blocked. `meetpoint-turn` applies its own limits to UDP, and
+//! [`meetpoint_relay::ConnectionLimiter`] caps the number of open connections.
 
 mod key;
 mod policy;

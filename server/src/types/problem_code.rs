@@ -1,4 +1,4 @@
-//! The error codes of the REST API, each with its HTTP status, hint and explanation.
+//! REST API error codes, each with an HTTP status, a hint and an explanation.
 //!
 //! Error responses, the pages under `/problems` and the examples in the OpenAPI specification are
 //! all generated from this table.
@@ -66,7 +66,7 @@ problems! {
     BadRequest = BAD_REQUEST, "bad_request" {
         meaning: "The request is malformed.",
         causes: [
-            "A percent-encoded part of the path is not valid UTF-8.",
+            "The path is not valid UTF-8 after percent-decoding.",
             "A proxy or script generated an invalid request.",
         ],
         hint: "check the request against the API specification at /openapi.yaml",
@@ -105,7 +105,7 @@ problems! {
     BadEventId = BAD_REQUEST, "bad_event_id" {
         meaning: "The event ID is invalid.",
         causes: [
-            "`after` or Last-Event-ID is not the `id` or `seq` of an event.",
+            "The value of `after` or Last-Event-ID is not an event's `id` or `seq`.",
             "The value was truncated.",
         ],
         hint: "set `after` or Last-Event-ID to the `id` or `seq` of an event, or omit it",
@@ -121,8 +121,8 @@ problems! {
     BadTokenId = BAD_REQUEST, "bad_token_id" {
         meaning: "The join token ID in the path is invalid.",
         causes: [
-            "The token itself was used instead of its ID. Never put a token in a URL, and revoke it if \
-             it has been logged.",
+            "The token itself was used instead of its ID. Never put a token in a URL. If the URL \
+             was logged, revoke the token.",
             "The ID was truncated.",
         ],
         hint: "use the token's ID (16 lowercase base32 characters), not the token itself",
@@ -168,21 +168,21 @@ problems! {
         causes: [
             "The name is misspelled.",
             "The cluster is hosted on another server.",
-            "The cluster was a foreign cluster and has been removed.",
+            "The cluster has a different home server and was removed from this one.",
         ],
         hint: "list this server's clusters with GET /v1/status",
     }
     ForeignCluster = CONFLICT, "foreign_cluster" {
         meaning: "This operation is only available on the cluster's home server.",
         causes: [
-            "The request targets the nodes, tokens or secrets of a foreign cluster (one that has a \
-             different home server).",
+            "The request tried to access nodes, tokens or secrets in a cluster that is managed by \
+             another server (its home server).",
         ],
         hint: "send the request to the cluster's home server",
     }
     OwnCluster = CONFLICT, "own_cluster" {
-        meaning: "This is the cluster's home server, so the cluster cannot be added or removed here as \
-                  a foreign cluster.",
+        meaning: "This server is the cluster's home server. Only clusters with a different home \
+            server can be added or removed this way.",
         causes: ["The name in the request refers to the server's own cluster."],
         hint: "the `default` cluster cannot be removed; to replace it with a foreign cluster, start the \
              server with --foreign-cluster",
@@ -202,12 +202,13 @@ problems! {
         hint: "remove the nodes first with DELETE /v1/clusters/{cluster}/nodes/{node}",
     }
     ForeignClusterKnown = CONFLICT, "foreign_cluster_known" {
-        meaning: "A foreign cluster with this name already exists, but has a different key.",
+        meaning: "A cluster with this name was already added from another server, but with a \
+            different key.",
         causes: ["The cluster's key was changed on its home server.", "Two clusters have the same name."],
         hint: "if the key has changed, remove the cluster first with DELETE /v1/clusters/{cluster}",
     }
     UnknownNode = NOT_FOUND, "unknown_node" {
-        meaning: "No node with this ID or name was found in the cluster.",
+        meaning: "The node was not found in the cluster.",
         causes: [
             "The node never joined this cluster.",
             "The node was ephemeral and has left.",
@@ -217,7 +218,7 @@ problems! {
         hint: "list the registered nodes with GET /v1/clusters/{cluster}/nodes",
     }
     UnknownChannel = NOT_FOUND, "unknown_channel" {
-        meaning: "The control channel in the request does not exist or is no longer open.",
+        meaning: "The specified control channel does not exist or has been closed.",
         causes: [
             "The channel was closed, or the server restarted.",
             "A load balancer is distributing the node's requests across servers that do not share a \
@@ -226,12 +227,12 @@ problems! {
         hint: "open a new channel with POST /v1/control/open, then join again",
     }
     UnknownSeed = NOT_FOUND, "unknown_seed" {
-        meaning: "No seed with this name exists in the cluster.",
+        meaning: "The seed was not found in the cluster.",
         causes: ["The name is misspelled.", "The seed was deleted."],
         hint: "list the seeds with GET /v1/clusters/{cluster}/seeds",
     }
     UnknownServer = NOT_FOUND, "unknown_server" {
-        meaning: "No server with this name or address was found.",
+        meaning: "The specified server was not found.",
         causes: ["The server has already been removed.", "This server is running standalone."],
         hint: "list the servers with GET /v1/servers",
     }
@@ -241,7 +242,7 @@ problems! {
         hint: "stop the server, wait for a new leader to be elected, and then remove it",
     }
     UnknownToken = NOT_FOUND, "unknown_token" {
-        meaning: "No join token with this ID exists in the cluster.",
+        meaning: "The join token was not found in the cluster.",
         causes: ["The token belongs to another cluster."],
         hint: "list the join tokens with GET /v1/clusters/{cluster}/join-tokens",
     }
@@ -255,7 +256,7 @@ problems! {
         hint: "list the machines waiting for approval with GET /v1/clusters/{cluster}/pending",
     }
     UnknownRevocation = NOT_FOUND, "unknown_revocation" {
-        meaning: "No revocation exists for this node in the cluster.",
+        meaning: "This node is not in the cluster's list of removed nodes.",
         causes: ["The node was never removed.", "The revocation has already been lifted."],
         hint: "list the removed nodes with GET /v1/clusters/{cluster}/revocations",
     }
@@ -263,13 +264,13 @@ problems! {
         meaning: "No node has reported a block with this ID.",
         causes: [
             "The ID contains a typo, or a `/` that is not encoded as `%2F`.",
-            "The last node that held the block has withdrawn it.",
+            "All nodes that stored the block have since reported that they no longer have it.",
             "The block belongs to another cluster.",
         ],
         hint: "check that the ID matches the one reported with POST /v1/clusters/{cluster}/blocks",
     }
     BadSignature = FORBIDDEN, "bad_signature" {
-        meaning: "The message does not have a valid signature from the specified node.",
+        meaning: "The message signature is invalid for the specified node.",
         causes: [
             "The data that was sent differs from the data that was signed.",
             "The message was signed with a different key.",
@@ -278,7 +279,7 @@ problems! {
         hint: "sign the exact data that you send, using the node's key",
     }
     BadRevocation = FORBIDDEN, "bad_revocation" {
-        meaning: "A revocation is not signed with the cluster's key.",
+        meaning: "A revocation's signature does not match the cluster's key.",
         causes: [
             "The revocation was modified in transit.",
             "The revocation belongs to another cluster.",
@@ -287,7 +288,7 @@ problems! {
         hint: "send the revocations exactly as the cluster's home server signed them",
     }
     UnknownLease = NOT_FOUND, "unknown_lease" {
-        meaning: "No node in the cluster holds a lease with this name.",
+        meaning: "The lease is not currently held by any node in the cluster.",
         causes: [
             "The name is misspelled.",
             "The holder has released the lease.",
@@ -296,12 +297,12 @@ problems! {
         hint: "list the leases and their holders with GET /v1/clusters/{cluster}/leases",
     }
     UnknownLog = NOT_FOUND, "unknown_log" {
-        meaning: "No log with this name exists in the cluster.",
+        meaning: "The log was not found in the cluster.",
         causes: ["The name is misspelled.", "No member has opened the log yet.", "The log was deleted."],
         hint: "list the logs with GET /v1/clusters/{cluster}/logs",
     }
     UnknownGroup = NOT_FOUND, "unknown_group" {
-        meaning: "No group with this name exists for the log.",
+        meaning: "The consumer group was not found for this log.",
         causes: ["The name is misspelled.", "No reader has joined the group yet.", "The group was deleted."],
         hint: "list the groups with GET /v1/clusters/{cluster}/logs/{log}",
     }
@@ -314,7 +315,7 @@ problems! {
         hint: "list the dead letters with GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/dead-letters",
     }
     OtherNumber = CONFLICT, "other_number" {
-        meaning: "The entry number in the request conflicts with the log's next entry number.",
+        meaning: "The entry number in the request does not match the log's next entry number.",
         causes: [
             "Another writer appended an entry first.",
             "The log was deleted and recreated, or restored from a backup.",
@@ -331,7 +332,7 @@ problems! {
              retention policy or remove entries",
     }
     UnknownSecret = NOT_FOUND, "unknown_secret" {
-        meaning: "No active secret with this ID exists in the cluster.",
+        meaning: "The secret is not one of the cluster's active secrets.",
         causes: ["The secret has already been removed.", "The secret belongs to another cluster."],
         hint: "list the active cluster secrets with GET /v1/clusters/{cluster}/secrets",
     }
@@ -341,8 +342,8 @@ problems! {
         hint: "no action is needed; you can list the active secrets with GET /v1/clusters/{cluster}/secrets",
     }
     SecretDiffers = FORBIDDEN, "secret_differs" {
-        meaning: "The node relies only on the cluster secret to authenticate this server, but its proof \
-             does not match any active secret.",
+        meaning: "The node authenticates this server using only the cluster secret, and the proof \
+            it sent does not match any of the active secrets.",
         causes: [
             "The node is using a different secret, or one that has been removed.",
             "A proxy or other intermediary between the node and the server is presenting its own \
@@ -352,7 +353,7 @@ problems! {
              between them is terminating TLS",
     }
     RelayUnreachable = SERVICE_UNAVAILABLE, "relay_unreachable" {
-        meaning: "The server or seed that hosts the allocation is not responding.",
+        meaning: "The server or seed that hosts the relay allocation is not responding.",
         causes: [
             "The server or seed is down, or the connection to it was lost.",
             "The server or seed is running an older Meetpoint version.",
@@ -360,7 +361,7 @@ problems! {
         hint: "check its state and version with GET /v1/sites, and try again when it is back online",
     }
     UnknownRelaySession = NOT_FOUND, "unknown_relay_session" {
-        meaning: "No allocation with this ID exists on the relay.",
+        meaning: "The relay allocation was not found.",
         causes: ["The client deleted the allocation or let it expire.", "The server was restarted."],
         hint: "list the allocations with GET /v1/relay/sessions",
     }
@@ -378,10 +379,10 @@ problems! {
         hint: "run `meetpoint publish allow NAME` on the server",
     }
     UnknownPublisher = NOT_FOUND, "unknown_publisher" {
-        meaning: "No publishing grant exists for this machine or join token.",
+        meaning: "This machine or join token has not been granted permission to publish.",
         causes: [
             "The grant has already been revoked.",
-            "The machine has no grant of its own and inherits one from its join token.",
+            "The machine inherits its permission from its join token and was never granted it directly.",
         ],
         hint: "list the grants with `meetpoint publish`",
     }
@@ -391,7 +392,8 @@ problems! {
         hint: "list the public addresses with `meetpoint publish`",
     }
     PublicationInUse = CONFLICT, "publication_in_use" {
-        meaning: "The address cannot be released because its machine is online and would claim it again.",
+        meaning: "The address cannot be released because the machine using it is online and would \
+            immediately reclaim it.",
         causes: [
             "The machine is running `meetpoint up --publish`, or stopped less than two minutes ago \
              without disconnecting cleanly.",
@@ -400,16 +402,16 @@ problems! {
              different addresses",
     }
     UnknownRelayUser = NOT_FOUND, "unknown_relay_user" {
-        meaning: "No static relay user with this name exists.",
+        meaning: "The static relay user was not found.",
         causes: [
             "The name is misspelled.",
-            "The user has time-limited credentials from `POST /v1/relay/credentials`. Such users are not \
-             stored.",
+            "The user has time-limited credentials from `POST /v1/relay/credentials`, which are \
+             not stored on the server.",
         ],
         hint: "list the static users with GET /v1/relay/users",
     }
     UnknownRelaySecret = NOT_FOUND, "unknown_relay_secret" {
-        meaning: "No relay secret with this ID exists.",
+        meaning: "The relay secret was not found.",
         causes: ["The secret has already been removed."],
         hint: "list the accepted secrets with GET /v1/relay/secrets",
     }
@@ -424,9 +426,8 @@ problems! {
         hint: "use a different secret, or omit it to have one generated",
     }
     RaftSecret = CONFLICT, "raft_secret" {
-        meaning: "This value is the replicated servers' shared secret and must not be reused for \
-                  anything else.",
-        causes: ["The command was given the file that the server uses as its --secret-file."],
+        meaning: "This value is already used as the shared secret for replication and must not be reused.",
+        causes: ["The server's --secret-file was passed to the command."],
         hint: "use a different value, or omit it to have one generated",
     }
     GivenToken = CONFLICT, "given_token" {
@@ -447,7 +448,7 @@ problems! {
         hint: "choose another name, or revoke the existing token first",
     }
     UnknownScopedToken = NOT_FOUND, "unknown_scoped_token" {
-        meaning: "No scoped token with this name exists.",
+        meaning: "The scoped token was not found.",
         causes: ["The token has already been revoked.", "The token's cluster was deleted."],
         hint: "list the scoped tokens with GET /v1/scoped-tokens",
     }
@@ -457,7 +458,7 @@ problems! {
         hint: "revoke tokens that you no longer need; GET /v1/scoped-tokens shows when each was last used",
     }
     NoTokenBefore = NOT_FOUND, "no_token_before" {
-        meaning: "There is no previous token that is still valid.",
+        meaning: "The previous token is no longer valid, or there was none.",
         causes: [
             "The previous token has already been revoked.",
             "The previous token has expired.",
@@ -486,13 +487,13 @@ problems! {
     NameTaken = CONFLICT, "name_taken" {
         meaning: "Another node in the cluster already uses this name.",
         causes: [
-            "Two machines were given the same name.",
+            "Two machines were configured with the same name.",
             "The node has a new key because its disk was replaced.",
         ],
         hint: "choose another name, or ask the operator to run `meetpoint nodes replace NAME`",
     }
     NoSuccessor = CONFLICT, "no_successor" {
-        meaning: "No newly invited machine is waiting to replace this node.",
+        meaning: "There is no replacement machine waiting to take over this node.",
         causes: [
             "The new machine has not logged in yet, or logged in with a different name.",
             "The node has already been replaced.",
@@ -500,7 +501,7 @@ problems! {
         hint: "run `meetpoint invite`, then log in on the new machine with `--name` set to this node's name",
     }
     NotRenamable = CONFLICT, "not_renamable" {
-        meaning: "The node does not support being renamed by the operator.",
+        meaning: "This node cannot be renamed remotely.",
         causes: [
             "The node is running an older Meetpoint version, or has not joined since the server was \
              upgraded.",
@@ -518,13 +519,13 @@ problems! {
     }
     NodeRemoved = FORBIDDEN, "node_removed" {
         meaning: "The operator has removed this node from the cluster.",
-        causes: ["Meetpoint is still running on a machine that was given away."],
+        causes: ["Meetpoint is still running on a decommissioned machine."],
         hint: "ask the operator to readmit the node with DELETE /v1/clusters/{cluster}/revocations/{id}",
     }
     SeedNameTaken = CONFLICT, "seed_name_taken" {
         meaning: "Another seed in the cluster already uses this name.",
         causes: [
-            "Two servers were given the same name.",
+            "Two servers were configured with the same name.",
             "The server has a new seed key because its data directory was lost.",
         ],
         hint: "choose another name, or ask the operator to update or delete the existing seed",
@@ -541,7 +542,7 @@ problems! {
     }
     NotDrainable = CONFLICT, "not_drainable" {
         meaning: "Only public seeds that run on a separate machine can be drained.",
-        causes: ["The seed refers to this server or one of its replicas.", "The seed is private."],
+        causes: ["The seed points to this server or one of its replicas.", "The seed is private."],
         hint: "to drain a server, send it a single SIGTERM",
     }
     StaleRegistration = CONFLICT, "stale_registration" {
@@ -585,7 +586,7 @@ problems! {
         causes: [
             "The pass has expired.",
             "The issuer, audience or signing key is not registered.",
-            "The pass was issued for a node.",
+            "A pass issued for a node was used to request relay credentials.",
         ],
         hint: "check the error detail for the reason, and get a new pass from the application's backend",
     }
@@ -604,21 +605,20 @@ problems! {
         meaning: "This user is not locked out.",
         causes: [
             "The user has already been unlocked.",
-            "The casing is different. Owner names are case-sensitive.",
+            "The name has the wrong casing. Owner names are case-sensitive.",
         ],
         hint: "list the locked-out users with GET /v1/clusters/{cluster}/lockouts",
     }
     UnknownIssuer = NOT_FOUND, "unknown_issuer" {
-        meaning: "No issuer with this name exists in the cluster.",
+        meaning: "The issuer was not found in the cluster.",
         causes: ["The issuer was removed.", "The `iss` claim was used instead of the issuer's name."],
         hint: "list the issuers with GET /v1/clusters/{cluster}/issuers",
     }
     KnownIssuer = CONFLICT, "known_issuer" {
-        meaning: "Another issuer is already registered for passes (JWTs) with the same issuer and \
-                  audience claims.",
+        meaning: "An issuer with the same `iss` and `aud` claims is already registered.",
         causes: [
             "A second key for the same backend was registered under a new issuer name.",
-            "Two clusters were given the same audience.",
+            "Two clusters were configured with the same audience.",
         ],
         hint: "register all of a backend's keys under one issuer, and use a different audience for each \
              cluster",
@@ -712,7 +712,7 @@ problems! {
         meaning: "The cluster has reached its limit for this type of resource.",
         causes: [
             "Unused seeds, tokens or nodes were never removed.",
-            "A script is creating them in a loop.",
+            "A script is creating resources in a loop.",
         ],
         hint: "the cluster has reached a limit; remove the resources that you no longer need",
     }
@@ -787,10 +787,10 @@ problems! {
         hint: "try again in a moment",
     }
     NotLeading = SERVICE_UNAVAILABLE, "not_leading" {
-        meaning: "The leader of the replicated servers has just changed.",
+        meaning: "The leader has just changed.",
         causes: [
             "A server was stopped or has failed.",
-            "The servers have lost quorum because too few of them can reach each other.",
+            "Quorum was lost because not enough servers can reach each other.",
         ],
         hint: "retry once a majority of the servers has elected a leader; before retrying a write, check \
              whether it was already applied",
@@ -826,7 +826,8 @@ problems! {
         meaning: "The disk that contains the server's data directory is full. Read operations still work.",
         causes: [
             "Another program is filling up the same disk.",
-            "The registry has outgrown its volume. See `--audit-retention`.",
+            "The registry has outgrown its volume. Use `--audit-retention` to limit the size of \
+             the audit log.",
             "A disk quota has been exceeded.",
         ],
         hint: "nothing was changed; free up space for the server's data directory, then try again",

@@ -1,4 +1,5 @@
-//! Seed address resolution and classification, plus the result type for seed key verification.
+//! Resolves and classifies the addresses of seeds (the endpoints that nodes use to reach the
+//! server). Also defines the result of verifying a seed's key.
 
 mod srv;
 

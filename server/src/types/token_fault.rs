@@ -1,4 +1,4 @@
-//! Reasons why a join token can be rejected.
+//! Reasons for rejecting a join token.
 
 use meetpoint_proto::id::TokenId;
 use thiserror::Error;

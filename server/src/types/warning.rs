@@ -1,4 +1,4 @@
-//! Warnings about the configuration and the environment of a running server.
+//! Warnings about a running server's configuration and environment.
 
 mod capacity;
 mod certificate;
@@ -170,7 +170,10 @@ impl fmt::Display for Warning {
                 "--open-join is enabled, so anyone who can reach this server can join without a token",
             ),
             Self::UnresolvedSeed(seed) => {
-                write!(f, "failed to resolve the host name of seed {seed}, so it is not treated as public")
+                write!(
+                    f,
+                    "failed to resolve the host name of seed {seed}, so the seed is not treated as public"
+                )
             }
             Self::SeedReturned(name) => write!(
                 f,
@@ -178,8 +181,8 @@ impl fmt::Display for Warning {
                  in --seed; remove it from --seed as well",
             ),
             Self::NotASeed => f.write_str(
-                "this server is not one of the seeds; no seed points to its --http port on one of its \
-                 local addresses or on its --external-ip",
+                "this server is not one of the seeds; a seed must match this server's --http port \
+                 and either a local address or --external-ip",
             ),
             Self::JoinTokenRevoked => f.write_str(
                 "the join token in the data directory has been revoked; create a new one with `meetpoint \
@@ -272,7 +275,7 @@ fn server_behind(f: &mut fmt::Formatter<'_>, name: &str, changes: Option<u64>) -
     };
 
     write!(f, "server {name} is lagging behind the leader (pending changes: {changes}); ")?;
-    f.write_str("do not stop or replace another server until it has caught up")
+    f.write_str("wait for it to catch up before stopping or replacing another server")
 }
 
 fn external_ip_unresolved(
@@ -284,13 +287,13 @@ fn external_ip_unresolved(
     write!(f, "failed to resolve {name}, set by --public or --external-ip ({reason}); ")?;
     match used {
         Some(ip) => write!(f, "nodes are still using the previous address {ip}"),
-        None => f.write_str("no public address is advertised to external nodes until it resolves"),
+        None => f.write_str("no public address will be advertised to external nodes until the name resolves"),
     }
 }
 
 fn no_leader(f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    f.write_str("there is no leader because this server cannot reach a majority of the servers, ")?;
-    f.write_str("so it is rejecting writes and new nodes; ")?;
+    f.write_str("there is no leader; this server cannot reach a majority of the servers ")?;
+    f.write_str("and is rejecting writes and new nodes; ")?;
     f.write_str("run `meetpoint servers` to see which servers are not responding")
 }
 
@@ -301,7 +304,7 @@ fn proxy_down(f: &mut fmt::Formatter<'_>, addr: SocketAddr) -> fmt::Result {
 
 fn relay_ip_missing(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
     write!(f, "the --relay-ip address {ip} is no longer assigned to this machine, ")?;
-    f.write_str("so new relay allocations fail; restart the server with a current address, ")?;
+    f.write_str("so new relay allocations will fail; restart the server with a current address, ")?;
     f.write_str("or with --relay-ip auto to track address changes")
 }
 
@@ -337,7 +340,7 @@ fn seed_elsewhere(
     write!(f, "seed {seed} refers to this server, but its host name now resolves to {at}, ")?;
     match external {
         Some(ip) => write!(f, "while --external-ip is still {ip}")?,
-        None => f.write_str("which is not an address of this machine")?,
+        None => f.write_str("which is not assigned to this machine")?,
     }
     write!(
         f,

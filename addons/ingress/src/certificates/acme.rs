@@ -148,7 +148,7 @@ impl Order<'_> {
             }
             let kind = if self.by_http { ChallengeType::Http01 } else { ChallengeType::TlsAlpn01 };
             let missing = format!(
-                "the certificate authority did not offer a challenge that can be completed on port {}",
+                "the certificate authority offered no challenge type that works on port {}",
                 self.port()
             );
             let mut challenge = authorization.challenge(kind).ok_or(missing)?;

@@ -151,7 +151,9 @@ impl Plan {
         let error = match self.directory {
             Some(_) => entry.and_then(|entry| entry.record.attempts.error.clone()),
             None => Some(
-                "no configured certificate covers this name, and --acme-directory is set to `off`".to_owned(),
+                "no configured certificate covers this name, and automatic certificates are \
+                 disabled (--acme-directory is set to `off`)"
+                    .to_owned(),
             ),
         };
         let keeps_failing = self.names.contains(name)
@@ -203,8 +205,8 @@ impl Plan {
                 return Some((name, attempts.failures));
             }
             let error = format!(
-                "reached the limit of {MAX_NEW_NAMES_PER_WEEK} certificates for new names per \
-                 week; use a wildcard certificate to avoid this limit"
+                "reached the limit of {MAX_NEW_NAMES_PER_WEEK} new host names per week for \
+                 automatic certificates; use a wildcard certificate to avoid this limit"
             );
             self.failed(now_s, &name, error.into());
         }
@@ -229,7 +231,7 @@ impl Plan {
             let delay_s = delay_s.clamp(RETRY_DELAYS_S[0], WEEK_S);
             attempts.retry_s = now_s + delay_s;
             attempts.error =
-                Some(format!("{}; the certificate authority asked to retry after {delay_s} s", error.text));
+                Some(format!("{}; the certificate authority requested a retry in {delay_s} s", error.text));
         } else {
             entry.not_before_s = now_s + RETRY_DELAYS_S[attempts.failures.min(RETRY_DELAYS_S.len() - 1)];
             attempts.error = Some(error.text);

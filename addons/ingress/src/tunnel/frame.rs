@@ -39,7 +39,7 @@ impl Kind {
 
 /// The peer has broken the protocol, in this way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("tunnel protocol violation by the peer: {0}")]
+#[error("the peer violated the tunnel protocol: {0}")]
 pub(super) struct Violation(pub(super) &'static str);
 
 pub(super) struct Frame<'a> {

@@ -156,7 +156,7 @@ impl Mux {
             || self.flows.contains_key(&id)
             || self.flows.len() >= MAX_ACCEPTED_STREAMS
         {
-            return Err(Violation("not allowed to open this stream"));
+            return Err(Violation("unexpected request to open a stream"));
         }
         let visit = serde_json::from_slice(payload).map_err(|_| Violation("malformed stream header"))?;
         self.flows.insert(id, Flow::new(visit, Signal::Unneeded));

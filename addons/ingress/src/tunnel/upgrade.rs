@@ -66,7 +66,7 @@ pub async fn upgrade(
 fn reason(status: StatusCode, body: &[u8]) -> String {
     match serde_json::from_slice(body) {
         _ if status == StatusCode::NOT_FOUND => {
-            "the server is too old to support publishing offers; upgrade it".to_owned()
+            "the server is too old to support publishing services; upgrade it".to_owned()
         }
         Ok(Problem { detail, hint }) => format!("{detail}; {hint}"),
         Err(_) => format!(

@@ -48,13 +48,14 @@ impl Page {
             }
             Self::UnknownProxy => (
                 StatusCode::BAD_GATEWAY,
-                "TLS was terminated by a proxy. To allow this, start the server with --public-proxy \
-                 http and --trusted-proxy.",
+                "A proxy in front of this server is terminating TLS. To allow this, start the \
+                 server with --public-proxy http and --trusted-proxy.",
             ),
             Self::Unknown => (StatusCode::NOT_FOUND, "No site is published at this address."),
-            Self::Misdirected => {
-                (StatusCode::MISDIRECTED_REQUEST, "This host name requires a separate connection.")
-            }
+            Self::Misdirected => (
+                StatusCode::MISDIRECTED_REQUEST,
+                "This connection was opened for a different host name. Retry on a new connection.",
+            ),
             Self::Connect => (StatusCode::METHOD_NOT_ALLOWED, "This server is not a forward proxy."),
             Self::Denied(Denial::PasswordNeeded) => {
                 (StatusCode::UNAUTHORIZED, "This site requires a password. You can enter any user name.")

@@ -93,12 +93,12 @@ impl Group {
             && answers.values().all(|answer| answer.generation == Generation::default())
         {
             let why = format!(
-                "replication cannot start until every voting server has been seen running this \
-                 Meetpoint version; upgrade or start the following servers{failures}"
+                "replication cannot start until all voting servers are confirmed to be running \
+                 this Meetpoint version; upgrade or start the following servers{failures}"
             );
             return Err(io::Error::new(io::ErrorKind::Unsupported, why));
         }
-        Err(failed(format!("too few up-to-date servers are responding{failures}")))
+        Err(failed(format!("not enough up-to-date servers are responding{failures}")))
     }
 
     async fn order(&self, server: u64, order: Order) -> io::Result<Response> {
@@ -157,7 +157,7 @@ impl Instance {
                 let causes =
                     followers.refusals(&now).into_iter().map(|(name, why)| format!("; {name}: {why}"));
                 return Err(failed(format!(
-                    "too few servers are persisting changes{}",
+                    "not enough servers are able to persist changes{}",
                     causes.collect::<String>()
                 )));
             }
@@ -211,7 +211,7 @@ impl Replication for Group {
             let instance = self.started(Generation::default()).await?;
             let now = state(&instance.participant.raft);
             let (id, address) =
-                now.current_leader.zip(leader(&now)).ok_or_else(|| failed("no leader is elected"))?;
+                now.current_leader.zip(leader(&now)).ok_or_else(|| failed("no leader has been elected"))?;
             match instance.participant.network.ask(id, &address, &Request::ReadIndex).await? {
                 Response::ReadIndex(index) => instance.applied(index, Some(WAIT_TIMEOUT)).await,
                 answer => Err(answer.refusal()),

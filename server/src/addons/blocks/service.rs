@@ -76,7 +76,7 @@ const fn why_not(refused: NotAnnounced) -> &'static str {
     match refused {
         NotAnnounced::Refused(code) => code.hint(),
         NotAnnounced::Stale => "stale timestamp: a newer message from this node was already received",
-        NotAnnounced::Full => "too many announced nodes in this cluster",
+        NotAnnounced::Full => "this cluster has reached its limit on node announcements",
     }
 }
 

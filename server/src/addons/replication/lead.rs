@@ -93,7 +93,8 @@ impl RaftServer {
             self.replicas.full().await;
             if self.consensus.hand_over().await {
                 return warn!(
-                    "disk is full, so leadership was transferred; free up space or this server will exit"
+                    "transferred leadership because the disk is full; free up space or this server \
+                     will exit"
                 );
             }
         }

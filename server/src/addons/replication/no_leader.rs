@@ -38,7 +38,7 @@ impl RaftServer {
             RaftGroup { leaderless_since: Some(since), ..self.leader_context.raft_group.clone() };
         let leader_context = LeaderContext { replicas: None, raft_group, ..self.leader_context.clone() };
         let server = Server::bind_leading(config, leader_context).await?;
-        warn!("no leader available; serving already registered nodes in read-only mode");
+        warn!("no leader available; serving existing nodes in read-only mode");
         let end = async {
             shutdown.run_until_cancelled(self.consensus.leader_found()).await;
         };

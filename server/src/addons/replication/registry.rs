@@ -116,8 +116,9 @@ impl Registry for RegistryFile {
             let is_older = schema < replica::ENFORCING_SCHEMA;
             if is_older && replica::has_restrictions(&self.path()).await.map_err(io::Error::other)? {
                 return Err(io::Error::other(
-                    "the joining server runs an older Meetpoint version that would ignore the \
-                     configured access rules, issuers, lockouts or relay limits; upgrade it first",
+                    "the joining server is running an older Meetpoint version that would ignore \
+                     the configured access rules, issuers, lockouts or relay limits; upgrade it \
+                     first",
                 ));
             }
             Ok(())

@@ -25,7 +25,8 @@ pub(super) async fn complete(store: Store, consensus: &Consensus) {
         if older != warned && !older.is_empty() {
             warn!(
                 servers = older.join(", "),
-                "some servers run an older Meetpoint version and cannot store all data; upgrade them"
+                "some servers run an older Meetpoint version and cannot store data for newer \
+                 features; upgrade them"
             );
         }
         warned = older;

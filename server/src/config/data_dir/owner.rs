@@ -1,8 +1,8 @@
 //! Ownership and permissions of the files in a data directory.
 //!
-//! The service runs as a dedicated user, but root may restore a backup or start the server once to
-//! try it out. Files written by root must be handed over to the directory's owner, or the service
-//! will not be able to open them.
+//! The server normally runs as a dedicated user, but an operator may restore a backup or do a test
+//! run as root. Any files created this way must be reassigned to the directory's owner, or the
+//! service will not be able to open them.
 
 use std::fs::{self, File, Metadata};
 use std::io;

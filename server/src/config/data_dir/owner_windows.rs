@@ -1,6 +1,7 @@
-//! File ownership in the data directory on Windows. Ownership never needs to change: files inherit
-//! the directory's access control list (ACL), and private files get their own ACL when they are
-//! created.
+//! File ownership in the data directory on Windows.
+//!
+//! Unlike on Unix, ownership never needs to be changed. Files inherit the directory's access
+//! control list (ACL), except for private files, which are created with their own ACL.
 
 use std::fs::File;
 use std::io;

@@ -1,6 +1,7 @@
 //! Detects common typos in a flag value that failed to parse.
 //!
-//! This improves on the error from the flag's own parser, which only describes the expected format.
+//! A flag's parser only reports the format it expected. This module points out the specific
+//! mistake, such as a trailing comment or a stray space.
 
 use clap::error::{ContextKind, ContextValue};
 
@@ -23,7 +24,7 @@ pub(super) fn of(error: &clap::Error) -> Option<String> {
     }
     Some(match text.chars().find(|c| !c.is_ascii_graphic() || *c == ';')? {
         ' ' => "the value contains a space".to_owned(),
-        ';' => "the value contains a semicolon, but list items must be separated by commas".to_owned(),
+        ';' => "the value contains a semicolon; separate list items with commas".to_owned(),
         other => {
             format!("the value contains the unexpected character {other:?} (U+{:04X})", u32::from(other))
         }

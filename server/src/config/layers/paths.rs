@@ -1,9 +1,10 @@
 //! Expands and validates paths in settings.
 //!
-//! Paths in a service's environment or in the configuration file do not go through shell expansion,
-//! so they may contain a literal `~` or stray quotes. Taking such a `--data` path literally would
-//! start the server in a new, empty directory with a new key. If a path already exists, it is
-//! always used exactly as written.
+//! Paths from a service's environment or the configuration file are not processed by a shell, so
+//! they may contain an unexpanded `~` or stray quotes. If such a path were used for `--data`, the
+//! server would start in a new, empty directory and generate a new key. To prevent this, a leading
+//! `~` is expanded and likely mistakes are rejected. Paths that already exist are always used as
+//! is.
 
 use std::any::TypeId;
 use std::path::{Path, PathBuf};
@@ -56,5 +57,5 @@ pub(super) fn check(text: &str) -> Result<(), String> {
     } else {
         return Ok(());
     };
-    Err(format!("{mistake} (if the path is correct as written, create it first)"))
+    Err(format!("{mistake} (to use this path exactly as written, create it first)"))
 }

@@ -1,4 +1,4 @@
-//! Types and parsers for the `--limit-*` flags, which configure rate limits and temporary blocking.
+//! Types and parsers for the `--limit-*` flags, which configure rate limits and temporary bans.
 
 use std::fmt;
 use std::num::NonZeroU32;

@@ -1,13 +1,13 @@
 //! A rate limiter backed by a fixed-size hash table.
 //!
-//! Each key hashes to a bucket of four entries. When a bucket is full, the entry with the fewest
-//! events is evicted. As a result, the table never grows and needs no pruning, and a flood of
-//! sources with one event each cannot evict a busy source. An attacker with enough addresses to
-//! fill the table would not be stopped by per-address limits anyway. The hash is randomly seeded so
-//! that an attacker cannot target a specific bucket.
+//! Each key hashes to a bucket of four entries. When a bucket is full, the entry with the lowest
+//! count is evicted, so the table never grows or needs pruning. A flood of one-off requests from
+//! many addresses cannot evict a heavy user, and the hash is randomly seeded to keep attackers from
+//! targeting a specific bucket. An attacker with enough addresses could still fill the table, but
+//! per-address limits would be ineffective against such an attacker anyway.
 //!
-//! The `governor` crate is not used because its keyed store grows unless it is pruned, and it does
-//! not provide the temporary blocking or retry times needed here.
+//! The `governor` crate is not a good fit: its keyed store needs periodic pruning, and it does not
+//! provide the temporary bans or retry times needed here.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Resolves seeds through SRV records (RFC 2782) when their host name has no A or AAAA record.
+//! Falls back to SRV records (RFC 2782) when a seed's host name has no A or AAAA record.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Warnings that the server is approaching a capacity limit and may soon reject new nodes.
+//! Warnings raised when the server is close to a capacity limit and may soon reject new nodes.
 
 use std::fmt;
 
@@ -54,14 +54,14 @@ impl fmt::Display for CapacityWarning {
         match self {
             Self::Nodes(limit) => write!(
                 f,
-                "the number of connected nodes has reached {WARNING_PERCENT}% of the limit of {limit}; \
-                 raise --max-nodes on all servers",
+                "the number of connected nodes has reached {WARNING_PERCENT}% of the limit \
+                 ({limit}); raise --max-nodes on all servers",
             ),
             Self::OpenFiles(limit) => write!(
                 f,
-                "this server is using at least {WARNING_PERCENT}% of its limit of {limit} open files, \
-                 and each node needs one; raise the hard limit (LimitNOFILE in systemd, --ulimit nofile \
-                 in Docker), or add a server",
+                "this server has reached {WARNING_PERCENT}% of its open file limit ({limit}), and \
+                 each node needs a file descriptor; raise the hard limit (LimitNOFILE in systemd, \
+                 --ulimit nofile in Docker), or add a server",
             ),
         }
     }

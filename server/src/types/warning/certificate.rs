@@ -47,8 +47,9 @@ impl fmt::Display for CertificateWarning {
             ),
             Self::Ended(since) => write!(
                 f,
-                "the TLS certificate (--tls-cert) expired {} ago, so browsers and other clients reject \
-                 this server, and only nodes that have pinned its key can connect; renew the certificate",
+                "the TLS certificate (--tls-cert) expired {} ago, so browsers and other clients \
+                 will reject it. Only nodes that have pinned its key can still connect; renew the \
+                 certificate",
                 days(*since)
             ),
             Self::NotYetValid(left) => write!(
@@ -59,9 +60,9 @@ impl fmt::Display for CertificateWarning {
             ),
             Self::OtherName(host) => write!(
                 f,
-                "the TLS certificate (--tls-cert) is not valid for {host}, this server's --seed \
-                 address, so browsers and other clients will reject it, as will nodes that have not \
-                 pinned its fingerprint; use the certificate's host name in --seed, or get a \
+                "the TLS certificate (--tls-cert) is not valid for {host} (this server's --seed \
+                 address) and will be rejected by browsers, other clients and any node that has \
+                 not pinned its fingerprint; use the certificate's host name in --seed, or get a \
                  certificate for {host}",
             ),
             Self::NoChain => f.write_str(

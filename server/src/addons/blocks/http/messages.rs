@@ -237,6 +237,6 @@ struct Message<'a, T> {
 
 fn text<T: Serialize>(r#type: &'static str, data: T, answer_to: Option<Option<&str>>) -> Bytes {
     let message = Message { r#type, data, timestamp: UnixMs::now().0, sender: "server", answer_to };
-    #[allow(clippy::expect_used, reason = "only plain fields and maps with string keys")]
+    #[allow(clippy::expect_used, reason = "the type contains only plain fields and maps with string keys")]
     serde_json::to_vec(&message).expect("serialization cannot fail").into()
 }

@@ -113,7 +113,7 @@ pub(super) async fn refuse_denied(
                     receivers.insert(member.to_owned());
                     Ok(())
                 } else {
-                    Err(denied(&format!("{MESSAGES} on the recipient")))
+                    Err(denied(&format!("{MESSAGES} access to the recipient")))
                 }
             }
         };

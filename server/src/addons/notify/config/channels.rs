@@ -155,7 +155,8 @@ fn http(
     format: HttpFormat,
 ) -> Result<Channel, ConfigError> {
     let url = Url::parse(url.reveal()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let reason = "expected an https:// or http:// URL; if it contains a password, use percent-encoding";
+    let reason =
+        "expected an https:// or http:// URL; special characters in a password must be percent-encoded";
     let mut url = url.filter(|url| url.fragment().is_none()).ok_or_else(|| invalid(flag, HIDDEN, reason))?;
     if matches!(format, HttpFormat::Ntfy) {
         let path = url.path().trim_end_matches('/').to_owned();

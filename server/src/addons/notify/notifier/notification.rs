@@ -101,7 +101,7 @@ impl Content {
                         ("disk.hung", format!("The disk on server {name} is not responding"))
                     }
                     Trouble::Diverged { .. } => {
-                        ("disk.diverged", format!("Server {name} reports lost changes"))
+                        ("disk.diverged", format!("Server {name} has detected lost changes"))
                     }
                 };
                 let mut data = json!(trouble);
@@ -160,7 +160,7 @@ fn offline((node, since): &(Node, UnixMs)) -> Item {
 
 fn online((node, since): &(Node, UnixMs)) -> Item {
     let name = full_name(&node.cluster, &node.name);
-    let line = format!("{name} is back online. It had been offline since {}.", utc(since.0));
+    let line = format!("{name} is back online after being offline since {}.", utc(since.0));
     Item { title: format!("{name} is back online"), line, data: absence(node, *since) }
 }
 

@@ -104,7 +104,7 @@ impl AddressSpace {
             Some(Address::Port(port)) => self.port(port.get()).map(|()| Address::Port(*port))?,
             Some(Address::Host(name)) => self.name(name)?,
             None => self.name(&default.clone().map_err(|_| {
-                format!("the default name is too long; choose one with --publish {offer}=NAME")
+                format!("the default name is too long; choose a shorter one with --publish {offer}=NAME")
             })?)?,
         };
         if (mode == Mode::Tcp) != matches!(address, Address::Port(_)) {
@@ -125,7 +125,7 @@ impl AddressSpace {
             format!("the operator can run `meetpoint publish allow {} --address {address}`", machine.name);
         is_allowed
             .then_some(address)
-            .ok_or_else(|| format!("this node is not allowed to use this address; {advice}"))
+            .ok_or_else(|| format!("this node is not allowed to use the requested address; {advice}"))
     }
 
     fn port(&self, port: u16) -> Result<(), String> {
@@ -134,7 +134,7 @@ impl AddressSpace {
             Some(PortRange { first, last }) => {
                 Err(format!("port {port} is outside the server's public port range {first}-{last}"))
             }
-            None => Err("the server has no public ports; start it with --public-ports".to_owned()),
+            None => Err("the server has no public ports configured; start it with --public-ports".to_owned()),
         }
     }
 
@@ -144,9 +144,9 @@ impl AddressSpace {
                 Err(format!("{name} is reserved for the server itself"))
             }
             Some(name) => Ok(Address::Host(name)),
-            None => {
-                Err("the server has no public domain for this name; start it with --public-domain".to_owned())
-            }
+            None => Err("the server has no public domain to publish this name under; start the server \
+                    with --public-domain"
+                .to_owned()),
         }
     }
 }

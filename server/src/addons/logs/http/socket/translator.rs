@@ -244,7 +244,7 @@ impl Translator {
     }
 
     fn send(&mut self, frame: &ServerFrame) {
-        #[allow(clippy::expect_used, reason = "plain fields")]
+        #[allow(clippy::expect_used, reason = "the type contains only plain fields")]
         let text = serde_json::to_vec(frame).expect("serialization cannot fail");
         self.outputs.push_back(Output::Frame(text.into()));
     }

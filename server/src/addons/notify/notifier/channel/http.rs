@@ -77,7 +77,7 @@ fn refusal(format: &HttpFormat, status: StatusCode, retry_after: Duration) -> Fa
     let (remedy, retry) = match status.as_u16() {
         300..400 => (" (redirects are not followed; use the final URL)", Retry::After(retry_after)),
         401 if matches!(format, HttpFormat::Matrix { .. }) => (
-            " (an access token copied from a Matrix client expires; get a long-lived one from the \
+            " (access tokens copied from a Matrix client expire; get a long-lived token from the \
              homeserver's /_matrix/client/v3/login endpoint instead)",
             Retry::After(retry_after),
         ),
@@ -143,8 +143,8 @@ fn is_discord(url: &Url) -> bool {
 
 /// The symmetric signature of Standard Webhooks.
 fn signature(key: &[u8], id: &str, timestamp: i64, body: &str) -> String {
-    #[allow(clippy::expect_used, reason = "HMAC takes keys of any length")]
-    let mac = Hmac::<Sha256>::new_from_slice(key).expect("a key of any length");
+    #[allow(clippy::expect_used, reason = "HMAC accepts keys of any length")]
+    let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
     let mac = mac.chain_update(format!("{id}.{timestamp}.{body}"));
     format!("v1,{}", BASE64.encode(&mac.finalize().into_bytes()))
 }
